@@ -1,6 +1,6 @@
-// A day of changes: who made them, taking them back, collecting some before they are made, and the audit trail.
+// The change history, rollback, drafts and the audit trail.
 //
-// The tests run in order, on one appliance. A deploy job changes the same pools as the person at the browser.
+// The tests run in order, on one appliance. A deploy job changes the same pools as the user in the browser.
 
 import { type APIRequestContext, expect, type Locator, type Page, request, test } from "@playwright/test";
 
@@ -114,7 +114,7 @@ test("what would be lost, and whom it would turn away, is said before", async ({
   await page.keyboard.press("Escape");
   await expect(dialog).toBeHidden();
 
-  // The newest change of the virtual server gave it a pool with members.
+  // The latest change to the virtual server gave it a pool with members.
   await undo(page, "virtual server shop").first().click();
   await expect(dialog.getByText("Impact of this change")).toBeVisible();
   await expect(dialog.getByRole("button", { name: "Apply anyway" })).toBeVisible();
@@ -142,7 +142,7 @@ test("drafts of several pages are made at once, and stay only when somebody says
   await expect(changed).toBeHidden();
   expect(Object.keys(await spread(port, 5)), "nothing is in force yet").toEqual(["blue"]);
 
-  // Somebody else changes the same virtual server meanwhile.
+  // Meanwhile, another user changes the same virtual server.
   const theirs = await api.get("virtual-servers/shop");
   await api.put("virtual-servers/shop", { ...theirs, description: "The shop" });
 
@@ -210,7 +210,7 @@ test("the audit trail has what was refused, and is whole", async ({ page }) => {
 
   await signIn(page, `${appliance.url}/audit`);
   await page.getByLabel("Denied only").check();
-  // Refusals enter the trail together: after 10 seconds, and after up to 80 where there were others before.
+  // Denied requests are added to the trail in batches: after 10 seconds, or up to 80 if there were earlier ones.
   const codes = async () =>
     (await api.get("audit")).items.map((entry: { refusal?: { code: string } }) => entry.refusal?.code);
   await expect.poll(codes, { timeout: 90_000 }).toContain("credentials_invalid");
@@ -257,12 +257,12 @@ test("a viewer sees all of it and can take nothing back", async ({ page }) => {
   await expect(page.getByRole("button", { name: /^(Undo|Roll back|Restore only|Only)/ })).toHaveCount(0);
 });
 
-/** A line of the history, by what it says. */
+/** The history entries that contain `text`. */
 function line(page: Page, text: string): Locator {
   return page.locator(".past > li").filter({ hasText: text });
 }
 
-/** The button that takes back what a line tells. */
+/** The Undo button of the history entries that contain `text`. */
 function undo(page: Page, text: string): Locator {
   return line(page, text).getByRole("button", { name: /^Undo change/ });
 }
@@ -275,7 +275,7 @@ function server(name: string): object {
   return { name: "shop", spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [port], pool: name } };
 }
 
-/** What the deploy job does. */
+/** Writes a resource as the deploy job. */
 async function deploy(path: string, data: object, note: string, more: Record<string, string> = {}): Promise<void> {
   const answer = await job.put(`/api/v1/${path}`, { data, params: { note, wait: "applied", ...more } });
   expect(answer.ok(), await answer.text()).toBe(true);

@@ -1,6 +1,6 @@
-// Finding things, and running the appliance: the search of everything, the map, accounts, backups, one more node.
+// Search and administration: global search, the map, accounts, backups and adding a node.
 //
-// The tests run in order, on one appliance with 300 virtual servers, of which one turns its clients away.
+// The tests run in order, on one appliance with 300 disabled virtual servers and one that rejects its clients.
 
 import crypto from "node:crypto";
 import fs from "node:fs";
@@ -30,7 +30,7 @@ test.beforeAll(async () => {
   const [closed, port] = [await freePort(), await freePort()];
   const sites = Array.from({ length: SITE_COUNT }, (_, i) => ({
     name: `site-${String(i).padStart(3, "0")}`,
-    // What is disabled needs no address of this machine.
+    // A disabled virtual server does not need a local address.
     spec: { enabled: false, protocol: "http", addresses: ["192.0.2.1"], ports: [10_000 + i], pool: "web" },
   }));
   const member = (name: string, port: number) => ({ name, address: "127.0.0.1", port });
@@ -255,7 +255,7 @@ test("the pages are accessible on a desk and on a phone, in both languages", asy
     await expect(page.getByRole("heading", { level: 1 })).toBeVisible();
     await expect(page.getByText(/Loading…|正在加载/)).toHaveCount(0);
     await expectAccessible(page);
-    // As tall as the page, or what the bar at the bottom covers is taken for too small.
+    // Make the viewport as tall as the page, or axe reports targets behind the bottom bar as too small.
     await page.setViewportSize({ width: 390, height: 5_000 });
     const overhang = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
     expect(overhang, path).toBeLessThanOrEqual(0);
@@ -264,7 +264,7 @@ test("the pages are accessible on a desk and on a phone, in both languages", asy
     await page.setViewportSize({ width: 1360, height: 900 });
     if (i === 2) {
       await page.getByRole("button", { name: "简体中文" }).click();
-      // The page is drawn anew once the texts have come.
+      // The page is rendered again once the translations have loaded.
       await expect(page.getByRole("button", { name: "English" })).toBeVisible();
       await page.keyboard.press("Control+k");
       await expect(page.getByRole("combobox", { name: "搜索全部" })).toBeFocused();
@@ -273,31 +273,31 @@ test("the pages are accessible on a desk and on a phone, in both languages", asy
   }
 });
 
-/** Types name and password of the new user. */
+/** Signs in with the new user's name and password. */
 async function enter(page: Page): Promise<void> {
   await page.getByLabel("Username").fill(NEWCOMER);
   await page.getByLabel("Password").fill(PASSWORD);
   await page.getByRole("button", { name: "Sign in" }).click();
 }
 
-/** The input of the search of everything. */
+/** The input field of the global search. */
 function search(page: Page): Locator {
   return page.getByRole("combobox", { name: "Search everything" });
 }
 
-/** What it has found. */
+/** The search results. */
 function found(page: Page): Locator {
   return page.getByRole("listbox", { name: "Search results" }).getByRole("option");
 }
 
-/** Where the file is that a press on `button` saves. */
+/** Clicks `button` and returns the path of the downloaded file. */
 async function saved(page: Page, button: Locator): Promise<string> {
   const download = page.waitForEvent("download");
   await button.click();
   return (await download).path();
 }
 
-/** The code that an app shows now for a secret in Base32 (RFC 6238, RFC 4226 §5.3). */
+/** The current TOTP code for a Base32 secret (RFC 6238, RFC 4226 §5.3). */
 function codeOf(secret: string): string {
   const bits = [...secret].map((c) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567".indexOf(c).toString(2).padStart(5, "0")).join("");
   const key = Buffer.from((bits.match(/.{8}/g) ?? []).map((byte) => parseInt(byte, 2)));

@@ -1,7 +1,7 @@
-// What all pages stand on: one connection for all tabs, sessions beside those of another cluster, the server's clock, and
-// the API's refusals in Chinese.
+// Behavior that all pages share: one event stream for all tabs, separate sessions for each cluster, the server's clock,
+// and API errors in Chinese.
 //
-// On two appliances, which are two clusters on one host.
+// The tests run on two appliances, which are separate clusters on one host.
 
 import { expect, type Page, type Request, test } from "@playwright/test";
 
@@ -9,7 +9,7 @@ import { type Api, Appliance, PASSWORD, USER, freePort } from "./support/applian
 import { row, shot, signIn } from "./support/console";
 import { Origin } from "./support/origin";
 
-/** One more than the connections that browsers allow to a server with HTTP/1.1. */
+/** One more than the number of HTTP/1.1 connections that browsers allow per server. */
 const TAB_COUNT = 7;
 
 const origin = new Origin("web-1");
@@ -37,7 +37,7 @@ test.afterAll(async () => {
 });
 
 test("many tabs share one connection, and the next one takes it over", async ({ playwright, launchOptions }) => {
-  // As behind a proxy that looks into TLS.
+  // Force HTTP/1.1, as a proxy that intercepts TLS would.
   const args = [...(launchOptions.args ?? []), "--disable-http2"];
   const browser = await playwright.chromium.launch({ ...launchOptions, args });
   try {

@@ -1,8 +1,8 @@
-// Thirteen jobs of an operator, each from the overview on: with a mouse, whose clicks are counted, and with the keyboard
-// alone.
+// Thirteen operator tasks, each starting at the overview. Each runs once with the mouse, counting clicks, and once with
+// the keyboard only.
 //
-// On two traffic nodes and a witness in a lab of network namespaces, under traffic. What a job has changed is taken back
-// after it, so that the next one finds the cluster as it was.
+// The tests run under load, on two traffic nodes and a witness in a lab of network namespaces. Each task's changes are
+// rolled back afterwards, so that the next one starts from the same configuration.
 
 import type { ChildProcess } from "node:child_process";
 import fs from "node:fs";
@@ -23,7 +23,7 @@ const WAYS: Way[] = ["mouse", "keyboard"];
 
 interface Job {
   name: string;
-  /** Most clicks that it may take. */
+  /** The maximum number of clicks that the task may take. */
   most: number;
   do(hand: Hand): Promise<void>;
 }
@@ -249,7 +249,7 @@ test("every page is accessible on a phone and in Chinese, and no wider than that
   const links = page.getByRole("navigation", { name: "主导航" }).getByRole("link");
   await expect(links.first()).toHaveText("概览");
   expect(await links.count()).toBeGreaterThan(15);
-  // As tall as the page, or what the bar at the bottom covers is taken for too small.
+  // Make the viewport as tall as the page, or axe reports targets behind the bottom bar as too small.
   await page.setViewportSize({ width: 390, height: 6_000 });
   for (const link of await links.all()) {
     await link.click();
@@ -269,12 +269,12 @@ async function expectFitting(): Promise<void> {
   expect(overhang, page.url()).toBeLessThanOrEqual(0);
 }
 
-/** Where the console's navigation leads. */
+/** A link in the console's sidebar. */
 function navigation(name: string): Locator {
   return page.locator(".sidebar").getByRole("link", { name, exact: true });
 }
 
-/** The part of the page that has this heading or label. */
+/** The page region with this heading or label. */
 function part(name: string): Locator {
   return page.getByRole("region", { name, exact: true });
 }
@@ -283,7 +283,7 @@ function text(name: string): Locator {
   return page.getByRole("textbox", { name, exact: true });
 }
 
-/** A shop under way, an archive that is down, ten members to weigh, an address that floats, and many other sites. */
+/** A working shop, an archive that is down, a pool with ten members, a floating address, and many other sites. */
 function configuration(): object {
   const floating = lab.address("node-1").replace(/\d+$/, "100");
   const member = (name: string) => {

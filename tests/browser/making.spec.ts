@@ -1,6 +1,6 @@
-// What is made on a working day: a site with all that it needs, a certificate, members, their weights and states.
+// Everyday edits: creating a site with its dependencies, certificates, and members with their weights and states.
 //
-// The tests run in order, on one appliance, with two origins behind it. Jobs count their clicks.
+// The tests run in order, on one appliance with two origins behind it. Some of them count the clicks that a task takes.
 
 import fs from "node:fs";
 import https from "node:https";
@@ -104,10 +104,10 @@ test("a site with TLS takes certificate and key from files", async ({ page }) =>
     await choice(page, "Protocol").selectOption("HTTPS");
     await expect(text(page, "Port")).toHaveValue("443");
     await text(page, "Port").fill(String(port));
-    // Others may have port 80 of this machine.
+    // Port 80 may be in use on this machine.
     await page.getByLabel("Redirect HTTP to HTTPS").uncheck();
     await files(page).setInputFiles(certificate(folder, HOST));
-    // It is its own issuer, and stands there twice.
+    // The certificate is self-signed, so the name appears twice: as subject and as issuer.
     await expect(page.getByText(HOST, { exact: true }).first()).toBeVisible();
     await choice(page, "Pool").selectOption("shop");
     await expectAccessible(page);
@@ -243,7 +243,7 @@ function signIn(page: Page, path: string): Promise<void> {
   return signInAt(page, appliance.url + path);
 }
 
-/** The text field that is called so. */
+/** The text field with this name. */
 function text(within: Page | Locator, name: string): Locator {
   return within.getByRole("textbox", { name, exact: true });
 }
@@ -252,22 +252,22 @@ function choice(page: Page, name: string): Locator {
   return page.getByRole("combobox", { name, exact: true });
 }
 
-/** Where the files of a certificate go. */
+/** The file input for a certificate and its key. */
 function files(page: Page): Locator {
   return page.getByLabel("Certificate and key: Choose files…");
 }
 
-/** What the console says of a member as a whole. */
+/** The table cell with a member's overall state. */
 function state(page: Page, member: string): Locator {
   return row(page, member).locator("td.state");
 }
 
-/** The origins, as they stand in a configuration of HAProxy. */
+/** The origins, as `server` lines of an HAProxy configuration. */
 function servers(): string {
   return ORIGINS.map((origin) => `  server ${origin.name} 127.0.0.1:${origin.port} check inter 2s`).join("\n");
 }
 
-/** Who answers, by name. */
+/** The sorted names of the origins that respond on `port`. */
 async function answering(port: number): Promise<string[]> {
   return Object.keys(await spread(port, 20)).sort();
 }
@@ -277,7 +277,7 @@ async function weights(pool: string): Promise<number[]> {
   return members.map((member) => member.weight);
 }
 
-/** Goes on with the Tab key until `wanted` has the focus. */
+/** Presses Tab until `wanted` has the focus. */
 async function tabTo(page: Page, wanted: Locator): Promise<void> {
   for (let i = 0; i < 40; i += 1) {
     await page.keyboard.press("Tab");
@@ -288,7 +288,7 @@ async function tabTo(page: Page, wanted: Locator): Promise<void> {
   await expect(wanted, "it is reached with Tab").toBeFocused();
 }
 
-/** The name in the certificate that clients are shown. */
+/** The common name of the certificate that is served on `port`. */
 function shownName(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = { host: "127.0.0.1", port, servername: HOST, rejectUnauthorized: false, agent: false as const };

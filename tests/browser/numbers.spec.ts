@@ -1,6 +1,6 @@
-// A bad morning: one site is down, another answers with errors though its monitor is content, a third is well.
+// Metrics during an incident: one site is down, one returns errors although its monitor passes, and one is healthy.
 //
-// The tests run in order, on one appliance, after some traffic was measured.
+// The tests run in order, on one appliance, after some traffic has been recorded.
 
 import http from "node:http";
 import type { AddressInfo } from "node:net";
@@ -17,7 +17,7 @@ const GOOD_COUNT = 150;
 const BAD_COUNT = 40;
 
 const good = new Origin("good");
-/** Well for its monitor, and for nobody else. */
+/** Passes its health check, but responds with 503 to every other request. */
 const moody = http.createServer((request, response) => {
   response.statusCode = request.url === "/health" ? 200 : 503;
   response.end();
@@ -182,7 +182,7 @@ test("both pages work on a phone, in both languages and themes", async ({ page }
   await shot(page, "overview-phone-zh");
 });
 
-/** Makes a pool with one member and a virtual server for it, of the team of its name; returns the port. */
+/** Creates a virtual server and a pool with one member, both labeled `team=<name>`. Returns the listening port. */
 async function site(name: string, memberPort: number, enabled = true): Promise<number> {
   const [port, labels] = [await freePort(), { team: name }];
   const members = [{ address: "127.0.0.1", port: memberPort }];
@@ -198,13 +198,13 @@ async function upCount(): Promise<number> {
   return members.filter((member: { health: string }) => member.health === "up").length;
 }
 
-/** How many requests to a virtual server were answered with 5xx, as far as that is measured. */
+/** The number of 5xx responses recorded so far for a virtual server. */
 async function errorCount(virtualServer: string): Promise<number> {
   const measured = await api.get(`measurements?virtual_server=${virtualServer}`);
   return measured.total?.responses?.["5xx"] ?? 0;
 }
 
-/** A number about the whole time, by its name. */
+/** The tile with this name, which summarizes the whole time range. */
 function tile(page: Page, name: string): Locator {
   return page.locator(".tile").filter({ has: page.getByText(name, { exact: true }) });
 }

@@ -1,7 +1,7 @@
-// A site of which some requests fail: why, which way they take, what they have in common, and which rules they meet.
+// Troubleshooting failed requests to a site: the cause, the request path, common traits, and the matching rules.
 //
-// The tests run in order, on one appliance. One member answers 503 to whatever clients ask, and the pool behind /api is
-// down.
+// The tests run in order, on one appliance. One member responds with 503 to every client request, and the pool behind
+// /api is down.
 
 import http from "node:http";
 import type { AddressInfo } from "node:net";
@@ -17,7 +17,7 @@ const API_COUNT = 12;
 const SPREAD_COUNT = 20;
 
 const good = new Origin("good");
-/** Well for its monitor, and for nobody else. */
+/** Passes its health check, but responds with 503 to every other request. */
 const moody = http.createServer((request, response) => {
   response.statusCode = request.url === "/health" ? 200 : 503;
   response.end();
@@ -210,7 +210,7 @@ async function pool(name: string, members: unknown[]): Promise<void> {
   await api.put(`pools/${name}`, { name, spec: { algorithm: "round_robin", monitors: ["quick"], members } });
 }
 
-/** What the monitors found of a member. */
+/** A member's health, as reported by its monitors. */
 async function health(member: string): Promise<string | undefined> {
   const status = await api.get("status");
   return status.nodes[0].status.members.find((it: { member: string }) => it.member === member)?.health;
@@ -221,12 +221,12 @@ async function open(page: Page): Promise<void> {
   await expect(page.getByRole("heading", { name: "shop", exact: true })).toBeVisible();
 }
 
-/** The part of the page that has this heading or label. */
+/** The page region with this heading or label. */
 function part(page: Page, name: string): Locator {
   return page.getByRole("region", { name, exact: true });
 }
 
-/** Asks the site for something; the status of its answer. */
+/** Sends a request to the site and returns the response status. */
 function ask(path: string): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     const sent = http.get({ host: "127.0.0.1", port, path, agent: false }, (response) => {

@@ -1,6 +1,6 @@
-//! What is built and committed, so that others need no tools for it: the console, and the program for the kernel.
+//! Stamps for the console and the XDP program, which are committed prebuilt so that others need no toolchain for them.
 //!
-//! Invariant: a file beside them says which sources they were built from, and what they were then.
+//! Invariant: a stamp file next to the artifacts records the hash of their sources and the hash of the artifacts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,17 +11,17 @@ use anyhow::{Context, Result, ensure};
 use crate::fnv::Fnv;
 use crate::workspace;
 
-/// That file.
+/// The name of the stamp file.
 const STAMP: &str = "SOURCE";
 
-/// Whether a folder holds what was built from these sources, as it was built.
+/// Whether the artifacts in `folder` were built from these sources and have not been modified since.
 pub(crate) fn is_current(folder: &Path, sources: &str) -> bool {
     let text = fs::read_to_string(folder.join(STAMP)).unwrap_or_default();
     let contents = hash_of_files(folder).unwrap_or_default();
     text.lines().eq([sources, &contents])
 }
 
-/// Says that a folder holds what was built from these sources.
+/// Records that the artifacts in `folder` were built from these sources.
 pub(crate) fn write(folder: &Path, sources: &str) -> Result<()> {
     let contents = hash_of_files(folder)?;
     Ok(fs::write(folder.join(STAMP), format!("{sources}\n{contents}\n"))?)
@@ -49,7 +49,7 @@ pub(crate) fn compare(committed: &Path, rebuilt: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Adds sources to a hash, by name and content; tests make nothing else of them.
+/// Adds the names and contents of source files to a hash. Tests are skipped, because they do not affect the build.
 pub(crate) fn add_sources(hash: &mut Fnv, files: impl IntoIterator<Item = PathBuf>) -> Result<()> {
     let root = workspace::root();
     for file in files {
@@ -61,7 +61,7 @@ pub(crate) fn add_sources(hash: &mut Fnv, files: impl IntoIterator<Item = PathBu
     Ok(())
 }
 
-/// What lies in `folder`, by name and content, but for the stamp.
+/// Hashes the names and contents of the files in `folder`, except for the stamp.
 fn hash_of_files(folder: &Path) -> Result<String> {
     let mut hash = Fnv::new();
     for file in workspace::files(folder, &[]) {

@@ -1,8 +1,8 @@
-//! Builds the program for the kernel into `node/l4-kernel/program`, which is committed: whoever builds `ballastd` needs no
-//! compiler for eBPF.
+//! Builds the XDP program into `node/l4-kernel/program`. The object is committed, so building `ballastd` does not
+//! require an eBPF toolchain.
 //!
-//! Nothing is built while the sources are those that the committed program was built from. A new program gets its stamp
-//! only after the distribution's kernel has run it: older verifiers refuse what newer ones accept.
+//! Nothing is built if the committed object is up to date with its sources. A new object is stamped only after the
+//! distribution's kernel has run it, because older verifiers reject programs that newer ones accept.
 
 use std::fs;
 use std::path::Path;
@@ -18,17 +18,17 @@ use crate::stamp;
 use crate::vm;
 use crate::workspace;
 
-/// The program, and what it is made of.
+/// The source directories of the XDP program.
 const FOLDERS: [&str; 2] = ["node/l4-packet", "node/l4-xdp"];
-/// What is in one of them, and in no program.
+/// The test model, which is in one of those directories but is not part of the program.
 const MODEL: &str = "/src/model";
-/// Who embeds the object.
+/// The directory of the committed object, in the crate that embeds it.
 const INTO: &str = "node/l4-kernel/program";
 
 const TARGET: &str = "bpfel-unknown-none";
 const TARGET_DIR: &str = "target/xdp";
-/// Linux 5.12 has all instructions of it. The types of maps are told by BTF, which is made of debugging information. Short copies
-/// are written out: functions for them would copy byte by byte.
+/// Linux 5.12 supports all v3 instructions. Map types are described by BTF, which is generated from debug information.
+/// Short copies are inlined, because the `memcpy` function would copy byte by byte.
 const FLAGS: [&str; 4] = [
     "-Ctarget-cpu=v3",
     "-Clink-arg=--btf",
@@ -70,11 +70,11 @@ pub(crate) fn cargo(verb: &str) -> Result<Command> {
         .args([verb, "--release", "-Zbuild-std=core", "--target", TARGET, "--target-dir"])
         .arg(workspace::root().join(TARGET_DIR))
         .current_dir(workspace::root().join(FOLDERS[1]))
-        // Only a nightly compiler builds the library for this target without it.
+        // Without this, `-Zbuild-std` requires a nightly compiler.
         .env("RUSTC_BOOTSTRAP", "1")
         .env("CARGO_TARGET_BPFEL_UNKNOWN_NONE_LINKER", linker)
         .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&flags))
-        // An incremental build makes other code, which needs more stack than the kernel gives.
+        // An incremental build generates different code, which exceeds the kernel's stack limit.
         .env("CARGO_INCREMENTAL", "0")
         .env_remove("RUSTFLAGS")
         .env_remove("RUSTC_WORKSPACE_WRAPPER");
@@ -89,7 +89,7 @@ fn compile(folder: &Path) -> Result<()> {
     let target = workspace::root().join(TARGET_DIR);
     fs::create_dir_all(folder)?;
     process::run(
-        // The kernel refuses lines of the source for places where no instruction stands, as there are some.
+        // Remove `.BTF.ext`. It has line info for offsets without an instruction, which the kernel rejects.
         Command::new(setup::objcopy().context("llvm-objcopy is missing: install llvm")?)
             .args(["--strip-debug", "--remove-section=.BTF.ext", "--remove-section=.rel.BTF.ext"])
             .arg(target.join(TARGET).join("release/ballast"))
@@ -99,7 +99,7 @@ fn compile(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Fails where the committed program is not what its sources say, or was changed by hand.
+/// Fails if the committed object is out of date with its sources, or was modified by hand.
 pub(crate) fn check() -> Result<()> {
     if stamp::is_current(&workspace::root().join(INTO), &hash()?) {
         return Ok(());
@@ -107,7 +107,7 @@ pub(crate) fn check() -> Result<()> {
     bail!("{INTO} is not built from these sources; `cargo xtask fix` builds it")
 }
 
-/// Changes with the sources, and with how they are built.
+/// A hash of the sources and the compiler flags.
 fn hash() -> Result<String> {
     let mut hash = Fnv::new();
     for folder in FOLDERS {

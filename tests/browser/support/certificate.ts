@@ -1,9 +1,9 @@
-// A certificate of its own authority, as openssl makes it.
+// Self-signed certificates, generated with openssl.
 
 import { execFileSync } from "node:child_process";
 import path from "node:path";
 
-/** The files of a new certificate for `host` in `folder`: its key, and itself. */
+/** Creates a certificate for `host` in `folder`. Returns the paths of the key and the certificate. */
 export function certificate(folder: string, host: string, days = 90): string[] {
   const [key, chain] = [`${host}.key`, `${host}.crt`].map((name) => path.join(folder, name));
   const subject = ["-subj", `/CN=${host}`, "-addext", `subjectAltName=DNS:${host}`, "-days", String(days)];

@@ -1,4 +1,4 @@
-// What every test of the console does: sign in, find a row, take a picture.
+// Helpers for all console tests: signing in, finding table rows and taking screenshots.
 
 import path from "node:path";
 
@@ -6,7 +6,7 @@ import { expect, type Locator, type Page } from "@playwright/test";
 
 import { PASSWORD, USER } from "./appliance";
 
-/** Opens a page of the console at `url`, and signs in there. */
+/** Opens the console at `url` and signs in. */
 export async function signIn(page: Page, url: string, user = USER, password = PASSWORD): Promise<void> {
   await page.goto(url);
   await page.getByLabel("Username").fill(user);
@@ -15,19 +15,19 @@ export async function signIn(page: Page, url: string, user = USER, password = PA
   await expect(page.getByRole("link", { name: "Overview" })).toBeVisible();
 }
 
-/** The row of a table whose first cell says `name`. */
+/** The table row whose header cell contains `name`. */
 export function row(page: Page, name: string): Locator {
   return page.getByRole("row").filter({ has: page.getByRole("rowheader", { name }) });
 }
 
-/** The dialog in which a resource is made or changed, once it can be filled in. */
+/** Waits until the dialog for creating or editing a resource is ready for input, and returns it. */
 export async function editor(page: Page, title: string): Promise<Locator> {
   const dialog = page.getByRole("dialog", { name: title });
   await expect(dialog.getByLabel("Name", { exact: true }).first()).toBeVisible();
   return dialog;
 }
 
-/** How often the user clicks in `job`; no other page may be loaded in it. */
+/** Counts the clicks during `job`, which must not load another document. */
 export async function clicks(page: Page, job: () => Promise<void>): Promise<number> {
   await page.evaluate(() => {
     const counter = window as unknown as { clicks: number };
@@ -38,7 +38,7 @@ export async function clicks(page: Page, job: () => Promise<void>): Promise<numb
   return page.evaluate(() => (window as unknown as { clicks: number }).clicks);
 }
 
-/** Keeps a picture of the whole page, for people to look at. */
+/** Saves a full-page screenshot for manual review. */
 export async function shot(page: Page, name: string): Promise<void> {
   await page.evaluate(() => window.scrollTo(0, 0));
   const file = path.join(__dirname, "../screenshots", `${name}.png`);

@@ -1,14 +1,14 @@
-// How somebody does a job: with a mouse, whose clicks are counted, or with the keyboard alone.
+// Simulates a user who works either with the mouse, counting clicks, or with the keyboard only.
 
 import { expect, type Locator, type Page } from "@playwright/test";
 
-/** More than any page has places for the focus before the one that is wanted. */
+/** More than the number of tab stops before the target on any page. */
 const TAB_MAX_COUNT = 250;
 
 export type Way = "mouse" | "keyboard";
 
 export class Hand {
-  /** Clicks so far; none with the keyboard alone. Whoever fills in a form gets to its next field by Tab. */
+  /** Clicks so far; always 0 with the keyboard. Filling in a field is not a click, because users reach it with Tab. */
   clicks = 0;
 
   constructor(
@@ -26,7 +26,7 @@ export class Hand {
     await this.page.keyboard.press("Enter");
   }
 
-  /** Ticks a box. */
+  /** Checks a checkbox. */
   async tick(box: Locator): Promise<void> {
     if (this.way === "mouse") {
       this.clicks += 1;
@@ -37,7 +37,7 @@ export class Hand {
     await expect(box).toBeChecked();
   }
 
-  /** Writes or pastes something into a field, over what is there. */
+  /** Types or pastes text into a field, replacing its contents. */
   async write(field: Locator, text: string): Promise<void> {
     if (this.way === "mouse") {
       return field.fill(text);
@@ -47,7 +47,7 @@ export class Hand {
     await this.page.keyboard.insertText(text);
   }
 
-  /** Chooses one of a list: a click opens it, another takes one. */
+  /** Selects an option of a list. With the mouse this takes two clicks: one to open the list and one to select. */
   async choose(list: Locator, label: string): Promise<void> {
     if (this.way === "mouse") {
       this.clicks += 2;
@@ -59,7 +59,7 @@ export class Hand {
     await expect(list.locator("option:checked")).toHaveText(label);
   }
 
-  /** Goes to something by the search of everything, which needs no mouse. */
+  /** Opens a resource through the global search, which needs no mouse. */
   async find(name: string): Promise<void> {
     await this.page.keyboard.press("Control+k");
     await expect(this.page.getByRole("combobox", { name: "Search everything" })).toBeFocused();

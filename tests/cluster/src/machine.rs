@@ -1,7 +1,7 @@
-//! Machines: hosts of a lab with files and processes of their own, on which packages are installed.
+//! Machines: lab hosts with their own file system and processes, on which packages can be installed.
 //!
-//! Each is a copy of this machine that forgets all changes with its end. No systemd runs there: a script stands in for
-//! `systemctl`, or nothing does.
+//! Each is an overlay of this machine, and its changes are discarded when it stops. Machines do not run systemd. They
+//! have either a script that emulates `systemctl`, or no service manager at all.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -23,10 +23,10 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Boots a machine at the place of `host`, with or without `systemctl`.
+    /// Boots a machine in the network namespace of `host`, with or without `systemctl`.
     ///
     /// # Errors
-    /// Without root, or where the kernel has no overlay file system.
+    /// Without root, or if the kernel does not support overlayfs.
     pub async fn boot(host: &Host, has_services: bool) -> Result<Self> {
         let folder = folder(host.lab()).join(host.ip().to_string());
         fs::create_dir_all(&folder)?;
@@ -48,10 +48,10 @@ impl Machine {
         Ok(Self { host: host.clone(), _init: init })
     }
 
-    /// Runs a command of the shell on it, and returns what it prints.
+    /// Runs a shell command on the machine and returns its output.
     ///
     /// # Errors
-    /// When it fails.
+    /// If the command fails.
     pub async fn run(&self, line: &str) -> Result<String> {
         let mut command = Command::new(ssh(self.host.lab())?);
         command.arg(self.host.ip().to_string()).arg(line);
@@ -60,10 +60,10 @@ impl Machine {
     }
 }
 
-/// What takes the place of `ssh` for programs that reach the machines of this lab: `ssh [OPTION…] ADDRESS COMMAND`.
+/// Returns the path of an `ssh` replacement that reaches the machines of this lab: `ssh [OPTION…] ADDRESS COMMAND`.
 ///
 /// # Errors
-/// When it can't be written.
+/// If its symlink cannot be created.
 pub fn ssh(lab: &Lab) -> Result<PathBuf> {
     let path = folder(lab).join("ssh");
     if !path.exists() {

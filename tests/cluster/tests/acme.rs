@@ -1,4 +1,4 @@
-//! Certificates that a cluster gets by itself, from the authority that those who made Let's Encrypt test with.
+//! Automatic certificates (ACME), issued by Pebble, the test CA of Let's Encrypt.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
@@ -18,9 +18,9 @@ use serde_json::{Value, json};
 
 mod dns;
 
-/// Longest wait for anything that must happen.
+/// Timeout for every expected event.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Where the nodes are, by the last part of their addresses.
+/// The last octets of the nodes' addresses.
 const NODES: [u8; 3] = [11, 12, 13];
 
 /// Ports that are free on every node.
@@ -29,7 +29,7 @@ fn common_ports<const COUNT: usize>(lab: &Lab) -> Result<[u16; COUNT]> {
         NODES[1..].iter().all(|last| TcpListener::bind((lab.address(*last), port)).is_ok())
     };
     for _ in 0..100 {
-        // All at once, so that they differ.
+        // Bind all ports at the same time, so that they are distinct.
         let bound = [(); COUNT].map(|()| TcpListener::bind((lab.address(NODES[0]), 0)));
         let ports = bound.each_ref().map(|socket| {
             let address = socket.as_ref().ok().and_then(|socket| socket.local_addr().ok());
@@ -42,8 +42,8 @@ fn common_ports<const COUNT: usize>(lab: &Lab) -> Result<[u16; COUNT]> {
     bail!("no port is free on all nodes")
 }
 
-/// A program that enters records into Pebble's name servers; it waits for as long as `held` is there, and logs its
-/// calls beside it.
+/// Installs a DNS hook that creates records on Pebble's DNS server. It blocks while the file `held` exists, and logs
+/// its calls next to that file.
 fn dns_hook(lab: &Lab, pebble: &Pebble, held: &Path) -> Result<PathBuf> {
     let script = format!(
         "#!/bin/sh
@@ -63,7 +63,7 @@ exec curl --silent --show-error --fail --data \"{{\\\"host\\\": \\\"$2.\\\", \\\
     Ok(program)
 }
 
-/// Waits until a certificate is as `wanted`; where it is not, tells what was known of it last.
+/// Waits until a certificate's issuance report satisfies `wanted`. On timeout, the error includes the last report.
 async fn until(
     client: &Client,
     certificate: &str,
@@ -85,7 +85,7 @@ async fn until(
     seen.await.with_context(|| format!("certificate {certificate}: {last}"))
 }
 
-/// What a server shows to clients that ask for `name`, if `root` vouches for it.
+/// Returns the leaf certificate that a server presents for `name`, after verifying it against `root`.
 async fn shown(server: SocketAddr, name: &str, root: &Path) -> Result<String> {
     let mut command = Command::new("openssl");
     command.args(["s_client", "-connect", &server.to_string(), "-servername", name]);
@@ -96,7 +96,7 @@ async fn shown(server: SocketAddr, name: &str, root: &Path) -> Result<String> {
     Ok(leaf.split_once("-----END").context("half a certificate")?.0.to_owned())
 }
 
-/// Waits until every node shows the same certificate for `name`, and another one than `before`.
+/// Waits until every node serves the same certificate for `name`, and it differs from `before`.
 async fn shown_by_all(
     cluster: &Cluster,
     port: u16,
@@ -119,7 +119,7 @@ async fn shown_by_all(
     seen.await.context(last)
 }
 
-/// Waits until people are told why a certificate does not come.
+/// Waits until both the issuance report and the cluster status show that a certificate could not be issued.
 async fn told(cluster: &Cluster, certificate: &str, why: &str) -> Result<()> {
     let is_told = |report: &IssuanceReport| {
         report.failure.as_ref().is_some_and(|failure| failure.message.contains(why))
@@ -133,7 +133,7 @@ async fn told(cluster: &Cluster, certificate: &str, why: &str) -> Result<()> {
     Ok(())
 }
 
-/// An account that `pebble` takes, but for what `more` says; null takes a field away.
+/// An ACME account that `pebble` accepts, with the overrides in `more`. A null value removes a field.
 fn account(pebble: &Pebble, authority: &TestCa, name: &str, more: &Value) -> Value {
     let mut spec = json!({
         "directory_url": pebble.directory_url(),
@@ -161,11 +161,11 @@ fn server(name: &str, port: u16, more: &Value) -> Value {
     json!({"name": name, "spec": spec})
 }
 
-/// Where the authority asks by HTTP and by TLS, and where a certificate is shown that it gives.
+/// Virtual servers for the HTTP-01 challenge, for the TLS-ALPN-01 challenge, and for serving an issued certificate.
 fn servers([plain_port, first_port, site_port]: [u16; 3]) -> [Value; 3] {
     [
         server("plain", plain_port, &json!({"protocol": "http", "http": {"force_https": {}}})),
-        // The authority has to connect to it before it has a certificate.
+        // The CA has to connect to this virtual server before it has a certificate.
         server("first", first_port, &json!({"protocol": "https", "certificates": ["first"]})),
         server("site", site_port, &json!({"protocol": "https", "certificates": ["site"]})),
     ]
@@ -186,7 +186,7 @@ async fn certificates_come_are_renewed_and_outlive_the_node_that_orders_them() -
     let root = lab.dir().join("root.pem");
     fs::write(&root, pebble.root_pem().await?)?;
     let names = ["one.site.example", "two.site.example", "three.site.example"];
-    // The authority meets another node by each of them, and nobody by the last.
+    // Each name resolves to a different node, and the last one to an address where nothing listens.
     for (name, last) in names.into_iter().zip(NODES).chain([("lost.example", 99)]) {
         pebble.name(name, lab.address(last).into()).await?;
     }

@@ -1,4 +1,4 @@
-//! The Ansible collection: every module against a real cluster, and what Ansible's own tools say of it.
+//! The Ansible collection: runs every module against a real cluster, and runs Ansible's linters and sanity tests.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(480);
 const GUIDE: &str = include_str!("../../../docs/ansible.md");
-/// What makes the collection's folder one that Ansible finds.
+/// The directory layout that Ansible requires to find the collection.
 const PLACE: &str = "ansible_collections/ballast/lb";
-/// Tests of `ansible-test sanity` that look at sources alone. The others first download a program from a server of
-/// Ansible; what they look for is found by `ansible-lint`, `ruff` and `tests/documentation.py`.
+/// The tests of `ansible-test sanity` that only inspect source files. The others first download a program from an
+/// Ansible server; `ansible-lint`, `ruff` and `tests/documentation.py` cover the same checks.
 const SANITY_TESTS: &[&str] = &[
     "action-plugin-docs",
     "compile",
@@ -33,7 +33,7 @@ const SANITY_TESTS: &[&str] = &[
     "use-compat-six",
 ];
 
-/// A copy of the collection where Ansible finds it.
+/// Copies the collection to where Ansible finds it, and returns that path.
 async fn copied(folder: &Path) -> Result<PathBuf> {
     let collection = folder.join(PLACE);
     fs::create_dir_all(collection.parent().context("it lies in a folder")?)?;
@@ -44,8 +44,8 @@ async fn copied(folder: &Path) -> Result<PathBuf> {
     Ok(collection)
 }
 
-/// A cluster whose machines have the names and addresses that examples speak of (RFC 5737), and an administrator who
-/// runs playbooks.
+/// A cluster whose hosts have the names and addresses (RFC 5737) used in the examples, and an administrator who runs
+/// the playbooks.
 struct World {
     collection: PathBuf,
     variables: Vec<(&'static str, String)>,
@@ -63,7 +63,7 @@ impl World {
         for (node, last) in cluster.nodes.iter().zip(11..) {
             add_address(node.host(), last).await?;
         }
-        // Both members of the examples.
+        // One host plays both pool members of the examples.
         let host = lab.host("origin", 21)?;
         add_address(&host, 21).await?;
         add_address(&host, 22).await?;
@@ -91,8 +91,8 @@ impl World {
         Ok(Self { collection, variables, _origin: origin, cluster })
     }
 
-    /// Runs playbooks of `ansible/tests` in one go, which spares Ansible from packing each module again, and returns how
-    /// many tasks had changed something after each of them.
+    /// Runs playbooks from `ansible/tests` in one invocation, so that Ansible packages each module only once. Returns
+    /// the cumulative number of changed tasks after each playbook.
     async fn play(&self, playbooks: &[&str], variables: &Value) -> Result<Vec<u32>> {
         let program = programs::find("ansible-playbook");
         let program = program.context("the Debian package ansible-core has it")?;
@@ -106,7 +106,7 @@ impl World {
         counts.map(|count| Ok(count.parse::<u32>()?)).collect()
     }
 
-    /// Makes two resources, and writes them with `ballastctl export --split`.
+    /// Creates two resources and exports them with `ballastctl export --split`.
     async fn export_split(&self) -> Result<()> {
         let monitor =
             json!({ "name": "exported", "labels": { "on": "no" }, "spec": { "type": "tcp" } });
@@ -117,7 +117,7 @@ impl World {
         self.cluster.ctl().run(["export", "--split", &folder]).await.map(drop)
     }
 
-    /// What can be declared.
+    /// The exported configuration.
     async fn configuration(&self) -> Result<Value> {
         Ok(serde_json::to_value(self.cluster.client().export().await?)?)
     }
@@ -130,11 +130,11 @@ async fn add_address(host: &Host, last: u8) -> Result<()> {
     Ok(())
 }
 
-/// The plays of the manual, and what the examples read from files.
+/// Writes the plays from the manual, and the files that the examples read.
 fn write_files(folder: &Path) -> Result<()> {
     let blocks = GUIDE.split("```yaml\n").skip(1).filter_map(|block| block.split("```").next());
     let plays: Vec<_> = blocks.collect();
-    // The first makes what the others use. Then all of them run in check mode, while there is something to change.
+    // The first play creates what the others use. Then all run in check mode, while there is still something to change.
     let checked = plays.join("\n").replace("\n  tasks:\n", "\n  check_mode: true\n  tasks:\n");
     let (first, others) = plays.split_first().context("the manual has plays")?;
     fs::write(folder.join("manual.yml"), [*first, &checked, &others.join("\n")].join("\n"))?;
@@ -185,7 +185,7 @@ async fn the_collection_is_as_ansible_wants_it() -> Result<()> {
         let mut command = Command::new(folder.join(program));
         command.args(arguments).current_dir(&collection);
         command.env("ANSIBLE_COLLECTIONS_PATH", lab.dir()).env("PYTHONPATH", lab.dir());
-        // Both keep files there, and look for every Python in the path.
+        // ansible-test and ansible-lint write files to `HOME`, and probe every Python in `PATH`.
         command.env("HOME", lab.dir().join("home"));
         command.env("PATH", format!("{}:/usr/bin:/bin", folder.display()));
         process::run(command, LIMIT).await

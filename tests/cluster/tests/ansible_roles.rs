@@ -1,5 +1,5 @@
-//! The roles and playbooks of the Ansible collection, as the guide shows them: from nothing to a cluster that serves,
-//! then a deploy and an upgrade that no client notices, and a machine with mesh sidecars.
+//! The Ansible collection's roles and playbooks, used as the manual describes. They install a cluster from scratch, run
+//! a deployment and an upgrade without a failed request, and set up a machine with mesh sidecars.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -21,7 +21,7 @@ const PASSWORD: &str = "a long passphrase";
 /// The floating address of the shop.
 const SHOP: &str = "10.77.0.80";
 
-/// What takes the place of an application's own update: the suite starts the new version, and says so.
+/// Replaces an application's update tasks. It asks the test to start the new version, and waits for confirmation.
 const UPDATE: &str = "
 - name: Have the new version started, and wait for it
   ansible.builtin.shell:
@@ -30,10 +30,10 @@ const UPDATE: &str = "
   delegate_to: localhost
 ";
 
-/// For the machine with the sidecars.
+/// A `systemctl` replacement for the machine that runs the sidecars.
 const SYSTEMCTL: &str = include_str!("../../../ansible/tests/playbooks/files/systemctl.sh");
 
-/// Three machines with nothing on them, and a host with the inventory, from where playbooks run.
+/// Three freshly booted machines, and a control host that has the inventory and runs the playbooks.
 struct World {
     machines: Vec<Machine>,
     operator: Host,
@@ -42,7 +42,7 @@ struct World {
 }
 
 impl World {
-    /// With the servers of a shop.
+    /// Starts the machines, and also returns the shop's application servers.
     async fn start() -> Result<(Self, Vec<Origin>)> {
         let lab = Lab::namespaces()?;
         let operator = lab.host("operator", 10)?;
@@ -61,10 +61,10 @@ impl World {
         Ok((world, servers))
     }
 
-    /// The example's inventory, with what it reads, and what is different in a lab.
+    /// Writes the example inventory, the files that it refers to, and the overrides for the lab.
     async fn write_files(&self) -> Result<()> {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ansible");
-        // With the default interval, a pause of 0.6 s on a busy test machine is an unplanned failover.
+        // With the default interval, a pause of 0.6 s on a busy test machine causes an unplanned failover.
         let vrid = "virtual_router_id: 51\n";
         let example = fs::read_to_string(source.join("playbooks/inventory/hosts.yml"))?;
         ensure!(example.contains(vrid), "the example's traffic group has changed");
@@ -93,7 +93,7 @@ impl World {
         let start = "setsid ballastd run </dev/null >>/var/log/ballastd.log 2>&1 &";
         let host = |last: u8| json!({"ansible_host": self.lab.address(last).to_string()});
         let mut witness = host(13);
-        // Other distributions have the archive, and some no systemd.
+        // Other distributions install from the archive, and some do not have systemd.
         witness["ballast_package"] = json!(archive);
         witness["ballast_service_commands"] = json!({
             "pid": newest,
@@ -125,14 +125,14 @@ impl World {
         Ok(fs::write(self.folder.join("lab.yml"), lab.to_string())?)
     }
 
-    /// The package with this ending.
+    /// The path of the package whose file name ends with `ending`.
     fn packed(&self, ending: &str) -> Result<PathBuf> {
         let files = fs::read_dir(self.folder.join("package"))?.flatten().map(|entry| entry.path());
         let mut found = files.filter(|path| path.to_string_lossy().ends_with(ending));
         found.next().with_context(|| format!("no package ends with {ending}"))
     }
 
-    /// Runs a playbook of the collection or, given a file name, of its tests, and returns what it printed.
+    /// Runs a playbook of the collection, or a test playbook if given a file name, and returns its output.
     async fn play(&self, playbook: &str, variables: &[(&str, &str)]) -> Result<String> {
         let program = programs::find("ansible-playbook");
         let program = program.context("the Debian package ansible-core has it")?;
@@ -158,7 +158,7 @@ impl World {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Makes the next version of the package, and puts it where the inventory looks.
+    /// Builds the next version of the package, at the path that the inventory refers to.
     async fn release(&self) -> Result<()> {
         let (package, tree) = (self.folder.join("ballast.deb"), self.folder.join("next"));
         let mut extract = Command::new("dpkg-deb");
@@ -189,7 +189,7 @@ impl World {
     }
 }
 
-/// Puts a new version in the place of each server once Ansible asks for it.
+/// Restarts each server, as if with a new version, when Ansible asks for it.
 async fn update(servers: &mut [Origin], folder: &Path) -> Result<()> {
     for server in servers {
         let name = server.name().to_owned();
@@ -247,7 +247,7 @@ async fn mesh(world: &World, ctl: &Ctl, connection: &[(&str, &str)]) -> Result<(
 
 /// The first node continues alone, and the playbook brings the others back.
 async fn rejoin(world: &World, ctl: &Ctl) -> Result<()> {
-    // A machine has a PID namespace of its own.
+    // Each machine has its own PID namespace.
     let stop = "pids=$(pgrep --exact ballastd); kill -KILL $pids";
     for machine in &world.machines[1..] {
         machine.run(stop).await?;

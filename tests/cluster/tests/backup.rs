@@ -1,4 +1,4 @@
-//! A cluster that is lost altogether, and the one that is made in its place from a backup.
+//! Backups: restoring a lost cluster's configuration to a new cluster, and automatic backups.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -11,11 +11,11 @@ use ballast_test_support::{Cluster, Lab, TestCa, process, wait_for};
 use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(30);
-/// A pair of keys of age.
+/// An age key pair.
 const IDENTITY: &str = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33";
 const RECIPIENT: &str = "age1t7rxyev2z3rw82stdlrrepyc39nvn86l5078zqkf5uasdy86jp6svpy7pa";
 
-/// The fingerprints of the certificates that clients of the first node get.
+/// The fingerprints of the certificates that the first node serves on `port`.
 async fn served(cluster: &Cluster, port: u16) -> Result<Vec<String>> {
     let url = format!("https://{}", cluster.nodes[0].host().socket(port));
     Ok(observe_fingerprints(&url).await?)
@@ -97,7 +97,7 @@ async fn a_node_backs_up_by_itself_and_before_an_upgrade_and_anybody_with_the_ke
         ensure!(shown.contains("cluster demo"), "{shown}");
     }
 
-    // People open it without us, too.
+    // The backup can also be decrypted without Ballast.
     let mut age = Command::new("age");
     age.args(["--decrypt", "--identity"]).arg(&identity).arg(&found[0]);
     let opened = process::run(age, LIMIT).await.context("age (Debian package age)")?;

@@ -1,6 +1,6 @@
-//! Whatever the API is asked, it answers as its OpenAPI document says, and never with an error of its own.
+//! Every API response conforms to the OpenAPI document, and none is a server error.
 //!
-//! schemathesis makes the requests up from that document, right and wrong ones.
+//! schemathesis generates both valid and invalid requests from that document.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use ballast_test_support::{Cluster, Lab, process, programs};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(280);
-/// Requests that are made up for each operation.
+/// Number of requests generated for each operation.
 const REQUEST_COUNT: &str = "5";
 const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_conformance,\
                       response_headers_conformance,response_schema_conformance";
-/// They answer for as long as somebody listens.
+/// Streaming endpoints, whose responses continue until the client disconnects.
 const STREAMS: [&str; 2] = ["/api/v1/events", "/api/v1/tail"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_answer_is_as_documented() -> Result<()> {
-    // Members and providers of keys get made-up addresses: from a lab's hosts nothing reaches them.
+    // Members and key providers get random addresses. The lab's namespaces keep traffic from reaching them.
     let lab = Lab::namespaces()?;
     let cluster = Cluster::one_node(&lab).await?;
     let client = cluster.client();
@@ -36,7 +36,7 @@ async fn every_answer_is_as_documented() -> Result<()> {
     command.arg("run").arg(&file).current_dir(&folder);
     command.args(["--url", &format!("https://{}", cluster.nodes[0].api())]);
     command.args(["--header", &format!("Authorization: Bearer {bearer}"), "--tls-verify", "false"]);
-    // The other phases go through every limit of every field, which takes many minutes.
+    // The other phases test every boundary of every field, which takes many minutes.
     command.args(["--phases", "fuzzing", "--max-examples", REQUEST_COUNT]);
     command.args(["--checks", CHECKS, "--warnings", "off", "--no-color", "--no-shrink"]);
     command.args(["--generation-deterministic", "--suppress-health-check", "all"]);
@@ -44,7 +44,7 @@ async fn every_answer_is_as_documented() -> Result<()> {
     for path in STREAMS {
         command.args(["--exclude-path", path]);
     }
-    // The session is needed until the end, and so is the authority that this client trusts.
+    // The session and the CA that this client trusts must stay valid until the end.
     for operation in ["log_out", "change_cluster_keys"] {
         command.args(["--exclude-operation-id", operation]);
     }
@@ -54,7 +54,7 @@ async fn every_answer_is_as_documented() -> Result<()> {
     client.ready().await.context("it does not serve any more")
 }
 
-/// Takes the parameter out with which writes wait for what made-up resources may never do.
+/// Removes the `wait` parameter, because a write would wait for generated resources that may never be applied.
 fn leave_out_waiting(document: &mut Value) {
     let paths = document["paths"].as_object_mut().into_iter().flat_map(|paths| paths.values_mut());
     let operations = paths.filter_map(Value::as_object_mut).flat_map(|path| path.values_mut());

@@ -1,4 +1,4 @@
-//! The way back on a real cluster: what was deleted serves again, and every node tells the same story.
+//! Rollback on a real cluster: deleted resources serve traffic again, and all nodes have the same audit trail.
 
 use std::time::Duration;
 

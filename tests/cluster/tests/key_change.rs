@@ -1,4 +1,4 @@
-//! The cluster's keys are changed while three real nodes serve: each hands over to a new process three times.
+//! Rotates the cluster's keys while three real nodes serve traffic. Each node hands over to a new process three times.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ async fn all_nodes_take_up_new_keys_and_no_request_is_lost() -> Result<()> {
     let host = cluster.nodes[0].host().clone();
     let (port, authority, ca) = (host.free_port()?, TestCa::new()?, lab.dir().join("ca.pem"));
     authority.write_pem(&ca)?;
-    // Its key is sealed anew, and each new process has to open it.
+    // The private key is re-encrypted during the rotation, and each new process must be able to decrypt it.
     let certificate = authority.issue(&[&host.ip().to_string()])?;
     let member = json!({ "address": origin.http().ip(), "port": origin.http().port() });
     let declaration = json!({
@@ -41,7 +41,7 @@ async fn all_nodes_take_up_new_keys_and_no_request_is_lost() -> Result<()> {
     let load = Load::start(&lab.host("client", 31)?, &options).await?;
 
     let before = cluster.client().change_cluster_keys().await?;
-    // Neither the authority nor sessions last.
+    // The rotation replaces the CA and invalidates all sessions.
     let watcher = cluster.nodes[0].client(Trust::Insecure)?;
     let password = cluster.password().to_owned();
     let after = wait_for_some("the new keys", LIMIT, async || {

@@ -1,8 +1,8 @@
-//! SIGKILL of processes that hold a store, again and again: nothing that was acknowledged is lost. `kill.rs` does the
-//! same to whole nodes, which take much longer to start.
+//! Repeatedly kills store processes with SIGKILL, and checks that no acknowledged write is lost. `kill.rs` does the
+//! same with full nodes, which take much longer to start.
 //!
-//! Forty rounds, or `BALLAST_STORE_KILL_ROUNDS`, spread over clusters that run at the same time: most of a round is
-//! waiting for a new leader.
+//! It runs forty rounds, or `BALLAST_STORE_KILL_ROUNDS`. They are spread over concurrent clusters, because most of a
+//! round is spent waiting for a new leader.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -22,18 +22,18 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
 const ROUND_COUNT: usize = 40;
-/// Clusters at the same time: one for so many rounds, within these bounds.
+/// One cluster runs for every this many rounds, within the bounds below.
 const ROUNDS_PER_CLUSTER: usize = 400;
 const CLUSTER_MIN_COUNT: usize = 4;
 const CLUSTER_MAX_COUNT: usize = 16;
 const NODE_COUNT: usize = 3;
-/// Rounds after which a long run says how far it is.
+/// A long run prints its progress after every this many rounds.
 const PROGRESS_ROUNDS: usize = 500;
-/// Writes that a store is told to make in a round, more than are waited for: some are under way when it is killed.
+/// Writes requested from each store per round. The test waits for fewer, so some are in flight when a store is killed.
 const ORDERED_COUNT: u32 = 6;
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What each node has written, by its name.
+/// The value that each node has written, by node name.
 type Values = BTreeMap<String, u64>;
 
 /// A node that is killed and started again.
@@ -77,18 +77,18 @@ async fn killed_stores_lose_no_acknowledged_write() -> Result<()> {
     Ok(())
 }
 
-/// Has all write, kills some in the middle of it, and starts them again: they must have all that was acknowledged.
+/// Starts writes on all nodes, kills some nodes midway, and restarts them. They must have every acknowledged write.
 async fn kill_some(nodes: &mut [Node], round: usize) -> Result<()> {
     for node in &mut *nodes {
         node.order(ORDERED_COUNT).await?;
     }
-    // Somewhere among the writes, elsewhere in each round.
+    // Kill after a different number of writes in each round.
     let waited = round % ORDERED_COUNT as usize;
     let witness = round % nodes.len();
     for _ in 0..waited {
         nodes[witness].next_write().await?;
     }
-    // Every choice of one, two or all of them.
+    // Cycle through every non-empty subset of the nodes.
     let chosen = round % ((1 << nodes.len()) - 1) + 1;
     let is_victim = |number: usize| chosen & (1 << number) != 0;
     for (number, node) in nodes.iter_mut().enumerate() {
@@ -112,7 +112,7 @@ async fn kill_some(nodes: &mut [Node], round: usize) -> Result<()> {
             }
         }
     }
-    // The others go on, so that their writes are told apart from those of the next round.
+    // Let the surviving nodes finish, so that their writes are not mistaken for those of the next round.
     for (number, node) in nodes.iter_mut().enumerate() {
         if !is_victim(number) {
             let left = ORDERED_COUNT as usize - if number == witness { waited } else { 0 };
@@ -145,7 +145,7 @@ impl Node {
         Ok(self.running()?.orders.write_all(format!("{count}\n").as_bytes()).await?)
     }
 
-    /// The next line that it says; none once it has ended.
+    /// Reads the next line of output. Returns `None` once the process has exited.
     async fn line(&mut self) -> Result<Option<String>> {
         let name = self.name.clone();
         let line = timeout(LIMIT, self.running()?.said.next_line()).await;
@@ -163,7 +163,7 @@ impl Node {
         Ok(())
     }
 
-    /// Kills it. What it had said by then was acknowledged.
+    /// Kills the process. Every write that it had printed by then counts as acknowledged.
     async fn kill(&mut self) -> Result<()> {
         self.running()?.child.kill().await?;
         while let Some(line) = self.line().await? {
@@ -173,7 +173,7 @@ impl Node {
         Ok(())
     }
 
-    /// What it says first: all that the cluster holds.
+    /// Reads the first line of output, which lists all values in the cluster.
     async fn first_words(&mut self) -> Result<Values> {
         let line = self.line().await?.context("it did not start")?;
         let words = line.strip_prefix("has").with_context(|| format!("it said {line:?}"))?;
@@ -184,7 +184,7 @@ impl Node {
     }
 }
 
-/// Three nodes that know each other, and run.
+/// Forms a cluster of three nodes and starts their processes.
 async fn form() -> Result<Vec<Node>> {
     let (mut nodes, mut stores) = (Vec::<Node>::new(), Vec::<Store>::new());
     for number in 0..NODE_COUNT {

@@ -1,4 +1,4 @@
-//! Nodes that change what they do, and one that leaves: on real processes, as operators have them do it.
+//! The node lifecycle with real processes and operator commands: changing roles, leaving and joining.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use ballast_tests_cluster::write_value;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What `ballastd leave` says on a node's machine.
+/// Runs `ballastd leave` on a node's host and returns its output.
 async fn leave(node: &Node) -> Result<String> {
     let mut command = node.host().command(programs::find("ballastd")?);
     command.args(["leave", "--yes", "--config"]).arg(node.config());
     Ok(String::from_utf8(process::run(command, LIMIT).await?.stdout)?)
 }
 
-/// Waits until a process has ended by itself; whether it did well.
+/// Waits until the process exits on its own, and returns whether it exited successfully.
 async fn ended(node: &mut Node) -> Result<bool> {
     wait_for("the process to end", LIMIT, async || !node.is_running()).await?;
     Ok(node.first_ended().context("it was not started")?.success())
@@ -33,7 +33,7 @@ async fn a_node_changes_its_role_and_leaves_without_losing_the_cluster_anything(
 
     for role in [NodeRole::Witness, NodeRole::Traffic] {
         client.set_node_role("node-2", role).await?;
-        // A service manager starts it again; nobody does here.
+        // In production the service manager restarts the node. Here the test has to.
         ensure!(!ended(&mut cluster.nodes[1]).await?, "it would not be started again");
         cluster.nodes[1].start()?;
         cluster.nodes[1].wait_ready(LIMIT).await?;
@@ -66,7 +66,7 @@ async fn join_exits_with_4_only_if_the_cluster_refuses() -> Result<()> {
     let lab = Lab::loopback()?;
     let cluster = Cluster::three_nodes(&lab).await?;
     let token = cluster.client_of(0).create_join_token(NodeRole::Traffic).await?.token;
-    // In a lab of its own, so that it does not share the real node-2's directory.
+    // Use a separate lab, so that it does not share the real node-2's directory.
     let other = Lab::loopback()?;
     let node = Node::prepare(&other.host("node-2", 14)?, NodeOptions::new(NodeRole::Traffic))?;
 
@@ -77,7 +77,7 @@ async fn join_exits_with_4_only_if_the_cluster_refuses() -> Result<()> {
         ensure!(taken.contains(expected), "{taken}");
     }
 
-    // This node is not running, so it is no usable peer.
+    // This node is not running, so it cannot be used as a peer.
     let failed = node.join(&token, node.cluster_address()).await;
     let failed = failed.err().context("it joined through itself")?.to_string();
     ensure!(failed.contains("exit status: 1") && !failed.contains("refuses:"), "{failed}");

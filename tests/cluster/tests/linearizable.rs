@@ -1,7 +1,7 @@
-//! Clients that read and write through all nodes at once see one configuration that takes a change at a time, while
-//! leaders are killed, paused and cut off.
+//! Concurrent reads and writes through all nodes are linearizable, even while leaders are killed, paused and
+//! partitioned.
 //!
-//! Each fault once, or for `BALLAST_LINEARIZABLE_S` seconds; `cargo xtask sweep` takes as long as it is told to.
+//! Each fault is injected once, or repeatedly for `BALLAST_LINEARIZABLE_S` seconds, which `cargo xtask sweep` sets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,15 +19,15 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 const CLIENT_COUNT: usize = 6;
-/// Registers, each a pool whose description is the value. Every other one is changed only by who has read it.
+/// Each register is a pool whose description holds the value. Every second one is changed with compare-and-swap.
 const REGISTER_COUNT: usize = 4;
-/// Values of the registers that anybody overwrites: few, so that most are written again.
+/// Number of distinct values for unconditional writes. It is small, so that most values are written repeatedly.
 const VALUE_COUNT: u64 = 4;
-/// Between two calls of a client, at least.
+/// Minimum interval between two calls of a client.
 const PACE: Duration = Duration::from_millis(5);
-/// After that a client gives up on an answer, and its change may take effect or not.
+/// Timeout of a call. A write that times out may or may not take effect.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
-/// Calls that must be answered while a fault lasts, and after it.
+/// Number of calls that must complete during a fault, and again after it.
 const CALLS_PER_FAULT: u64 = 60;
 
 #[derive(Clone, Copy, Debug)]
@@ -37,11 +37,11 @@ enum Fault {
     CutOff,
 }
 
-/// What the clients of a round share.
+/// State shared by the clients of a round.
 struct Round {
     clients: Vec<Client>,
     registers: Vec<(String, Recorder)>,
-    /// Makes values that are written once.
+    /// Generates unique values.
     next_value: AtomicU64,
     answered_count: AtomicU64,
     stop: AtomicBool,
@@ -66,7 +66,7 @@ async fn concurrent_reads_and_writes_fit_one_order_whatever_happens_to_leaders()
     Ok(())
 }
 
-/// Lets clients at new registers while each fault happens once, then looks for an order.
+/// Runs clients against new registers while each fault is injected once, then checks the history for linearizability.
 async fn run_round(lab: &Lab, cluster: &mut Cluster, number: u64) -> Result<()> {
     let clients: Vec<Client> =
         (0..cluster.nodes.len()).map(|node| cluster.client_of(node).clone()).collect();
@@ -84,7 +84,7 @@ async fn run_round(lab: &Lab, cluster: &mut Cluster, number: u64) -> Result<()> 
         tasks.spawn(Arc::clone(&round).run_client(client));
     }
     for fault in [Fault::Kill, Fault::Pause, Fault::CutOff] {
-        // Only hosts of their own have cables.
+        // Partitions require network namespaces.
         if matches!(fault, Fault::CutOff) && lab.kind() == lab::Kind::Loopback {
             continue;
         }
@@ -105,7 +105,7 @@ async fn run_round(lab: &Lab, cluster: &mut Cluster, number: u64) -> Result<()> 
     Ok(())
 }
 
-/// Lets a fault happen to the leader, and ends it once the others have gone on.
+/// Injects a fault into the leader, and ends it once the other nodes have made progress.
 async fn suffer(lab: &Lab, cluster: &mut Cluster, fault: Fault, round: &Round) -> Result<()> {
     let leader = cluster.leader().await?;
     match fault {
@@ -134,7 +134,7 @@ async fn suffer(lab: &Lab, cluster: &mut Cluster, fault: Fault, round: &Round) -
 }
 
 impl Round {
-    /// Waits until clients were answered often enough.
+    /// Waits until another [`CALLS_PER_FAULT`] calls have completed.
     async fn get_on(&self) -> Result<()> {
         let wanted = self.answered_count.load(Ordering::Relaxed) + CALLS_PER_FAULT;
         wait_for("clients to be answered", ELECTION_LIMIT, async || {
@@ -152,7 +152,7 @@ impl Round {
                 return;
             }
             let client = &self.clients[turn % self.clients.len()];
-            // Each client goes through all pairs of a node and a register.
+            // Each client cycles through all combinations of node and register.
             let register = turn / self.clients.len() % self.registers.len();
             let reads = (turn / 7).is_multiple_of(2);
             match (reads, register.is_multiple_of(2)) {
@@ -163,7 +163,7 @@ impl Round {
         }
     }
 
-    /// Reads a register; none where there was no answer, or nothing in it.
+    /// Reads a register. Returns `None` if the read fails or the register is empty.
     async fn read(&self, client: &Client, register: usize) -> Option<Resource<PoolSpec>> {
         let (name, recorder) = &self.registers[register];
         let begun = recorder.begin();
@@ -182,7 +182,7 @@ impl Round {
         self.write(client, register, value, &WriteOptions::new(), Action::Write(value)).await;
     }
 
-    /// Changes what was read, and only that, through another node; makes it where there is nothing.
+    /// Reads a register and does a compare-and-swap through another node. Creates it if the read finds nothing.
     async fn replace(&self, client: &Client, register: usize, turn: usize) {
         let new = self.next_value.fetch_add(1, Ordering::Relaxed);
         let seen = self.read(client, register).await;
@@ -216,7 +216,7 @@ impl Round {
             {
                 Action::Refuse(old)
             }
-            // Said to have changed nothing: if it has, a read finds a value that nobody wrote.
+            // This error means that nothing changed. If something did, a read returns a value that was never recorded.
             (Ok(Err(error)), _) if is_certainly_not_done(error) => return,
             _ => return recorder.unanswered(begun, action),
         };

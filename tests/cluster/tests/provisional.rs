@@ -1,4 +1,4 @@
-//! A change that cuts clients off is undone by itself, though its leader dies; one that was confirmed stays.
+//! Confirmed commits: an unconfirmed change is rolled back even if the leader dies, and a confirmed one stays.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 const SEEN_LIMIT: Duration = Duration::from_secs(30);
 
-/// The status line of an answer.
+/// Sends a request and returns the status line of the response.
 async fn status_line(address: SocketAddr) -> Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").await?;
@@ -27,7 +27,7 @@ async fn wait_served(address: SocketAddr) -> Result<()> {
     .await
 }
 
-/// Runs `ballastctl VERB -f FILE` for a declaration.
+/// Writes `declaration` to a file and runs `ballastctl VERB -f FILE`.
 async fn declare(
     cluster: &Cluster,
     verb: &str,
@@ -47,7 +47,7 @@ async fn change_that_cuts_clients_off_is_undone_unless_somebody_confirms_it() ->
     let mut cluster = Cluster::three_nodes(&lab).await?;
     let origin = Origin::start(&lab.host("one", 21)?).await?;
     let leader = cluster.leader().await?;
-    // Of the two traffic nodes one that stays.
+    // A traffic node that is not the leader, and so will not be killed.
     let other = usize::from(leader == 0);
     let host = cluster.nodes[other].host().clone();
     let (first, second) = (host.free_port()?, host.free_port()?);

@@ -1,4 +1,4 @@
-//! A node that has little: file descriptors that traffic leaves to what the node is managed by, and memory that is given back.
+//! Resource limits: traffic leaves enough file descriptors for the control plane, and unused memory is released.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ async fn neither_ports_nor_clients_take_the_descriptors_that_changes_need() -> R
     })
     .await?;
 
-    // Clients who say nothing, on a port that is open.
+    // Open idle connections to a port that is listening.
     let address = cluster.nodes[0].host().socket(u16::try_from(FIRST_PORT)?);
     let mut clients = Vec::new();
     for _ in 0..DESCRIPTOR_COUNT {
@@ -75,14 +75,14 @@ async fn memory_of_a_large_configuration_is_given_back() -> Result<()> {
     let nothing = json!({ "pools": [{ "name": "last", "spec": {} }] });
     let prune = PlanOptions { prune: true, ..PlanOptions::default() };
     cluster.client().apply(&nothing, &prune, &WriteOptions::new()).await?;
-    // What stays is the last change, which can be undone.
+    // The last change stays in memory, so that it can be undone.
     wait_for("memory to be given back", LIMIT * 3, async || {
         resident_kib(pid).is_ok_and(|now| now < before + (full - before) / 2)
     })
     .await
 }
 
-/// What the kernel has in memory for a process.
+/// The resident set size of a process.
 fn resident_kib(pid: u32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

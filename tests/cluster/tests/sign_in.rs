@@ -1,4 +1,4 @@
-//! People of identity providers sign in: a real node, OpenLDAP's server, and a provider of OpenID Connect.
+//! Single sign-on with a real node, an OpenLDAP server and an OpenID Connect provider.
 
 use std::process::Command;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 const READY_LIMIT: Duration = Duration::from_secs(20);
 
-/// The provider `corp`: the directory at `server`, where `lb-admins` are administrators.
+/// The provider `corp`: the LDAP directory at `server`, in which members of `lb-admins` are administrators.
 fn corp(server: String, authority: &TestCa) -> Draft<IdentityProviderSpec> {
     let ldap = LdapSettings {
         ca_pem: Some(authority.pem().to_owned()),
@@ -47,7 +47,7 @@ async fn people_of_a_directory_sign_in_and_a_dead_one_locks_nobody_out() -> Resu
     let (admin, options) = (cluster.client(), WriteOptions::new());
     let visitor = || cluster.nodes[0].client(Trust::Insecure);
 
-    // StartTLS first, then TLS from the start.
+    // Test StartTLS first, and LDAPS below.
     admin.put(&corp(format!("ldap://{}", directory.plain), &authority), &options).await?;
     let whom = |password: &str| ProviderTestRequest {
         username: Some("ann".to_owned()),
@@ -84,7 +84,7 @@ async fn people_of_a_directory_sign_in_and_a_dead_one_locks_nobody_out() -> Resu
     ensure!(ann.session().await?.user == "ann@corp", "the session holds");
     for (name, password, expected) in [
         ("ann@corp", "wrong", "credentials_invalid"),
-        // To bind without a password succeeds as nobody.
+        // A bind without a password would succeed as an anonymous bind.
         ("ann", "", "credentials_invalid"),
         ("*", "ann-secret", "credentials_invalid"),
         ("nobody", "x", "credentials_invalid"),
@@ -94,7 +94,7 @@ async fn people_of_a_directory_sign_in_and_a_dead_one_locks_nobody_out() -> Resu
         ensure!(refused == expected, "{name:?} {password:?}: {refused}");
     }
 
-    // The same again changes nothing; a change ends the sessions.
+    // Writing the same provider again keeps its sessions. Changing it ends them.
     admin.put(&written, &options).await?;
     ann.session().await?;
     let mut disabled = written.clone();
@@ -111,7 +111,7 @@ async fn people_of_a_directory_sign_in_and_a_dead_one_locks_nobody_out() -> Resu
     Ok(())
 }
 
-/// What curl prints for these arguments; it keeps cookies in the lab's folder, as a browser does.
+/// Runs curl and returns its output. Like a browser, it keeps cookies, in the lab's directory.
 fn curl(lab: &Lab, arguments: &[&str]) -> Result<String> {
     let jar = lab.dir().join("cookies");
     let mut command = Command::new("curl");
@@ -122,7 +122,7 @@ fn curl(lab: &Lab, arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Where an answer sends the browser.
+/// Sends a request and returns the URL that the response redirects to.
 fn sent_to(lab: &Lab, arguments: &[&str]) -> Result<String> {
     let printed: &[&str] = &["--output", "/dev/null", "--write-out", "%{redirect_url}"];
     let url = curl(lab, &[printed, arguments].concat())?;

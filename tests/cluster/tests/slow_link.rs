@@ -1,4 +1,4 @@
-//! A slow or congested link costs the cluster neither its leader nor a write.
+//! A slow or congested link causes neither a leader election nor a failed write.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::Ipv6Addr;
@@ -12,11 +12,11 @@ use ballast_tests_cluster::write_value;
 use serde_json::json;
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// What the leader may send. Both others get 400 kB over it, which takes three times as long as an election waits.
+/// Limits the leader's bandwidth. Sending 400 kB to both followers takes three times the election timeout.
 const SHAPING: &str = "qdisc add dev eth0 root tbf rate 1500kbit burst 16kb latency 200ms";
 const NETWORK_COUNT: u32 = 10_000;
 
-/// A network that is unlike all others, so that their list can't be compressed.
+/// A pseudorandom network, so that the list of networks cannot be compressed.
 fn network(number: u32) -> String {
     let half = |half: u8| {
         let mut hasher = DefaultHasher::new();

@@ -1,4 +1,4 @@
-//! Every suite that runs a cluster, in one program: linked one by one they take minutes.
+//! All cluster test suites, in one binary, because linking them separately takes minutes.
 
 mod acme;
 mod ansible;

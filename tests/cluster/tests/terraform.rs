@@ -1,7 +1,7 @@
-//! The configuration that the guide gives for Terraform, against a real node.
+//! Tests the manual's Terraform configuration against a real node.
 //!
-//! Terraform's provider is played here: it sends the same requests in the same order, and compares what it reads as the
-//! provider does: field by field of what is declared, with lists entry by entry where they are as long.
+//! The test emulates the Terraform provider. It sends the same requests in the same order, and detects drift the same
+//! way: it compares only the declared fields, and compares lists element by element if they have the same length.
 
 use anyhow::{Context as _, Result, ensure};
 use ballast_client::{Client, Method, Request};
@@ -19,11 +19,11 @@ const API: &str = "/api/v1";
 struct Declared {
     path: String,
     body: Value,
-    /// What is sent and not kept: `ephemeral_body`.
+    /// `ephemeral_body`, which is sent but not stored in the Terraform state.
     secrets: Value,
 }
 
-/// Reads the configuration as Terraform does: resources know what was declared above them.
+/// Evaluates the configuration as Terraform does. A resource can refer to those declared above it.
 fn read(variables: &Value) -> Result<Vec<Declared>> {
     let mut context = Context::new();
     context.declare_var("var", hcl::to_value(variables)?);
@@ -54,7 +54,7 @@ fn read(variables: &Value) -> Result<Vec<Declared>> {
     Ok(all)
 }
 
-/// Of what the API answers, what is declared.
+/// Reduces an API response to the declared fields.
 fn of_declared(declared: &Value, answer: &Value) -> Value {
     match (declared, answer) {
         (Value::Object(declared), Value::Object(answer)) => {
@@ -70,7 +70,7 @@ fn of_declared(declared: &Value, answer: &Value) -> Value {
     }
 }
 
-/// RFC 7396 for objects, as `ephemeral_body` is merged into what is sent.
+/// Merges objects as in RFC 7396, which is how `ephemeral_body` is merged into the request body.
 fn merge(target: &mut Value, more: &Value) {
     for (name, value) in more.as_object().into_iter().flatten() {
         match value {
@@ -85,7 +85,7 @@ fn request(method: Method, path: &str) -> Request {
 }
 
 impl Declared {
-    /// What is there; none where it was deleted.
+    /// Reads the resource. Returns `None` if it does not exist.
     async fn found(&self, client: &Client) -> Result<Option<Value>> {
         match client.send(&request(Method::GET, &self.path)).await {
             Ok(answer) => Ok(Some(answer.json()?)),
@@ -128,7 +128,7 @@ async fn the_documented_configuration_is_applied_without_drift_and_taken_back() 
     let variables = json!({
         "token": "", "certificate": certificate.chain_pem, "private_key": certificate.key_pem });
     let mut all = read(&variables)?;
-    // 443 may be taken on the machine of the test.
+    // Port 443 may be in use on the test machine.
     all[2].body["spec"]["ports"] = json!([cluster.nodes[0].host().free_port()?]);
     let [pool, certificate, server] = &all[..] else { anyhow::bail!("not three: {all:?}") };
 
@@ -140,7 +140,7 @@ async fn the_documented_configuration_is_applied_without_drift_and_taken_back() 
         ensure!(declared.is_as_declared(client).await?, "{} drifts by itself", declared.path);
     }
 
-    // What operators do to members is no drift, and an update leaves it.
+    // Disabling a member is not drift, and an update leaves the member disabled.
     let member = format!("{}/members/10.0.0.21:8080/disable", pool.path);
     client.send(&request(Method::POST, &member)).await?;
     ensure!(pool.is_as_declared(client).await?, "a disabled member is drift");
@@ -153,7 +153,7 @@ async fn the_documented_configuration_is_applied_without_drift_and_taken_back() 
         serde_json::from_value(larger.found(client).await?.context("the pool")?)?;
     ensure!(stored.spec.members[0].admin_state == AdminState::Disabled, "{stored:?}");
 
-    // What others change is drift, and applying takes it back. Secrets are only sent when they change.
+    // Changes by others are drift, and applying reverts them. Secrets are only sent when they change.
     ensure!(!pool.is_as_declared(client).await?, "one member more is no drift");
     pool.put(client, false).await?;
     certificate.put(client, false).await?;
@@ -161,7 +161,7 @@ async fn the_documented_configuration_is_applied_without_drift_and_taken_back() 
     ensure!(!server.is_as_declared(client).await?, "what was deleted is no drift");
     let revision = server.put(client, true).await?;
 
-    // After an import the provider holds every field, and sends what is declared: nothing changes by that.
+    // After an import, the provider's state has every field. It sends only the declared ones, which changes nothing.
     ensure!(server.put(client, false).await? == revision, "the same again is a change");
     for declared in all.iter().rev() {
         declared.delete(client).await?;

@@ -1,5 +1,5 @@
-//! A service whose packets the nodes' kernels forward: members see the client itself, and connections outlive the node
-//! that owns their address.
+//! A virtual server with kernel forwarding: members see the client's address, and connections survive the loss of the
+//! node that owns the floating address.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -12,23 +12,24 @@ use crate::configuration;
 use crate::script::CONNECTIONS;
 use crate::stage::{Stage, note};
 
-/// Where it is served, and its name, in `docs/examples/demo-packets.json`.
+/// The virtual server's port and name in `docs/examples/demo-packets.json`.
 const PORT: u16 = 8_000;
 const NAME: &str = "shop-packets";
 
-/// Requests per second over all connections: as people ask, with pauses.
+/// Requests per second across all connections. Like real users, the clients pause between requests.
 const RATE: f64 = 160.0;
 
-/// Requests after which every client has asked a few times.
+/// Enough requests for every client to have sent several.
 const SOME_REQUESTS: u64 = 5 * CONNECTIONS as u64;
 
-/// Longest time for a kernel to begin.
+/// Timeout for the kernel to start forwarding.
 const FORWARD_LIMIT: Duration = Duration::from_secs(5);
 
-/// Longest time for all to be answered: clients that miss an answer ask for it again less and less often.
+/// Timeout for all responses. It is long because clients retransmit with exponential backoff.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
-/// Declares it at `address`, and has clients connect that stay. None where this machine's kernel does not forward.
+/// Creates the virtual server at `address` and opens persistent connections to it. Returns `None` if kernel forwarding
+/// is unavailable on this machine.
 pub(crate) async fn begin(
     topology: &Topology,
     address: IpAddr,
@@ -40,7 +41,7 @@ pub(crate) async fn begin(
     client.compute_checksums()?;
     for origin in &topology.origins {
         origin.host().compute_checksums()?;
-        // Members answer through the node; here clients are on their own network, and would be answered directly.
+        // Responses must pass through the node. The client is on the members' network, so that takes a route.
         origin.host().route(&client.ip().to_string(), address)?;
     }
     configuration::forward(topology, stage).await?;
@@ -70,7 +71,7 @@ pub(crate) async fn begin(
     Ok(Some(load))
 }
 
-/// Why a node's kernel does not serve it.
+/// The reason why a node's kernel is not serving the virtual server, or `None` if it is.
 fn why_not(kernel: &KernelStatus) -> Option<String> {
     let mut servers = kernel.virtual_servers.iter();
     let server = servers.find(|server| server.name == NAME);
@@ -81,7 +82,7 @@ fn why_not(kernel: &KernelStatus) -> Option<String> {
     Some(reason.or_else(|| kernel.problem.clone()).unwrap_or_else(|| "no reason given".to_owned()))
 }
 
-/// Whom members take for their client.
+/// The client address that members see.
 async fn seen_by_members(topology: &Topology, shop: SocketAddr) -> Result<String> {
     let mut curl = topology.client.command("curl");
     curl.args(["--silent", "--show-error", "--fail", "--max-time", "10"]);
@@ -92,7 +93,7 @@ async fn seen_by_members(topology: &Topology, shop: SocketAddr) -> Result<String
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Tells whether every client still has its first connection, and an answer to everything.
+/// Reports whether every client still has its original connection and has received every response.
 pub(crate) async fn expect_all_there(
     load: Option<&mut Load>,
     when: &str,

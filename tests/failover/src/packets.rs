@@ -1,14 +1,14 @@
-//! Virtual servers whose packets the kernel forwards, in front of hosts that are set up as the manual says.
+//! Fixtures for virtual servers with kernel forwarding, in front of members that are set up as the manual describes.
 //!
 //! ```text
 //! client .31 ──► .100  nat; also the members' gateway to clients       ──► members .21 and up, port 7000
-//!                .101  dr and tunnel; also on each member's loopback   ──► members, at the port that clients came to
-//!                .102  whom members see where they are not to see clients
-//!                .103  free
+//!                .101  dr and tunnel; also on each member's loopback   ──► members, on the port that clients used
+//!                .102  the source address that members see with SNAT
+//!                .103  unused
 //! ```
 //!
-//! Invariant: who carried a packet is read from what members and clients saw of each other; the node's own counts are
-//! compared with that, never believed.
+//! Invariant: tests infer how a packet was forwarded from the addresses that members and clients saw. The node's own
+//! counters are checked against that, and never trusted on their own.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -31,53 +31,53 @@ use ballast_test_support::{
 
 use crate::{LIMIT, RETURN_LIMIT, VRID, World};
 
-/// Where virtual addresses end.
+/// Last octet of the virtual address for mode `nat`, which is also the members' gateway.
 pub const GATEWAY: u8 = 100;
-/// The one of members that answer clients themselves.
+/// Last octet of the virtual address for direct server return.
 pub const DIRECT: u8 = 101;
-/// The one that members see instead of clients.
+/// Last octet of the source NAT address, which members see instead of the client's.
 pub const SOURCE: u8 = 102;
-/// One more.
+/// Last octet of a spare virtual address.
 pub const FREE: u8 = 103;
 
-/// Where members exchange bytes at their own addresses.
+/// The port on which exchange members listen at their own addresses.
 pub const MEMBER_PORT: u16 = 7_000;
-/// Where they do at [`DIRECT`], and besides at their own addresses.
+/// The ports on which they listen at [`DIRECT`], and also at their own addresses.
 pub const DIRECT_PORTS: [u16; 5] = [7_001, 7_002, 7_003, 7_004, 7_005];
 
-/// The group of the virtual addresses.
+/// The traffic group of the virtual addresses.
 pub const GROUP: &str = "floating";
 
-/// Longest time for the nodes to load the kernel's program: seconds of CPU time each.
+/// Timeout for the nodes to load the XDP program, which takes each of them seconds of CPU time.
 const LOAD_LIMIT: Duration = Duration::from_secs(120);
 
-/// What the manual says of these modes.
+/// The manual's page on the kernel modes.
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/packets.md");
-/// The addresses of the virtual server in its examples.
+/// The virtual server addresses in that page's examples.
 const MANUAL_ADDRESSES: [&str; 2] = ["192.0.2.10", "2001:db8::10"];
 
-/// Nodes that forward packets in their kernel, members and clients.
+/// A lab with members, clients, and nodes that use kernel forwarding.
 #[derive(Debug)]
 pub struct PacketWorld {
-    /// One for each origin: members that compare what they get, and say whom they see.
+    /// One for each origin. They verify the data that they receive, and report the client address that they see.
     pub members: Vec<ExchangeMember>,
-    /// Last: what runs in it ends first.
+    /// The lab and its cluster. Declared last, so that the processes in it are dropped first.
     pub world: World,
 }
 
 impl PacketWorld {
-    /// Starts it with one node and three members.
+    /// Starts a lab with one node and three members.
     ///
     /// # Errors
-    /// When something does not start.
+    /// If a process fails to start.
     pub async fn of_one_node(driver: KernelDriver) -> Result<Self> {
         Self::start(&[("node-1", NodeRole::Traffic)], driver, TrafficGroupSpec::new(VRID, [])).await
     }
 
-    /// Starts it with three members, these nodes, and a group with these settings; its addresses are added.
+    /// Starts a lab with three members, these nodes, and the traffic group `group`, to which it adds the addresses.
     ///
     /// # Errors
-    /// When something does not start.
+    /// If a process fails to start.
     pub async fn start(
         nodes: &[(&str, NodeRole)],
         driver: KernelDriver,
@@ -104,7 +104,7 @@ impl PacketWorld {
         Ok(packets)
     }
 
-    /// `members` has every member by IPv4 and by IPv6, `members-v4` and `members-v6` by one of them.
+    /// Creates the pools `members-v4` and `members-v6`, and `members`, which has every member with both addresses.
     async fn declare_pools(&self) -> Result<()> {
         let wait = WriteOptions::new().wait_applied();
         let pools: [(&str, &[&str]); 3] =
@@ -125,10 +125,10 @@ impl PacketWorld {
         Ok(())
     }
 
-    /// Declares the pool `shop`: the origins' web servers, `shop-1` and so on, which are looked at all the time.
+    /// Creates the pool `shop` with a TCP monitor. Its members are the origins' web servers, `shop-1` and so on.
     ///
     /// # Errors
-    /// When it is refused, or a member is not found well.
+    /// If the write is rejected, or a member does not come up.
     pub async fn declare_shop(&self) -> Result<()> {
         let (client, wait) = (self.world.cluster.client(), WriteOptions::new().wait_applied());
         let mut monitor = MonitorSpec::new(MonitorKind::Tcp);
@@ -145,16 +145,16 @@ impl PacketWorld {
         self.world.cluster.wait_for_health(&["shop-1", "shop-2", "shop-3"], Health::Up, LIMIT).await
     }
 
-    /// A virtual server in front of the pool `shop`, whose members are reached by IPv4 alone.
+    /// A virtual server for the pool `shop`, whose members have only IPv4 addresses.
     pub fn shop(&self, mode: Mode, last: u8, port: u16) -> VirtualServerSpec {
         let listen = (self.world.address(last), port).into();
         VirtualServerSpec { mode, ..VirtualServerSpec::new(Protocol::Tcp, listen, "shop") }
     }
 
-    /// So many clients that stay connected, each asking five times a second.
+    /// Starts `clients` clients with persistent connections, each sending five requests per second.
     ///
     /// # Errors
-    /// When they can't be started.
+    /// If the load generator cannot be started.
     pub async fn stay(&self, mode: Mode, shop: SocketAddr, clients: u16) -> Result<Load> {
         let options = LoadOptions {
             connections: clients,
@@ -164,10 +164,10 @@ impl PacketWorld {
         Load::start(self.client_of(mode), &options).await
     }
 
-    /// Clients that begin a connection for each request, a hundred a second.
+    /// Starts clients that open a new connection for each request, at 100 requests per second.
     ///
     /// # Errors
-    /// When they can't be started.
+    /// If the load generator cannot be started.
     pub async fn come_and_go(&self, mode: Mode, shop: SocketAddr) -> Result<Load> {
         let options = LoadOptions {
             rate: Some(100.0),
@@ -177,10 +177,10 @@ impl PacketWorld {
         Load::start(self.client_of(mode), &options).await
     }
 
-    /// Whom a member of the pool `shop` takes for its client.
+    /// The client address that a member of the pool `shop` sees.
     ///
     /// # Errors
-    /// When none answers.
+    /// If no member responds.
     pub async fn seen_by_shop(&self, mode: Mode, shop: SocketAddr) -> Result<IpAddr> {
         let mut curl = self.client_of(mode).command("curl");
         curl.args(["--silent", "--show-error", "--fail", "--max-time", "5"]);
@@ -191,10 +191,10 @@ impl PacketWorld {
         seen.parse().with_context(|| format!("{seen:?} is no address"))
     }
 
-    /// The virtual address that ends in `last`, IPv4 and IPv6.
+    /// The IPv4 and IPv6 virtual addresses that end in `last`.
     ///
     /// # Errors
-    /// Never for the numbers that tests use.
+    /// Never for the values that the tests use.
     pub fn addresses(&self, last: u8) -> Result<[IpAddr; 2]> {
         addresses(&self.world, last)
     }
@@ -202,7 +202,7 @@ impl PacketWorld {
     /// A virtual server at the addresses that end in `last`.
     ///
     /// # Errors
-    /// Never for the numbers that tests use.
+    /// Never for the values that the tests use.
     pub fn server(
         &self,
         mode: Mode,
@@ -212,15 +212,15 @@ impl PacketWorld {
     ) -> Result<VirtualServerSpec> {
         let addresses = self.addresses(last)?;
         let spec = VirtualServerSpec::new(protocol, (addresses[0], port).into(), pool);
-        // Members that answer directly are reached at the port that clients come to, whatever is declared of them.
+        // With direct server return, members are reached on the virtual server's port, whatever their configured port.
         let translate_port = !mode.answers_directly();
         Ok(VirtualServerSpec { mode, addresses: addresses.to_vec(), translate_port, ..spec })
     }
 
-    /// Declares a virtual server, and waits until the kernel of every traffic node serves it.
+    /// Creates or updates a virtual server, and waits until the kernel of every traffic node serves it.
     ///
     /// # Errors
-    /// When it is refused, or somebody else serves it.
+    /// If the write is rejected, or the virtual server is not served by the kernel.
     pub async fn declare(&self, name: &str, spec: VirtualServerSpec) -> Result<()> {
         let wait = WriteOptions::new().wait_applied();
         let (draft, client) = (Draft::new(name, spec), self.world.cluster.client());
@@ -229,10 +229,10 @@ impl PacketWorld {
         self.wait_until_served_by(name, ServedBy::Kernel).await.map(drop)
     }
 
-    /// Waits until every traffic node says that these serve a virtual server; returns what the last one says of it.
+    /// Waits until every traffic node reports that a virtual server is served by `by`. Returns the last node's report.
     ///
     /// # Errors
-    /// When one does not in time.
+    /// On timeout.
     pub async fn wait_until_served_by(
         &self,
         name: &str,
@@ -255,30 +255,30 @@ impl PacketWorld {
         last.pop().flatten().context("a traffic node runs")
     }
 
-    /// What a node's kernel does.
+    /// The status of a node's kernel data plane.
     ///
     /// # Errors
-    /// When the node does not answer, or its kernel has nothing to do.
+    /// If the node does not respond, or does not use kernel forwarding.
     pub async fn kernel_status(&self, node: usize) -> Result<KernelStatus> {
         let status = self.world.cluster.client_of(node).node_status().await?;
         status.kernel.context("the node tells nothing of its kernel")
     }
 
-    /// What a node's kernel does for a virtual server.
+    /// The kernel forwarding status of a virtual server on a node.
     ///
     /// # Errors
-    /// As [`PacketWorld::kernel_status`], or when it does not know it.
+    /// As for [`PacketWorld::kernel_status`], or if the status does not list the virtual server.
     pub async fn server_status(&self, node: usize, name: &str) -> Result<KernelVirtualServer> {
         let servers = self.kernel_status(node).await?.virtual_servers;
         let found = servers.into_iter().find(|server| server.name == name);
         found.with_context(|| format!("the kernel does not know {name}"))
     }
 
-    /// Waits until a node tells that it has dropped packets of a virtual server for a reason: it adds them up a few times
-    /// a second.
+    /// Waits until a node reports that it has dropped packets of a virtual server for `reason`. Nodes aggregate their
+    /// counters a few times per second.
     ///
     /// # Errors
-    /// When it does not.
+    /// On timeout.
     pub async fn expect_drops(&self, node: usize, name: &str, reason: &str) -> Result<()> {
         let mut last = None;
         let waited = wait_for("packets to be dropped", LIMIT, async || {
@@ -288,15 +288,15 @@ impl PacketWorld {
         waited.await.with_context(|| format!("{reason}: {last:?}"))
     }
 
-    /// Where clients of a mode are: members reach `client` through the node alone, and `observer` directly.
+    /// The client host for a mode. Members reach `client` only through the node, and `observer` directly.
     pub fn client_of(&self, mode: Mode) -> &Host {
         if mode.answers_directly() { &self.world.observer } else { &self.world.client }
     }
 
-    /// Exchanges bytes as a client of that mode.
+    /// Runs an exchange from the client host for `mode`.
     ///
     /// # Errors
-    /// When anything is lost, or not as it was sent.
+    /// If any data is lost or corrupted.
     pub async fn exchange(&self, mode: Mode, options: &ExchangeOptions) -> Result<ExchangeReport> {
         let what = if options.udp { "UDP" } else { "TCP" };
         let report = exchange(self.client_of(mode), options).await;
@@ -304,12 +304,14 @@ impl PacketWorld {
     }
 }
 
-/// Repeats an idempotent write, which returns the nodes that have not applied it, until all have. The first virtual server
-/// in the kernel loads the XDP program, which on a busy machine takes longer than a write waits. A node also reports an error
-/// while its VRRP thread or its lease renewal is late, whatever was written. A refusal is reported again on every repetition.
+/// Repeats an idempotent write until all nodes have applied it. `write` returns the nodes that have not.
+///
+/// The first virtual server in the kernel loads the XDP program, which on a busy machine takes longer than a write
+/// waits. A node also reports an error while its VRRP thread or its lease renewal is late, whatever was written.
+/// Retries do not hide a rejection, because it is reported again each time.
 ///
 /// # Errors
-/// When the write fails, or a node does not apply it in time.
+/// If the write fails, or a node does not apply it in time.
 pub async fn write_until_applied(
     cluster: &Cluster,
     write: impl AsyncFn() -> Result<Vec<String>>,
@@ -332,11 +334,11 @@ pub async fn write_until_applied(
     Ok(())
 }
 
-/// Has so many clients go on for a while: fails unless every one of them is answered, over the connection that it has
-/// had from the beginning.
+/// Waits for more requests from `clients` persistent clients, and checks that none has failed and that every client is
+/// still on its original connection.
 ///
 /// # Errors
-/// With the report.
+/// If a request failed or a connection was lost. The error contains the load report.
 pub async fn go_on(load: &mut Load, clients: u16) -> Result<LoadReport> {
     let report = load.wait_for_calm(3 * u64::from(clients), RETURN_LIMIT).await?;
     let is_lossless = report.failed_count() == 0 && report.closed_between_requests == 0;
@@ -353,10 +355,10 @@ fn own_addresses(host: &Host) -> Result<[IpAddr; 2]> {
     Ok([host.ip().into(), ipv6.into()])
 }
 
-/// Makes a host what members of every mode must be, and starts one there.
+/// Configures a host as a member for all modes, and starts an exchange member on it.
 async fn set_up(world: &World, host: &Host) -> Result<ExchangeMember> {
     host.compute_checksums()?;
-    // Clients are on the members' own network here: nothing but a route leads answers through the node.
+    // The client is on the members' network, so responses pass through the node only with an explicit route.
     let client = own_addresses(&world.client)?;
     for (client, gateway) in client.into_iter().zip(addresses(world, GATEWAY)?) {
         host.route(&client.to_string(), gateway)?;
@@ -370,13 +372,13 @@ async fn set_up(world: &World, host: &Host) -> Result<ExchangeMember> {
     ExchangeMember::start(host, &listen).await
 }
 
-/// Runs the manual's commands for members of `dr` as they stand there, for these addresses.
+/// Runs the manual's setup commands for `dr` members, with these addresses in place of the example ones.
 async fn follow_manual(host: &Host, virtual_addresses: [IpAddr; 2]) -> Result<()> {
     let manual = fs::read_to_string(Path::new(MANUAL)).context(MANUAL)?;
     let blocks = manual.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut commands = blocks.filter(|block| block.contains("arp_ignore"));
     let mut text = commands.next().context("no commands with arp_ignore")?.to_owned();
-    // They run as root, in a namespace that shares its files with this machine.
+    // The commands run as root, in a namespace that shares this machine's file system.
     ensure!(!text.contains("/etc/"), "they would change this machine:\n{text}");
     for (example, address) in MANUAL_ADDRESSES.into_iter().zip(virtual_addresses) {
         ensure!(text.contains(example), "{example} is not in:\n{text}");

@@ -1,5 +1,5 @@
-//! Changes under load, where the kernel forwards packets: what is open goes on as it began, unless the change is
-//! about it, and what is new goes where it now should.
+//! Configuration changes under load with kernel forwarding. Existing connections continue unless the change targets
+//! them, and new connections follow the new configuration.
 
 use std::net::SocketAddr;
 
@@ -12,11 +12,11 @@ use ballast_tests_failover::LIMIT;
 use ballast_tests_failover::packets::{GATEWAY, PacketWorld, go_on, write_until_applied};
 use serde_json::json;
 
-/// Where the shop is, and the service that speaks in datagrams.
+/// Ports of the shop and of the UDP service.
 const SHOP_PORT: u16 = 8_200;
 const DATAGRAM_PORT: u16 = 8_201;
 
-/// Clients that stay: each of three members has some but for one run in 10⁵.
+/// Number of persistent clients. Each of the three members gets at least one, except in one run in 10⁵.
 const CLIENT_COUNT: u16 = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -36,7 +36,7 @@ async fn connections_outlive_every_change_that_is_not_about_them() -> Result<()>
     member_down(&mut world, shop).await.context("a member that is down")
 }
 
-/// From `proxy` to `nat` and back, twice; some clients come in each.
+/// Alternates between `proxy` and `nat` twice, and opens more connections in each mode.
 async fn modes(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
     let (client, wait) = (world.world.cluster.client(), WriteOptions::new().wait_applied());
     let spec = world.shop(Mode::Proxy, GATEWAY, SHOP_PORT);
@@ -50,7 +50,7 @@ async fn modes(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
         limit_ms: 60_000,
         ..ExchangeOptions::udp((shop.ip(), DATAGRAM_PORT).into())
     };
-    // It fails if a member suddenly takes the same client for another one.
+    // The exchange fails if the client address that the member sees changes midway.
     let exchanging = tokio::spawn(async move { exchange(&host, &datagrams).await });
     let mut staying = Vec::new();
     for mode in [Mode::Proxy, Mode::Nat, Mode::Proxy, Mode::Nat] {
@@ -74,7 +74,7 @@ async fn modes(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
     exchanging.await?.context("datagrams").map(drop)
 }
 
-/// A member that gets nobody new keeps those that it has.
+/// A drained or disabled member gets no new connections, but keeps its existing ones.
 async fn rest(
     world: &PacketWorld,
     shop: SocketAddr,
@@ -94,7 +94,7 @@ async fn rest(
     Ok(())
 }
 
-/// The next hundred clients find members, and none of them this one.
+/// Checks that the next 100 new connections succeed, and that none goes to `origin`.
 async fn expect_nobody_new(world: &PacketWorld, shop: SocketAddr, origin: &str) -> Result<()> {
     let mut new = world.come_and_go(Mode::Nat, shop).await?;
     new.wait_for_requests(100).await?;
@@ -103,7 +103,7 @@ async fn expect_nobody_new(world: &PacketWorld, shop: SocketAddr, origin: &str) 
     Ok(())
 }
 
-/// The next process takes over what the kernel does, twice, and clients that come meanwhile notice as little as others.
+/// Upgrades the node twice. The new process takes over kernel forwarding, and no new connection fails meanwhile.
 async fn upgrade(world: &mut PacketWorld, shop: SocketAddr) -> Result<()> {
     let mut new = world.come_and_go(Mode::Nat, shop).await?;
     for _ in 0..2 {
@@ -118,12 +118,12 @@ async fn upgrade(world: &mut PacketWorld, shop: SocketAddr) -> Result<()> {
     Ok(())
 }
 
-/// Who was there is cut off, and goes elsewhere.
+/// Forcing a member offline closes its connections, and their clients reconnect to other members.
 async fn force_offline(world: &PacketWorld, staying: &mut Load) -> Result<()> {
     let (client, wait) = (world.world.cluster.client(), WriteOptions::new().wait_applied());
     let before = staying.snapshot().await?;
     client.member_action("shop", "shop-2", MemberAction::ForceOffline, &wait).await?;
-    // What was under way may still have come from there.
+    // Responses that were in flight may still come from that member.
     let moved = staying.wait_for_requests(u64::from(CLIENT_COUNT) * 2).await?;
     let after = staying.wait_for_requests(u64::from(CLIENT_COUNT) * 2).await?;
     ensure!(before.of_origin("origin-2") > 0, "nobody was there: {before}");
@@ -135,11 +135,11 @@ async fn force_offline(world: &PacketWorld, staying: &mut Load) -> Result<()> {
     Ok(())
 }
 
-/// New clients find the others.
+/// New connections avoid a member while it is down.
 async fn member_down(world: &mut PacketWorld, shop: SocketAddr) -> Result<()> {
     world.world.origins[2].kill()?;
     world.world.cluster.wait_for_health(&["shop-3"], Health::Down, LIMIT).await?;
-    // The kernel's table follows the status a moment later.
+    // The kernel's table is updated shortly after the status.
     let is_avoided = async || expect_nobody_new(world, shop, "origin-3").await.is_ok();
     wait_for("new clients to avoid the member", LIMIT, is_avoided).await?;
     world.world.origins[2].resume().await?;

@@ -1,4 +1,4 @@
-//! Clients that load balancers in the kernel tend to lose, as users of others report.
+//! Client edge cases that kernel load balancers often get wrong, according to reports from users of other products.
 
 use std::net::SocketAddr;
 
@@ -15,18 +15,18 @@ use ballast_tests_failover::packets::{DIRECT, DIRECT_PORTS, GATEWAY, PacketWorld
 const PORT: u16 = 8_500;
 const HIDING_PORT: u16 = 8_501;
 
-/// Datagrams whose second fragment has hardly anything in it, by IPv4.
+/// Datagram sizes for which the second IPv4 fragment is almost empty.
 const BARELY_TOO_LARGE_BYTES: [u64; 4] = [1_473, 1_474, 1_480, 1_481];
 
-/// Of sockets that clients keep for long, such as resolvers'.
+/// Source ports of long-lived UDP sockets, such as those of DNS resolvers.
 const FIRST_KEPT_PORT: u16 = 40_000;
 const KEPT_COUNT: u16 = 16;
 
-/// Virtual servers with little patience: name, port, whether members see the node, and how the client below ends. Who
-/// keeps its address finds its member again.
+/// Virtual servers with a short idle timeout: name, port, whether they use source NAT, and the expected exit code of
+/// the client below. Without source NAT, the client reaches its member again after its flow has expired.
 const FORGOTTEN: [(&str, u16, bool, i32); 2] =
     [("impatient", 8_502, false, 0), ("impatient-hiding", 8_503, true, 1)];
-/// Shows the greeting, is silent until a file is there, and then reads its own echo.
+/// Prints the greeting, stays idle until a file exists, and then sends a line and checks the echo.
 const SILENT_CLIENT: &str = r#"exec 3<>"/dev/tcp/$1"; head -n 1 <&3
 until [ -e "$2" ]; do sleep 0.05; done
 echo again >&3; read -r word <&3 && [ "$word" = again ]"#;
@@ -51,7 +51,7 @@ async fn nobody_is_lost_whom_others_lose() -> Result<()> {
     pulled_cable(&world).await.context("after the node's cable was pulled")
 }
 
-/// A client speaks again after the node has forgotten it. It goes on, or is reset at once; it does not hang.
+/// A client sends data after its flow has expired. The connection continues or is reset immediately, but never hangs.
 async fn forgotten(world: &PacketWorld) -> Result<()> {
     let members = world.world.origins.iter().map(|origin| MemberSpec::new(origin.tcp()));
     let pool = PoolSpec { members: members.collect(), ..PoolSpec::default() };
@@ -85,7 +85,7 @@ async fn forgotten(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// The kernel forgets hardware addresses with the carrier. The node finds them again before a client needs them.
+/// The kernel flushes MAC addresses when a link loses carrier. The node resolves them again before a client needs them.
 async fn pulled_cable(world: &PacketWorld) -> Result<()> {
     let node = world.world.cluster.nodes[0].host();
     let knows = async |count: usize| {
@@ -114,7 +114,7 @@ async fn barely_in_fragments(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// A client sends from the same port for ever: it finds another member at once.
+/// A client that always uses the same source port moves to another member as soon as its own is forced offline.
 async fn kept_sockets(world: &PacketWorld) -> Result<()> {
     let options = ExchangeOptions {
         count: KEPT_COUNT,
@@ -132,7 +132,7 @@ async fn kept_sockets(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// A member is a client of the service that it belongs to, and may get itself; so may the node.
+/// A member can be a client of its own virtual server, even if it is balanced to itself. The node can be a client too.
 async fn neighbours(world: &PacketWorld) -> Result<()> {
     let target = SocketAddr::from((world.world.address(GATEWAY), HIDING_PORT));
     let options = ExchangeOptions { count: 16, bytes: 10_000, ..ExchangeOptions::tcp(target) };

@@ -1,5 +1,5 @@
-//! SYN cookies: clients answer before a member hears of them. Those that are real notice nothing else, and a flood of
-//! others leaves them alone.
+//! SYN cookies: a client must complete the handshake before a member sees the connection. Legitimate clients notice no
+//! difference, and are not affected by a SYN flood.
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 
@@ -15,19 +15,19 @@ use ballast_test_support::{
 use ballast_tests_failover::packets::{GATEWAY, PacketWorld, go_on};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT};
 
-/// Where it is always asked for cookies: by clients that speak first, by such that wait, and by both at once.
+/// Ports that always use SYN cookies. The client sends first, the server sends first, or both send at once.
 const SHOP_PORT: u16 = 8_400;
 const ECHO_PORT: u16 = 8_401;
 const EXCHANGE_PORT: u16 = 8_402;
-/// Where it is in need.
+/// The port that uses SYN cookies only during a flood.
 const FLOODED_PORT: u16 = 8_403;
 
-/// Clients that have not answered after which cookies are asked for.
+/// Number of half-open connections at which SYN cookies are enabled.
 const HALF_OPEN_COUNT: u32 = 64;
-/// Forged SYNs a second: what members hear of until cookies come must fit into their queues, or it could not be told
-/// whether more follow.
+/// Spoofed SYNs per second. Those that arrive before cookies are enabled must fit into the members' SYN queues, or the
+/// test could not detect whether more get through.
 const FLOOD_RATE: u32 = 1_000;
-/// Real clients that happen to be connecting when members are looked at.
+/// Allowance for legitimate clients that are in the middle of a handshake when half-open connections are counted.
 const HONEST_COUNT: usize = 100;
 
 const CLIENT_COUNT: u16 = 8;
@@ -38,7 +38,7 @@ async fn cookies_keep_floods_from_members_and_cost_real_clients_nothing() -> Res
     world.declare_shop().await?;
     flood(&world).await.context("a flood")?;
     always(&world).await.context("cookies for everybody")?;
-    // Half a minute of calm is enough; most of it has passed.
+    // Cookies are disabled after half a minute without a flood. Most of that time has already passed.
     wait_for_cookies(&world, false).await.context("after the flood")
 }
 
@@ -51,7 +51,7 @@ async fn wait_for_cookies(world: &PacketWorld, wanted: bool) -> Result<()> {
     waited.await.with_context(|| format!("wanted: {wanted}; told: {last:?}"))
 }
 
-/// Cookies come on by themselves; from then on members hear of nobody who does not answer.
+/// A flood enables SYN cookies automatically. From then on, members see only clients that complete the handshake.
 async fn flood(world: &PacketWorld) -> Result<()> {
     let packets = PacketSettings {
         syn_cookies: SynCookies::Auto,
@@ -62,7 +62,7 @@ async fn flood(world: &PacketWorld) -> Result<()> {
     world.declare("flooded", VirtualServerSpec { packets: Some(packets), ..spec }).await?;
     let vip = world.world.address(GATEWAY);
     for origin in &world.world.origins {
-        // Else members could answer nobody in that network, and would forget them at once.
+        // Without a route to that network, members could not send a SYN-ACK and would drop the connections immediately.
         origin.host().route("198.18.0.0/15", vip.into())?;
     }
     let shop = SocketAddr::from((vip, FLOODED_PORT));
@@ -89,7 +89,7 @@ async fn flood(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// Connections of all members whose client has not answered.
+/// The total number of half-open connections on all members.
 async fn half_open_count(world: &PacketWorld) -> Result<usize> {
     let mut count = 0;
     for origin in &world.world.origins {
@@ -98,17 +98,17 @@ async fn half_open_count(world: &PacketWorld) -> Result<usize> {
     Ok(count)
 }
 
-/// What a host's kernel tells of its TCP connections, each in one line.
+/// Lists a host's TCP connections with `ss`, one per line.
 async fn sockets(host: &Host, filter: &[&str]) -> Result<Vec<String>> {
     let mut ss = host.command("ss");
-    // `--options` is for those that were agreed on.
+    // `--options` shows the negotiated TCP options.
     ss.args(["--tcp", "--numeric", "--no-header", "--info", "--options", "--oneline"]);
     ss.args(filter);
     let output = process::run(ss, LIMIT).await.context("ss (Debian package iproute2)")?;
     Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
 }
 
-/// Whoever speaks first, everything that clients and members can do works as without cookies.
+/// With SYN cookies always on, connections work as they do without, whichever side sends first.
 async fn always(world: &PacketWorld) -> Result<()> {
     let packets =
         || Some(PacketSettings { syn_cookies: SynCookies::Always, ..PacketSettings::default() });
@@ -136,7 +136,7 @@ async fn always(world: &PacketWorld) -> Result<()> {
         let report = world.exchange(Mode::Nat, &options).await?;
         ensure!(report.is_transparent(), "{report:?}");
     }
-    // What is sent again, and what is acknowledged in pieces, has numbers too that each side must know as its own.
+    // Sequence numbers must also be translated in retransmissions and selective acknowledgements.
     world.world.lab.lose(Segment::Clients, 10)?;
     let target = SocketAddr::from((vip, EXCHANGE_PORT));
     let options = ExchangeOptions { limit_ms: 60_000, ..ExchangeOptions::tcp(target) };
@@ -154,7 +154,7 @@ async fn always(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// Servers that greet their clients.
+/// Creates a pool of echo servers, which send a greeting first.
 async fn declare_echo(world: &PacketWorld) -> Result<()> {
     let members = world.world.origins.iter().map(|origin| MemberSpec::new(origin.tcp()));
     let pool = PoolSpec { members: members.collect(), ..PoolSpec::default() };
@@ -163,7 +163,7 @@ async fn declare_echo(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// Windows are scaled, and timestamps and selective acknowledgements are used, at both ends of a connection.
+/// Checks that both ends of each connection use window scaling, timestamps and selective acknowledgements.
 async fn expect_options(world: &PacketWorld, vip: Ipv4Addr) -> Result<()> {
     let shop = SocketAddr::from((vip, SHOP_PORT));
     let _staying = world.stay(Mode::Nat, shop, CLIENT_COUNT).await?;

@@ -1,4 +1,4 @@
-//! Who is let in where the kernel forwards packets, what it tells of single ones, and who serves where it may not.
+//! Kernel forwarding: access control, rate limits, packet explanations and captures, and the fallback without eBPF.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,16 +15,16 @@ use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, go_o
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT};
 use serde_json::json;
 
-/// Where some clients are turned away, where they may not ask often, and where everybody may.
+/// Ports of the virtual servers with access lists, with rate limits, and without restrictions.
 const GUARDED_PORT: u16 = 8_500;
 const SLOW_PORT: u16 = 8_501;
 const OPEN_PORT: u16 = 8_502;
 
-/// The first port of clients whose member is foretold.
+/// The first source port of the clients whose member is predicted.
 const CLIENT_PORT: u16 = 50_000;
 const CLIENT_COUNT: u16 = 8;
 
-/// What the kernel asks of whoever loads programs.
+/// Runs a command without the capabilities that are required to load eBPF programs.
 const WITHOUT_RIGHTS: [&str; 2] = ["setpriv", "--bounding-set=-bpf,-sys_admin"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,13 +40,13 @@ async fn the_kernel_lets_in_whom_it_should_and_says_what_it_does() -> Result<()>
     without_rights(&mut world).await.context("a node that may load no program")
 }
 
-/// Members see [`SOURCE`], so that they answer clients on their own network through the node, too.
+/// Source NAT to [`SOURCE`], so that responses to clients on the members' own network also pass through the node.
 fn hidden(world: &PacketWorld) -> Result<PacketSettings> {
     let source_addresses = vec![world.addresses(SOURCE)?[0]];
     Ok(PacketSettings { source_addresses, ..PacketSettings::default() })
 }
 
-/// Whether a client on that host gets an answer; who is dropped never does.
+/// Whether a client on `host` gets a response. If its packets are dropped, it times out.
 async fn is_served(host: &Host, shop: SocketAddr) -> bool {
     let mut curl = host.command("curl");
     curl.args(["--silent", "--max-time", "2", "--output", "/dev/null"]);
@@ -75,7 +75,7 @@ async fn lists(world: &PacketWorld) -> Result<()> {
         wait_until_served(host, shop, true).await?;
     }
 
-    // Out for some seconds, and in again without anybody's doing.
+    // Deny the client for a few seconds. The entry expires automatically.
     let ctl = world.world.cluster.ctl();
     world.world.cluster.use_node(0).await?;
     let ip = one.ip().to_string();
@@ -95,7 +95,7 @@ async fn lists(world: &PacketWorld) -> Result<()> {
     regions_with_pools(world, shop).await
 }
 
-/// Clients of a region go to a pool of their own.
+/// Clients from a region are sent to that region's pool.
 async fn regions_with_pools(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
     let (client, wait) = (world.world.cluster.client(), WriteOptions::new().wait_applied());
     let mut pool = client.get::<PoolSpec>("shop").await?.spec;
@@ -120,7 +120,7 @@ async fn regions_with_pools(world: &PacketWorld, shop: SocketAddr) -> Result<()>
     Ok(())
 }
 
-/// Who asks too often is slowed down, and hears nothing else of it.
+/// Packets above a rate limit are dropped silently, which only slows the client down.
 async fn rates(world: &PacketWorld) -> Result<()> {
     let datagrams = world.server(Mode::Nat, Protocol::Udp, (GATEWAY, SLOW_PORT), "members")?;
     let packets = PacketSettings {
@@ -165,7 +165,7 @@ async fn ask(
     Ok(world.world.cluster.client().explain_packet(&question).await?)
 }
 
-/// Clients get the members that were named before they came, and nobody notices that it was asked.
+/// Clients reach the members that `explain_packet` predicted, and the predictions are not counted as flows.
 async fn foretold(world: &PacketWorld) -> Result<()> {
     let before = world.server_status(0, "open").await?.flows;
     let mut members = Vec::new();
@@ -185,13 +185,13 @@ async fn foretold(world: &PacketWorld) -> Result<()> {
     for (port, member) in members {
         let mut came = report.exchanged.iter().filter(|one| one.client.port() == port);
         let got = &came.next().context("a client is missing")?.member;
-        // The pool calls them by their host and the family of their address.
+        // Pool members are named after their host and their address family.
         ensure!(member == format!("{got}-v4"), "port {port}: {member} was named, {got} came");
     }
     Ok(())
 }
 
-/// Copies open in other people's tools.
+/// Packet captures can be read with third-party tools.
 async fn captured(world: &PacketWorld) -> Result<()> {
     let spec = world.shop(Mode::Nat, GATEWAY, OPEN_PORT + 1);
     world.declare("seen", spec).await?;
@@ -211,7 +211,7 @@ async fn captured(world: &PacketWorld) -> Result<()> {
     go_on(&mut staying, CLIENT_COUNT).await.map(drop)
 }
 
-/// Workers serve what they can; of the rest it is said why nobody does.
+/// Without eBPF, workers serve the virtual servers that they can. The status explains why the others are not served.
 async fn without_rights(world: &mut PacketWorld) -> Result<()> {
     world
         .declare("direct", world.server(Mode::Dr, Protocol::Tcp, (DIRECT, 7_001), "members")?)
@@ -219,7 +219,7 @@ async fn without_rights(world: &mut PacketWorld) -> Result<()> {
     let shop = SocketAddr::from((world.world.address(GATEWAY), OPEN_PORT + 1));
     ensure!(world.seen_by_shop(Mode::Nat, shop).await? == world.world.client.ip());
     let node = &mut world.world.cluster.nodes[0];
-    // A killed one would leave the program where it is.
+    // SIGKILL would leave the XDP program attached.
     node.sigterm(LIMIT).await?;
     node.start_through(&WITHOUT_RIGHTS, &[])?;
     node.wait_ready(RETURN_LIMIT).await?;

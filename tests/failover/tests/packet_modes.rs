@@ -1,4 +1,4 @@
-//! Every way to forward packets, with real clients and members: each byte arrives, and members see whom they should.
+//! Every forwarding mode, with real clients and members. Every byte arrives, and members see the right source address.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -12,26 +12,26 @@ use ballast_tests_failover::packets::{
     DIRECT, DIRECT_PORTS, FREE, GATEWAY, MEMBER_PORT, PacketWorld, SOURCE,
 };
 
-/// Connections at once: chance gives all of them to one of three members in one of 10⁷ runs.
+/// Number of concurrent connections. All go to the same one of three members in only one of 10⁷ runs.
 const CONNECTION_COUNT: u16 = 16;
 
-/// Bytes each way of each; more than any window.
+/// Bytes per connection in each direction, more than any TCP window.
 const STREAM_BYTES: u64 = 600_000;
 
-/// Larger than a packet, so that it comes in fragments.
+/// Larger than the MTU, so that the datagram is fragmented.
 const LARGE_DATAGRAM_BYTES: u64 = 4_000;
 
-/// A way to members, and what it takes.
+/// A forwarding mode and its settings.
 struct Way {
     name: &'static str,
     mode: Mode,
-    /// Where the virtual address ends, and the port.
+    /// The last octet of the virtual address, and the port.
     at: (u8, u16),
     pool: &'static str,
     packets: PacketSettings,
     /// Whether members see [`SOURCE`] instead of clients.
     hides_clients: bool,
-    /// In what packets come to members.
+    /// The outer protocol of tunneled packets.
     comes_in: Option<&'static str>,
 }
 
@@ -99,7 +99,7 @@ async fn every_way(driver: KernelDriver) -> Result<()> {
     all_ports(&world).await
 }
 
-/// A client of this family gets every byte from several members, which see what they should.
+/// Clients of `target` get every byte from several members, and the members see the expected source address.
 async fn try_way(
     world: &PacketWorld,
     way: &Way,
@@ -125,10 +125,10 @@ async fn try_way(
     Ok(())
 }
 
-/// What the node tells of it fits what was seen.
+/// Checks that the node's counters match the observed traffic.
 async fn expect_counts(world: &PacketWorld, name: &str, mode: Mode) -> Result<()> {
     let mut last = Err(anyhow!("it was not asked"));
-    // A node adds up what its processors have counted a few times a second.
+    // A node aggregates its per-CPU counters a few times per second.
     let waited = wait_for("counts that fit", LIMIT, async || {
         last = world.server_status(0, name).await.and_then(|server| fits(&server, mode));
         last.is_ok()
@@ -137,7 +137,7 @@ async fn expect_counts(world: &PacketWorld, name: &str, mode: Mode) -> Result<()
 }
 
 fn fits(server: &KernelVirtualServer, mode: Mode) -> Result<()> {
-    // By both families.
+    // One set of connections for each address family.
     ensure!(server.flows >= 2 * u64::from(CONNECTION_COUNT), "{server:?}");
     ensure!(server.packets_in >= server.flows && server.bytes_in > server.packets_in, "{server:?}");
     let answers_pass = server.packets_out > 0;
@@ -148,7 +148,7 @@ fn fits(server: &KernelVirtualServer, mode: Mode) -> Result<()> {
     Ok(())
 }
 
-/// Packets of both families came to members in these, not as they were.
+/// Checks that both IPv4 and IPv6 packets reached the members encapsulated in `outside`.
 fn expect_tunnels(ends: &[Decapsulator], outside: &str) -> Result<()> {
     let mut seen = BTreeSet::new();
     for end in ends {
@@ -160,7 +160,7 @@ fn expect_tunnels(ends: &[Decapsulator], outside: &str) -> Result<()> {
     Ok(())
 }
 
-/// A virtual server may have every port of an address; members are reached at the same one.
+/// A virtual server can listen on all ports of an address. Members are reached on the port that the client used.
 async fn all_ports(world: &PacketWorld) -> Result<()> {
     let spec = world.server(Mode::Nat, Protocol::Tcp, (FREE, 1), "members")?;
     let every = PortRange::new(1, u16::MAX).map_err(anyhow::Error::msg)?;
@@ -178,7 +178,7 @@ async fn all_ports(world: &PacketWorld) -> Result<()> {
             ensure!(report.is_transparent(), "{report:?}");
         }
     }
-    // Nobody listens there: the member says so, and the client hears it at once.
+    // Nothing listens on this port. The member's reset reaches the client immediately.
     let closed = ExchangeOptions::tcp((world.addresses(FREE)?[0], 9).into());
     let refused = world.exchange(Mode::Nat, &closed).await.err().context("port 9 answers")?;
     ensure!(format!("{refused:#}").contains("refused"), "{refused:#}");

@@ -1,4 +1,4 @@
-//! Connections that the kernel forwards outlive the node that owns their address, and its return.
+//! Connections with kernel forwarding survive failover and failback.
 
 use std::net::SocketAddr;
 
@@ -20,17 +20,17 @@ const NODES: [(&str, NodeRole); 3] =
     [("node-1", NodeRole::Traffic), ("node-2", NodeRole::Traffic), ("witness", NodeRole::Witness)];
 
 const NAT_PORT: u16 = 8_300;
-/// Where the address of the tunnel's virtual server ends.
+/// Last octet of the address of the virtual server in mode `tunnel`.
 const TUNNELLED: u8 = FREE;
 
-/// Clients of each way to the members.
+/// Number of clients for each forwarding mode.
 const CLIENT_COUNT: u16 = 40;
 
-/// Ports of the client that waits for its answer, below those of the others, and how long the member holds it back.
+/// Source ports of the client that waits for a delayed response, below the ephemeral range, and the member's delay.
 const WAITING_PORTS: [u16; 2] = [20_000, 20_001];
 const WAITING_MS: u32 = 3_000;
 
-/// Opens 16 connections to each target and leaves them idle. Once a file is there, it checks each with an echo.
+/// Opens 16 connections to each target and leaves them idle. Once a file exists, it checks each with an echo.
 const IDLE_CLIENT: &str = r#"speak=$1; shift; fds=()
 for target in "$@"; do for _ in {1..16}; do
   exec {fd}<>"/dev/tcp/$target" && read -r _ <&$fd || exit 1; fds+=($fd)
@@ -43,9 +43,9 @@ const IDLE_COUNT: u64 = 32;
 /// How the owner is lost.
 #[derive(Clone, Copy, Debug)]
 enum Loss {
-    /// Its process is killed: the kernel still forwards what comes there.
+    /// Its process is killed. The kernel keeps forwarding the packets that still arrive.
     Process,
-    /// The machine is gone.
+    /// The machine loses power.
     Power,
 }
 
@@ -83,7 +83,7 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
         ensure!(is_answered, "{loss:?}: the client that waits got no answer");
         world.world.cluster.nodes[0].host().plug_in()?;
         world.world.bring_back(0).await?;
-        // It takes its group back, as it is the preferred one.
+        // The first node is preferred, so it takes the group back.
         world.world.wait_for_holder(vip, 0).await?;
         all_go_on(&mut loads).await.with_context(|| format!("{loss:?}: back at the first node"))?;
     }
@@ -95,7 +95,7 @@ async fn a_response_follows_a_client_that_has_changed_its_mac_address() -> Resul
     let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
     world.declare_shop().await?;
     let (client, vip) = (world.client_of(Mode::Nat), world.world.address(GATEWAY));
-    // The node has the client as a neighbour from the start, as it has a router.
+    // Put the client in the node's neighbor table from the start, as a router would be.
     let mut send = client.command("bash");
     send.args(["-c", &format!("echo > /dev/udp/{vip}/9")]);
     process::run(send, LIMIT).await?;
@@ -159,7 +159,7 @@ async fn idle_connections_survive_member_changes_and_a_move_and_are_counted_once
     expect_in_flight(&world, [0, 0]).await
 }
 
-/// Waits until the traffic nodes list so many established connections, with their copies if `synced`.
+/// Waits until the traffic nodes list `wanted` established connections, including synced copies if `synced`.
 async fn expect_established(world: &PacketWorld, synced: bool, wanted: [u64; 2]) -> Result<()> {
     let mut query = ConnectionQuery::default();
     (query.state, query.synced) = (Some(ConnectionState::Established), synced);
@@ -175,7 +175,7 @@ async fn expect_established(world: &PacketWorld, synced: bool, wanted: [u64; 2])
     waited.await.with_context(|| format!("wanted {wanted:?}, found {found:?}"))
 }
 
-/// Waits until the traffic nodes have so many connections in flight at the member `m3`.
+/// Waits until the traffic nodes count `wanted` connections in flight to the member `m3`.
 async fn expect_in_flight(world: &PacketWorld, wanted: [u64; 2]) -> Result<()> {
     let mut found = [None; 2];
     let waited = wait_for("the connections to be counted", LIMIT, async || {
@@ -189,7 +189,7 @@ async fn expect_in_flight(world: &PacketWorld, wanted: [u64; 2]) -> Result<()> {
     waited.await.with_context(|| format!("wanted {wanted:?}, found {found:?}"))
 }
 
-/// Has the origins unpack what is tunnelled to them.
+/// Starts a tunnel endpoint on each origin.
 async fn tunnel_ends(world: &PacketWorld) -> Result<Vec<Decapsulator>> {
     let mut tunnel_ends = Vec::new();
     for origin in &world.world.origins {
@@ -201,7 +201,7 @@ async fn tunnel_ends(world: &PacketWorld) -> Result<Vec<Decapsulator>> {
     Ok(tunnel_ends)
 }
 
-/// The ways to the shop: members see clients, or an address of the group, or answer clients directly.
+/// One virtual server for each forwarding mode: NAT, NAT with a source address of the group, DSR and tunneling.
 fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServerSpec)>> {
     let source = world.addresses(SOURCE)?[0];
     let packets = PacketSettings { source_addresses: vec![source], ..PacketSettings::default() };
@@ -216,7 +216,7 @@ fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServer
     ])
 }
 
-/// A client that has asked and says no more, as in a download or a long poll.
+/// Starts a client that sends a request and then only waits, as in a download or a long poll.
 async fn ask_and_wait(world: &PacketWorld, port: u16) -> Result<Process> {
     let client = world.client_of(Mode::Nat);
     let shop = SocketAddr::from((world.world.address(GATEWAY), NAT_PORT));
@@ -235,11 +235,11 @@ async fn ask_and_wait(world: &PacketWorld, port: u16) -> Result<Process> {
     Ok(waiting)
 }
 
-/// The same, known to the other node, which has never talked to the client.
+/// Like [`ask_and_wait`], but waits until the flow is synced to the other node, which has never talked to the client.
 async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
     let (client, waiting) = (world.client_of(Mode::Nat), ask_and_wait(world, port).await?);
-    // It may be younger than a sync interval, and then nothing of it waits to be told yet. The question must not
-    // change where its answers go.
+    // A flow that is younger than the sync interval is not queued for syncing yet, so ask the other node about it.
+    // That query must not change where the flow's responses are sent.
     let (virtual_server, source) = ("nat".to_owned(), client.ip().into());
     let question = PacketQuestion {
         virtual_server,
@@ -266,7 +266,7 @@ async fn all_go_on(loads: &mut [(&'static str, Load)]) -> Result<()> {
     Ok(())
 }
 
-/// Without being told of each other's connections, both nodes would choose the same members.
+/// Checks that both nodes would select the same members even without flow sync.
 async fn expect_equal_tables(world: &PacketWorld) -> Result<()> {
     let mut tables = [world.kernel_status(0).await?.tables, world.kernel_status(1).await?.tables];
     tables.iter_mut().for_each(|tables| tables.sort_by(|a, b| a.pool.cmp(&b.pool)));
@@ -274,7 +274,7 @@ async fn expect_equal_tables(world: &PacketWorld) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the traffic nodes have told each other of every connection: one sync interval at most.
+/// Waits until the traffic nodes have synced every connection, which takes at most one sync interval.
 async fn wait_until_told(world: &PacketWorld) -> Result<()> {
     let mut last = Vec::new();
     let waited = wait_for("both nodes to know every connection", LIMIT, async || {

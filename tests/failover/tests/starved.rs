@@ -1,4 +1,4 @@
-//! A machine that has too much to do: a worker that waits for its turn is not dead, and its clients wait with it.
+//! CPU starvation: a worker that is waiting for a CPU is not treated as hung, and its clients are only delayed.
 
 use std::fs;
 use std::process::Command;
@@ -8,15 +8,15 @@ use ballast_model::TrafficGroupSpec;
 use ballast_test_support::{Load, LoadOptions, process};
 use ballast_tests_failover::{LIMIT, PORT, VRID, World};
 
-/// How often another program takes all of the worker's CPU.
+/// How many times another process monopolizes the worker's CPU.
 const ROUND_COUNT: usize = 5;
 
-/// Keeps the thread `$0` from CPU 0 for longer than a hung worker may be silent. The thread has a low priority only
-/// meanwhile; otherwise any other test would starve it too, for an unbounded time.
+/// Keeps the thread `$0` off CPU 0 for longer than the timeout for hung workers. The thread's priority is lowered only
+/// for that time; otherwise any other test would starve it too, for an unbounded time.
 const HOG: &str =
     "renice -n 19 -p $0 && { timeout 0.9 sh -c 'while :; do :; done'; renice -n 0 -p $0; }";
 
-/// The worker's thread of a process.
+/// The ID of a process's worker thread.
 fn worker(pid: u32) -> Result<String> {
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let path = thread?.path();

@@ -1,4 +1,4 @@
-//! Every suite that moves addresses between nodes, in one program: linked one by one they take minutes.
+//! All failover test suites, in one binary, because linking them separately takes minutes.
 
 mod active_active;
 mod bgp;

@@ -1,11 +1,11 @@
-//! Planned moves while clients ask all the time: whatever they have begun with one owner ends there, however long it takes.
+//! Graceful failovers under continuous load. A request completes on the node where it started, however long it takes.
 
 use anyhow::{Result, ensure};
 use ballast_model::TrafficGroupSpec;
 use ballast_test_support::{Load, LoadOptions};
 use ballast_tests_failover::{PORT, VRID, World};
 
-/// Longer than packets of connections were ever sent back without being asked for, in ms.
+/// Response delay, in ms. It exceeds the fixed time for which any version has relayed packets to the previous owner.
 const SLOW_MS: u32 = 900;
 
 const MOVE_COUNT: usize = 6;
@@ -21,7 +21,7 @@ async fn moves_back_and_forth_lose_no_request_however_busy_clients_are() -> Resu
     let url = format!("http://{vip}:{PORT}/");
     let slow = format!("{url}?delay_ms={SLOW_MS}");
     let loads = [
-        // There is no moment without a request under way.
+        // With these, a request is in flight at all times.
         LoadOptions { connections: 20, ..LoadOptions::new(slow) },
         LoadOptions { connections: 8, rate: Some(200.0), ..LoadOptions::new(url.clone()) },
         LoadOptions {

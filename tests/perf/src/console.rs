@@ -1,5 +1,5 @@
-//! The console in a browser: what its first load takes, how quick a list of thousands is, and what a node pays while
-//! somebody watches it.
+//! Benchmarks the console in a browser: the size and time of the first load, the responsiveness of a list with
+//! thousands of entries, and a node's CPU usage while the console is open.
 //!
 //! `tests/browser/measure.js` drives the browser.
 
@@ -19,7 +19,7 @@ use crate::statistics::{median, percentile};
 
 const SITE_COUNT: u16 = 5_000;
 const FIRST_PORT: u16 = 10_000;
-/// How long a node is watched, and how long it is left alone before.
+/// How long CPU usage is measured, first without the console and then with it.
 const WINDOW: Duration = Duration::from_secs(20);
 
 const FIRST_LOAD_LIMIT_KB: f64 = 600.0;
@@ -27,7 +27,7 @@ const INTERACTIVE_LIMIT_MS: f64 = 1_500.0;
 const KEY_LIMIT_MS: f64 = 100.0;
 const WATCHING_LIMIT_PERCENT: f64 = 1.0;
 
-/// What the browser found.
+/// The browser's measurements.
 #[derive(Debug, Deserialize)]
 struct Figures {
     bytes: f64,
@@ -89,27 +89,27 @@ fn declaration() -> Value {
     })
 }
 
-/// What a node uses of a core.
+/// Measures a node's CPU usage, as a percentage of one core.
 async fn cpu_percent(node: &Node) -> Result<f64> {
     let pid = node.pid().context("every node runs")?;
     let (before, started) = (Usage::of(pid)?, Instant::now());
-    // Nothing is done here for the length of the window: that is what is measured.
+    // This delay is the measurement window.
     let nothing = tokio::time::timeout(WINDOW, std::future::pending::<()>()).await;
     drop(nothing);
     let elapsed_us = started.elapsed().as_secs_f64() * 1e6;
     Ok(Usage::of(pid)?.since(before).cpu_us / elapsed_us * 100.0)
 }
 
-/// A browser that has done its task, and stays until it is told to end.
+/// A browser that has completed its task, and keeps running until it is stopped.
 struct Browser {
     process: Child,
     figures: Option<Figures>,
 }
 
 impl Browser {
-    /// Has a browser do `task` at the first node, and waits until it is done.
+    /// Runs `task` in a browser against the first node, and waits for it to complete.
     async fn start(task: &str, cluster: &Cluster, rounds: u32) -> Result<Self> {
-        // `cargo xtask` knows where it is from any folder.
+        // `cargo xtask` sets this variable, so that the benchmark works from any directory.
         let folder = std::env::var_os("BALLAST_BROWSER_DIR").map(PathBuf::from);
         let folder = folder.unwrap_or_else(|| PathBuf::from("tests/browser"));
         let mut process = Command::new("node")
@@ -135,7 +135,7 @@ impl Browser {
         Ok(browser)
     }
 
-    /// Ends it; answers what it found.
+    /// Stops the browser and returns its measurements.
     fn end(mut self) -> Result<Figures> {
         drop(self.process.stdin.take());
         ensure!(self.process.wait()?.success(), "the browser did not end as it should");
@@ -145,7 +145,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Both fail where it has ended already.
+        // Errors are ignored, because the process may have exited already.
         let _ended = self.process.kill().and_then(|()| self.process.wait());
     }
 }

@@ -1,9 +1,9 @@
-//! Layer 4 in the kernel: what a packet costs by itself, what connections cost beside nftables and HAProxy, and what is
-//! left of a client's connections under a flood.
+//! Benchmarks kernel forwarding: the cost per packet, the cost per connection compared with nftables and HAProxy, and
+//! the connection rate that a client achieves during a SYN flood.
 //!
-//! Everything runs in a lab of namespaces. Real clients, member and balancers share CPU 1, so that whatever a connection
-//! costs, in whoever's name the kernel does it, is that CPU's time. Of it what the same connection costs without
-//! anybody in between is taken off. ballastd itself has CPU 0; what it does there is added.
+//! Everything runs in a lab of network namespaces. Clients, member and load balancers share CPU 1, so a connection's
+//! whole cost shows up as that CPU's time, whichever process the kernel charges. The cost of a direct connection is
+//! subtracted from it. ballastd itself runs on CPU 0, and its CPU time is added.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -25,41 +25,41 @@ mod forwarding;
 
 use bed::{Bed, Subject};
 
-/// ballastd's CPU, and that of everybody else.
+/// The CPU for ballastd, and the CPU for everything else.
 const NODE_CPU: &[&str] = &["taskset", "-c", "0"];
 const LOAD_CPU: &[&str] = &["taskset", "-c", "1"];
 const LOAD_CPU_INDEX: usize = 1;
 
 /// Length of a turn, in s.
 const TURN_S: u32 = 2;
-/// Connections at once: enough that the CPU never waits.
+/// Number of concurrent connections, enough to keep the CPU busy.
 const CONNECTION_COUNT: u32 = 32;
-/// Longest time for anything besides.
+/// Timeout for everything else.
 const SLACK: Duration = Duration::from_secs(30);
 
-/// What a packet may cost more than with a program that does nothing, in ns: one of a known flow, the first one of a client,
-/// and one that nobody sends in earnest. Packets that the program rewrites are given to it one by one.
+/// Maximum cost per packet above that of a no-op program, in ns, for a known flow, a new flow and a malformed packet.
+/// Packets that the program rewrites are run one per call, so they have their own baseline.
 const PACKET_BARS: [(&str, &str, f64); 4] = [
     ("flow hit", "empty once", 150.0),
     ("new flow", "empty once", 250.0),
     ("new dr flow", "empty once", 250.0),
     ("malformed", "empty", 20.0),
 ];
-/// CPU time for a new connection, relative to the peers, at most.
+/// Maximum CPU time for a new connection, relative to nftables and HAProxy.
 const NFTABLES_LIMIT: f64 = 0.5;
 const HAPROXY_LIMIT: f64 = 0.2;
 
-/// New connections a second of a real client, and forged ones of the flood.
+/// New connections per second from the legitimate client, and spoofed SYNs per second in the flood.
 const CLIENT_RATE: f64 = 1_000.0;
 const FLOOD_RATE: u32 = 20_000;
-/// How much less than in times of calm may be answered under a flood, in percent.
+/// Maximum drop in the response rate during a flood, in percent.
 const FLOOD_LOSS_LIMIT_PERCENT: f64 = 5.0;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct L4Options {
     #[command(flatten)]
     pub(crate) common: crate::Options,
-    /// Rows to measure, separated by commas; all without it: forwarding, packets, connections, exchanges, flood.
+    /// Comma-separated rows to measure (default: all): forwarding, packets, connections, exchanges, flood.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// The document whose section `l4` is replaced.
@@ -67,7 +67,7 @@ pub(crate) struct L4Options {
     document: Option<PathBuf>,
 }
 
-/// Measures `rounds` alternated rounds of each row.
+/// Measures each row in `rounds` interleaved rounds.
 pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
     ensure!(rounds > 0, "no rounds");
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
@@ -75,7 +75,7 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
     let bed = Bed::start().await?;
     let wants = |row: &str| options.only.is_empty() || options.only.iter().any(|only| only == row);
     let mut report = Report::new("l4", rounds);
-    // First: the node has no flows of other rows to clear away yet.
+    // This row runs first, while the node has no flows from other rows to clean up.
     if wants("forwarding") {
         report.add_row(forwarding::run(&bed, rounds).await.context("forwarding")?);
     }
@@ -97,7 +97,7 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
     Ok(report)
 }
 
-/// What the program does with single packets, without any network.
+/// Measures the XDP program's cost per packet, without a network.
 async fn packets(bed: &Bed, rounds: u32) -> Result<Report> {
     let mut command = bed.node.command_with(LOAD_CPU, programs::find("ballast-perf")?);
     command.args(["drive", "packets", "--interface", "eth0"]).args(bed.packets());
@@ -118,18 +118,18 @@ async fn packets(bed: &Bed, rounds: u32) -> Result<Report> {
     Ok(report)
 }
 
-/// The same connections through everybody, in turns; with `closes` there is a new one for each exchange.
+/// Sends the same load through each subject in turn. With `closes`, each request uses a new connection.
 async fn beside_peers(bed: &Bed, name: &str, closes: bool, rounds: u32) -> Result<Report> {
     let mut costs: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     let mut ratios: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-    // What only the first ones cost is nobody's.
+    // Warm up, and discard the results.
     for subject in &bed.subjects {
         cost_us(subject, closes).await.context(subject.name)?;
     }
     for round in 0..rounds as usize {
         let mut added = BTreeMap::new();
         for place in 0..bed.subjects.len() {
-            // Another subject is first in each round.
+            // Rotate the order in each round.
             let subject = &bed.subjects[(round + place) % bed.subjects.len()];
             let cost = cost_us(subject, closes).await.context(subject.name)?;
             added.insert(subject.name, cost);
@@ -160,7 +160,7 @@ async fn beside_peers(bed: &Bed, name: &str, closes: bool, rounds: u32) -> Resul
     Ok(report)
 }
 
-/// What an exchange over a subject costs all together, in µs of CPU time.
+/// The total CPU time per request through a subject, in µs.
 async fn cost_us(subject: &Subject, closes: bool) -> Result<f64> {
     let mut command = subject.client.command_with(LOAD_CPU, programs::find("ballast-perf")?);
     command.args(["drive", "requests", "--address", &subject.address.to_string()]);
@@ -177,7 +177,7 @@ async fn cost_us(subject: &Subject, closes: bool) -> Result<f64> {
     Ok((busy_us + own) / outcome.requests as f64)
 }
 
-/// How many of a real client's connections are answered while others are forged.
+/// Measures a legitimate client's response rate with and without a SYN flood.
 async fn flood(bed: &Bed, rounds: u32) -> Result<Report> {
     let options = LoadOptions {
         connections: 64,
@@ -212,7 +212,7 @@ async fn flood(bed: &Bed, rounds: u32) -> Result<Report> {
     Ok(report)
 }
 
-/// Good answers a second, in the length of a turn from now.
+/// Measures successful responses per second for the length of one turn.
 async fn answered_per_s(load: &mut Load) -> Result<f64> {
     let before = load.snapshot().await?;
     let_pass(Duration::from_secs(TURN_S.into())).await;
@@ -220,12 +220,12 @@ async fn answered_per_s(load: &mut Load) -> Result<f64> {
     Ok((after.ok - before.ok) as f64 * 1e3 / (after.elapsed_ms - before.elapsed_ms) as f64)
 }
 
-/// Time passes: that is what is measured.
+/// Waits for a fixed time, as part of a measurement.
 async fn let_pass(time: Duration) {
     let _passed = tokio::time::timeout(time, std::future::pending::<()>()).await;
 }
 
-/// What stands in the document.
+/// Formats the report as Markdown for the document.
 fn table(report: &Report) -> Result<String> {
     let mut text = format!("{} rounds on {}.\n", report.rounds, report.machine);
     for row in &report.rows {

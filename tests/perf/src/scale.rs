@@ -1,5 +1,5 @@
-//! A configuration of the largest size that is promised: how long it takes to make, to change, and to start with, and
-//! what it holds while it is there and after.
+//! Benchmarks the largest supported configuration: the time to apply it, edit it and restart with it, and the memory
+//! usage with it and after deleting it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,20 +23,20 @@ const APPLY_LIMIT_S: f64 = 3.0;
 const EDIT_P99_LIMIT_MS: f64 = 250.0;
 const RESTART_LIMIT_S: f64 = 3.0;
 const RSS_LIMIT_MIB: f64 = 600.0;
-/// What may be left of what the configuration took once it is deleted.
+/// Maximum share of the configuration's memory that may remain in use after it is deleted.
 const LEFT_LIMIT: f64 = 0.5;
 
 const READY_LIMIT: Duration = Duration::from_secs(120);
-/// How long a node may take to give memory back.
+/// How long a node may take to release memory.
 const GIVE_BACK_LIMIT: Duration = Duration::from_secs(30);
 
-/// Measures it once, with so many edits.
+/// Runs the benchmark once, with `edits` edits.
 pub(crate) async fn run(edits: u32) -> Result<Report> {
     let lab = Lab::new()?;
     let mut cluster = Cluster::three_nodes(&lab).await?;
     let empty_mib = largest_mib(&cluster)?;
 
-    // Written down beforehand: the time is the cluster's.
+    // Serialize in advance, so that only the cluster's time is measured.
     let declaration = to_raw_value(&declaration())?;
     let started = Instant::now();
     cluster.apply(&declaration).await.context("applying all of it")?;
@@ -69,7 +69,7 @@ pub(crate) async fn run(edits: u32) -> Result<Report> {
         left_share = largest_mib(&cluster).map_or(1.0, left);
         left_share <= LEFT_LIMIT
     });
-    // Where it is not, the bar says so.
+    // A timeout is not an error here. It shows up as a missed target in the report.
     drop(gives_back.await);
 
     let mut report = Report::new("scale", 1);
@@ -114,7 +114,7 @@ fn name(number: u16) -> String {
     format!("site-{number:05}")
 }
 
-/// Members that nobody asks for anything.
+/// A pool whose members never receive requests.
 fn pool(number: u16, weight: u16) -> Draft<PoolSpec> {
     let [high, low] = number.to_be_bytes();
     let members = (1..=MEMBERS_PER_SERVER).map(|last| MemberSpec {
@@ -124,7 +124,7 @@ fn pool(number: u16, weight: u16) -> Draft<PoolSpec> {
     Draft::new(name(number), PoolSpec { members: members.collect(), ..PoolSpec::default() })
 }
 
-/// Resident memory of the node that has most.
+/// The largest resident set size of any node.
 fn largest_mib(cluster: &Cluster) -> Result<f64> {
     let mut largest = 0.0_f64;
     for node in &cluster.nodes {

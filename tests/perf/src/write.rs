@@ -1,4 +1,4 @@
-//! Durable writes a second, beside etcd: three members each, on the same disk, with one client and with many.
+//! Compares durable writes per second with etcd. Both run three nodes on the same disk, with one client and with many.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,23 +17,23 @@ use crate::statistics::median;
 
 mod etcd;
 
-/// Clients at once, and the writes that all of them make together.
+/// Pairs of the number of concurrent clients and their total number of writes.
 const LOADS: [(usize, usize); 2] = [(1, 500), (64, 6_400)];
-/// How many times as many etcd may write.
+/// Maximum ratio of etcd's write rate to Ballast's.
 const RATIO_LIMIT: f64 = 2.0;
-/// Bytes of what is written, in each.
+/// Size of each written value.
 const VALUE_BYTES: usize = 256;
 
-/// What was written to Ballast so far.
+/// Number of writes to Ballast so far.
 static WRITTEN_COUNT: AtomicU64 = AtomicU64::new(0);
 
-/// Who is written to.
+/// The system under test.
 enum Target {
     Ballast(Vec<Client>),
     Etcd(Etcd),
 }
 
-/// Measures `rounds` alternated rounds.
+/// Measures `rounds` interleaved rounds.
 pub(crate) async fn run(rounds: u32) -> Result<Report> {
     let lab = Lab::new()?;
     let etcd = Target::Etcd(Etcd::start(&lab).await?);
@@ -49,7 +49,7 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
             for (name, target) in &targets {
                 let rate = rate(target, client_count, write_count).await;
                 let rate = rate.with_context(|| format!("{name}, {client_count} clients"))?;
-                // The first one opens connections and files.
+                // Discard the first round, which opens connections and files.
                 if round > 0 {
                     rates.entry(name).or_default().push(rate);
                 }
@@ -69,7 +69,7 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
     Ok(report)
 }
 
-/// Writes a second of so many clients, each of which waits for its answer.
+/// Measures writes per second with `client_count` clients, each of which waits for a response before its next write.
 async fn rate(target: &Arc<Target>, client_count: usize, write_count: usize) -> Result<f64> {
     let started = Instant::now();
     let mut clients = JoinSet::new();
@@ -89,7 +89,7 @@ impl Target {
             Self::Ballast(clients) => {
                 let api = &clients[client % clients.len()];
                 for _ in 0..count {
-                    // Never what is there already, which would not be written.
+                    // Use a new value each time, because an unchanged one would not be written.
                     let value = WRITTEN_COUNT.fetch_add(1, Ordering::Relaxed);
                     let value = format!("{value:0width$}", width = VALUE_BYTES);
                     let pool = Draft::new(format!("writer-{client}"), PoolSpec::default());

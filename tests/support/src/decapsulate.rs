@@ -1,9 +1,9 @@
-//! A member's end of tunnels, for kernels without devices for them: takes packets out of IP packets and of UDP
-//! datagrams and gives them to the host they are for.
+//! A member's tunnel endpoint, for kernels without tunnel devices. It decapsulates packets from IP and UDP tunnels and
+//! delivers them to their destination host.
 //!
-//! It stands in for what `ip link add type ipip`, `ip6tnl` or `fou` do.
+//! It replaces `ip link add type ipip`, `ip6tnl` and `fou`.
 //!
-//! Invariant: what was inside goes on as it came; wrong checksums stay wrong, and are the kernel's to notice.
+//! Invariant: the inner packet is passed on unchanged. Bad checksums stay bad, for the kernel to detect.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
@@ -20,10 +20,10 @@ use crate::lab::Host;
 use crate::process::Process;
 use crate::programs;
 
-/// Room for a packet.
+/// Size of the receive buffer.
 const PACKET_MAX_BYTES: usize = 65_535;
 
-/// A running end of tunnels; it ends when dropped.
+/// A running tunnel endpoint. It stops when dropped.
 #[derive(Debug)]
 pub struct Decapsulator {
     log: PathBuf,
@@ -31,10 +31,10 @@ pub struct Decapsulator {
 }
 
 impl Decapsulator {
-    /// Starts on a host that has the addresses that packets in tunnels are for; takes datagrams at `gue_port`.
+    /// Starts an endpoint on a host that has the inner destination addresses. It receives GUE on `gue_port`.
     ///
     /// # Errors
-    /// When it cannot be started.
+    /// If the process cannot be started.
     pub async fn start(host: &Host, gue_port: u16) -> Result<Self> {
         let mut command = host.command(programs::find("ballast-decapsulate")?);
         command.arg(gue_port.to_string());
@@ -43,26 +43,26 @@ impl Decapsulator {
         Ok(Self { log, _process: process })
     }
 
-    /// What it has taken apart so far, such as `IPv4 in IPv4` or `IPv6 in UDP`.
+    /// The encapsulations seen so far, such as `IPv4 in IPv4` or `IPv6 in UDP`.
     ///
     /// # Errors
-    /// When its log can't be read.
+    /// If the log cannot be read.
     pub fn seen(&self) -> Result<BTreeSet<String>> {
         let text = std::fs::read_to_string(&self.log)?;
         Ok(text.lines().map(str::to_owned).collect())
     }
 }
 
-/// Where packets go that were in others.
+/// Raw sockets for delivering the inner packets.
 struct Inside {
     ipv4: OwnedFd,
     ipv6: OwnedFd,
 }
 
-/// What `ballast-decapsulate PORT` does.
+/// The implementation of `ballast-decapsulate PORT`.
 ///
 /// # Errors
-/// Without root, or when the port is taken.
+/// Without root, or if the port is in use.
 pub fn run(gue_port: u16) -> Result<()> {
     let raw = |family, protocol: Protocol| {
         socket(family, SocketType::RAW, Some(protocol)).context("a raw socket, which needs root")
@@ -85,7 +85,7 @@ pub fn run(gue_port: u16) -> Result<()> {
         std::thread::spawn(move || take_apart(outside, &end, &inside))
     });
     for thread in threads {
-        // They end with an error alone.
+        // The threads only exit on errors.
         thread.join().ok().context("a thread has panicked")??;
     }
     Ok(())
@@ -97,7 +97,7 @@ fn take_apart(outside: &str, end: &OwnedFd, inside: &Inside) -> Result<()> {
     loop {
         let (count, _) = recv(end, storage.as_mut_slice(), RecvFlags::empty())?;
         let received = &storage[..count];
-        // raw(7): the header of IPv4 comes along, that of IPv6 does not.
+        // raw(7): IPv4 raw sockets return the IP header, but IPv6 raw sockets do not.
         let header_bytes = match (outside, received.first()) {
             ("IPv4", Some(first)) => usize::from(first & 0x0f) * 4,
             _ => 0,
@@ -108,12 +108,12 @@ fn take_apart(outside: &str, end: &OwnedFd, inside: &Inside) -> Result<()> {
             eprintln!("{what} in {outside}");
         }
         let way = if to.is_ipv4() { &inside.ipv4 } else { &inside.ipv6 };
-        // What can't be delivered is lost, as in any network.
+        // Undeliverable packets are dropped, as in any network.
         let _lost = sendto(way, packet, SendFlags::empty(), &to);
     }
 }
 
-/// What a packet is and whom it is for.
+/// A packet's IP version and destination address.
 fn destination(packet: &[u8]) -> Option<(&'static str, SocketAddr)> {
     match packet.first()? >> 4 {
         4 => {

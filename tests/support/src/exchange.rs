@@ -1,13 +1,13 @@
-//! Bytes that go both ways at once between clients and members that listen for TCP and UDP.
+//! A test protocol in which clients and members send data in both directions at once, over TCP or UDP.
 //!
 //! ```text
-//! TCP  client: count (8 bytes), so many bytes of the pattern, end
-//!      member: "NAME CLIENT\n", as many bytes, then "good\n" or what was wrong with the client's, end
-//! UDP  client: number (8 bytes), a piece of the pattern       member: "NAME CLIENT\n", the same datagram
+//! TCP  client: count (8 bytes), that many bytes of the pattern, FIN
+//!      member: "NAME CLIENT\n", the same number of bytes, then "good\n" or the error in the client's data, FIN
+//! UDP  client: number (8 bytes), a slice of the pattern       member: "NAME CLIENT\n", the same datagram
 //! ```
 //!
-//! Invariant: every byte is compared with the pattern, whose pieces differ wherever they begin: what is lost, doubled
-//! or moved is noticed, also where every packet's checksum is right.
+//! Invariant: every byte is compared with the pattern, which looks different at every offset. This detects lost,
+//! duplicated and reordered data, even if every packet has a valid checksum.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -29,10 +29,10 @@ mod member;
 pub use client::ask;
 pub use member::serve;
 
-/// Longest time for clients to end after their own limit.
+/// Extra time for clients to exit after their own timeout.
 const SLACK: Duration = Duration::from_secs(10);
 
-/// The pattern's length: a prime, so that it fits no packet, window or page.
+/// The pattern's length. It is prime, so that it does not align with any packet, window or page size.
 const PATTERN_BYTES: usize = 65_521;
 
 static PATTERN: LazyLock<Vec<u8>> = LazyLock::new(|| {
@@ -43,37 +43,37 @@ static PATTERN: LazyLock<Vec<u8>> = LazyLock::new(|| {
     (0..PATTERN_BYTES as u32).map(byte).collect()
 });
 
-/// The pattern from `offset` on, up to where it begins again, or `most` bytes of it.
+/// The pattern from `offset` up to where it repeats, limited to `most` bytes.
 fn pattern(offset: u64, most: u64) -> &'static [u8] {
     let rest = &PATTERN[(offset % PATTERN_BYTES as u64) as usize..];
     &rest[..rest.len().min(usize::try_from(most).unwrap_or(usize::MAX))]
 }
 
-/// What to ask.
+/// The client's options.
 #[derive(Clone, Debug, Args)]
 pub struct ExchangeOptions {
-    /// Where to.
+    /// The address to connect to.
     #[arg(long)]
     pub target: SocketAddr,
-    /// Datagrams instead of connections.
+    /// Use UDP instead of TCP.
     #[arg(long)]
     pub udp: bool,
-    /// Connections, or sockets with datagrams, at once.
+    /// Number of concurrent connections or UDP sockets.
     #[arg(long, default_value_t = 4)]
     pub count: u16,
-    /// Bytes each way over each connection; for UDP of each datagram.
+    /// Bytes per connection in each direction. For UDP, bytes per datagram.
     #[arg(long, default_value_t = 1_000_000)]
     pub bytes: u64,
-    /// For UDP: datagrams of each socket.
+    /// For UDP: number of datagrams per socket.
     #[arg(long, default_value_t = 50)]
     pub datagrams: u64,
-    /// For UDP: datagrams go on until this file is there, and count from then on.
+    /// For UDP: keep sending until this file exists, and only then start counting datagrams.
     #[arg(long)]
     pub until_file: Option<PathBuf>,
-    /// The first one's port; the others have the next ones. Absent: any.
+    /// The first socket's source port. The others use the following ports. Default: any port.
     #[arg(long)]
     pub source_port: Option<u16>,
-    /// Longest time for all of it, in ms.
+    /// Timeout for the whole exchange, in ms.
     #[arg(long, default_value_t = 20_000)]
     pub limit_ms: u64,
 }
@@ -93,7 +93,7 @@ impl ExchangeOptions {
         }
     }
 
-    /// Four sockets with 50 datagrams that fit into a packet.
+    /// Four sockets with 50 datagrams each, small enough not to be fragmented.
     pub fn udp(target: SocketAddr) -> Self {
         Self { udp: true, bytes: 1_200, ..Self::tcp(target) }
     }
@@ -113,47 +113,47 @@ impl ExchangeOptions {
     }
 }
 
-/// One connection, or one socket with datagrams, that had everything right.
+/// A connection or UDP socket whose exchange succeeded.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Exchanged {
-    /// Who answered.
+    /// The name of the member that responded.
     pub member: String,
-    /// From where the client sent.
+    /// The client's local address.
     pub client: SocketAddr,
-    /// Whom the member saw.
+    /// The client address that the member saw.
     pub seen: SocketAddr,
 }
 
-/// What came of it.
+/// The result of an exchange.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ExchangeReport {
     /// Every connection or socket.
     pub exchanged: Vec<Exchanged>,
-    /// Datagrams that had to be sent again.
+    /// Number of datagrams that had to be resent.
     pub resent: u64,
 }
 
 impl ExchangeReport {
-    /// Who answered.
+    /// The names of the members that responded.
     pub fn members(&self) -> BTreeSet<&str> {
         self.exchanged.iter().map(|one| one.member.as_str()).collect()
     }
 
-    /// Whom members saw.
+    /// The client addresses that the members saw.
     pub fn seen(&self) -> BTreeSet<IpAddr> {
         self.exchanged.iter().map(|one| one.seen.ip()).collect()
     }
 
-    /// Whether members saw the clients themselves, ports included.
+    /// Whether the members saw the clients' own addresses and ports.
     pub fn is_transparent(&self) -> bool {
         self.exchanged.iter().all(|one| one.seen == one.client)
     }
 }
 
-/// Exchanges bytes from `host`.
+/// Runs an exchange with `host` as the client.
 ///
 /// # Errors
-/// When a connection fails, something is lost for good or anything is not as it was sent.
+/// If a connection fails, or data is permanently lost or corrupted.
 pub async fn exchange(host: &Host, options: &ExchangeOptions) -> Result<ExchangeReport> {
     let mut command = host.command(programs::find("ballast-exchange")?);
     command.arg("ask").args(options.to_arguments());
@@ -162,17 +162,17 @@ pub async fn exchange(host: &Host, options: &ExchangeOptions) -> Result<Exchange
     serde_json::from_slice(&output.stdout).context("the report of ballast-exchange")
 }
 
-/// A member that listens on a host; it ends when dropped.
+/// A member that listens on a host. It stops when dropped.
 #[derive(Debug)]
 pub struct ExchangeMember {
     process: Process,
 }
 
 impl ExchangeMember {
-    /// Listens at these addresses, all of which the host must hold, for TCP and UDP, and calls itself like its host.
+    /// Listens for TCP and UDP on these addresses, which must all belong to the host. The member uses the host's name.
     ///
     /// # Errors
-    /// When it can't.
+    /// If the process cannot start or listen.
     pub async fn start(host: &Host, listen: &[SocketAddr]) -> Result<Self> {
         let mut command = host.command(programs::find("ballast-exchange")?);
         command.args(["serve", "--name", host.name()]);
@@ -182,10 +182,10 @@ impl ExchangeMember {
         Ok(Self { process })
     }
 
-    /// Kills it at once.
+    /// Kills the process.
     ///
     /// # Errors
-    /// When it can't be waited for.
+    /// If waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.process.kill()
     }

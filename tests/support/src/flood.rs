@@ -1,7 +1,7 @@
-//! A flood of SYNs from forged addresses, inside a lab: clients that begin connections and are never heard of again.
+//! A SYN flood from spoofed source addresses, inside a lab. The handshakes are never completed.
 //!
-//! Invariant: it goes to addresses of labs alone, from addresses that are nobody's (RFC 2544): what answers them
-//! finds no way out of the lab.
+//! Invariant: the target is always a lab address, and the sources are in the benchmarking range (RFC 2544). Responses
+//! to them have no route out of the lab.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
@@ -17,42 +17,42 @@ use crate::process::Process;
 use crate::programs;
 use crate::tcp_packet::{TcpPacket, flags};
 
-/// How often some are sent.
+/// Interval between batches.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The network of the senders, 198.18.0.0/15, and how many bits of theirs are free.
+/// The source network, 198.18.0.0/15, and its number of host bits.
 const SOURCES: u32 = 0xc612_0000;
 const SOURCE_BITS: u32 = 17;
 
-/// What to flood, and how hard.
+/// The target and the rate of a flood.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct FloodOptions {
-    /// An address of a lab, with the port.
+    /// A lab address and port.
     pub target: SocketAddrV4,
-    /// SYNs a second.
+    /// SYNs per second.
     #[arg(long, default_value_t = 10_000)]
     pub rate: u32,
 }
 
-/// A running flood; it ends when dropped.
+/// A running flood. It stops when dropped.
 #[derive(Debug)]
 pub struct Flood {
     _process: Process,
 }
 
 impl Flood {
-    /// Begins one from `host`.
+    /// Starts a flood from `host`.
     ///
     /// # Errors
-    /// When it can't be started.
+    /// If the process cannot be started.
     pub async fn start(host: &Host, options: FloodOptions) -> Result<Self> {
         Self::start_through(host, &[], options).await
     }
 
-    /// The same with `wrapper` (such as `taskset -c 0`) before the program.
+    /// Like [`start`](Self::start), but runs the program through `wrapper`, such as `taskset -c 0`.
     ///
     /// # Errors
-    /// When it can't be started.
+    /// If the process cannot be started.
     pub async fn start_through(
         host: &Host,
         wrapper: &[&str],
@@ -65,17 +65,17 @@ impl Flood {
     }
 }
 
-/// What `ballast-flood` does, until it is stopped.
+/// The implementation of `ballast-flood`. It runs until it is stopped.
 ///
 /// # Errors
-/// Without root, or where the target is in no lab.
+/// Without root, or if the target is not in a lab.
 pub async fn run(options: FloodOptions) -> Result<()> {
     ensure!(is_of_labs(*options.target.ip()), "{} is not in a lab", options.target);
     let raw = socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::RAW));
     let raw = raw.context("a raw socket, which needs root")?;
     println!("ready");
     let mut ticks = interval(BATCH_INTERVAL);
-    // What could not be sent in time is left out: the rate is an upper limit.
+    // Skip batches that could not be sent in time. The rate is an upper limit.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let batch = f64::from(options.rate) * BATCH_INTERVAL.as_secs_f64();
     let (mut due, mut number) = (0.0, 1);
@@ -90,7 +90,7 @@ pub async fn run(options: FloodOptions) -> Result<()> {
     }
 }
 
-/// Every number but 0 once, in no visible order (Marsaglia, "Xorshift RNGs", 2003).
+/// Yields every nonzero number once, in pseudorandom order (Marsaglia, "Xorshift RNGs", 2003).
 fn next(number: u32) -> u32 {
     let number = number ^ (number << 13);
     let number = number ^ (number >> 17);
@@ -108,7 +108,7 @@ fn send(raw: &OwnedFd, target: SocketAddrV4, number: u32) {
         acknowledgement: 0,
         content: &[],
     };
-    // Where a queue is full, one less is sent.
+    // If a queue is full, the packet is skipped.
     let to = SocketAddrV4::new(*target.ip(), 0);
     let _left_out = sendto(raw, &packet.to_bytes(), SendFlags::empty(), &to);
 }

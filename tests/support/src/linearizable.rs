@@ -1,45 +1,45 @@
-//! Whether what clients saw of a register could come from one that takes a call at a time.
+//! A linearizability checker for the history of a single register.
 //!
-//! Concurrent calls are put into every order that their times allow until one fits (Wing and Gong 1993), and no place is
-//! tried twice (Lowe 2017).
+//! It searches the orders of concurrent calls that their timing allows until it finds a valid one (Wing and Gong 1993),
+//! and never visits a search state twice (Lowe 2017).
 //!
-//! Invariant: a call whose outcome nobody knows may take effect at any time after it began, or never.
+//! Invariant: a call with an unknown outcome may take effect at any time after it began, or never.
 
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// What was asked of a register, and what it answered.
+/// An operation on a register, with its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// It held this; `None` means nothing yet.
+    /// A read that returned this value. `None` means that the register was still empty.
     Read(Option<u64>),
-    /// It holds this from then on.
+    /// A write of this value.
     Write(u64),
-    /// It held `old`, and holds `new` from then on.
+    /// A successful compare-and-swap.
     Replace {
-        /// What it must hold.
+        /// The expected value.
         old: u64,
-        /// What it holds then.
+        /// The new value.
         new: u64,
     },
-    /// It was to be replaced, but did not hold this.
+    /// A compare-and-swap that failed because the register did not hold this value.
     Refuse(u64),
 }
 
-/// A call, between two readings of its [`Recorder`]'s counter.
+/// A call, with start and end times taken from its [`Recorder`]'s logical clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Before it was sent.
+    /// The time just before the request was sent.
     pub begun: u64,
-    /// After it was answered; `None` where the outcome is not known.
+    /// The time just after the response arrived, or `None` if the outcome is unknown.
     pub ended: Option<u64>,
-    /// What was asked, and answered.
+    /// The operation and its result.
     pub action: Action,
 }
 
-/// Notes the calls of many clients.
+/// Records the calls of concurrent clients.
 #[derive(Debug, Default)]
 pub struct Recorder {
     counter: AtomicU64,
@@ -47,23 +47,23 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// To be called before a call is sent; what it returns belongs to that call.
+    /// Returns the start time of a call. Call it just before sending the request.
     pub fn begin(&self) -> u64 {
         self.counter.fetch_add(1, Ordering::SeqCst)
     }
 
-    /// Notes a call that was just answered.
+    /// Records a call that has just completed.
     pub fn answered(&self, begun: u64, action: Action) {
         let ended = Some(self.begin());
         self.note(Operation { begun, ended, action });
     }
 
-    /// Notes a change that may have taken effect, or may do so later.
+    /// Records a write with an unknown outcome. It may have taken effect, or may do so later.
     pub fn unanswered(&self, begun: u64, action: Action) {
         self.note(Operation { begun, ended: None, action });
     }
 
-    /// Everything that was noted.
+    /// All recorded calls.
     pub fn operations(&self) -> Vec<Operation> {
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -73,14 +73,14 @@ impl Recorder {
     }
 }
 
-/// No order of the calls explains the answers.
+/// The history is not linearizable: no order of the calls explains their results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Answered calls that fit.
+    /// Number of completed calls in the longest valid order.
     pub placed_count: usize,
-    /// What the register held after them.
+    /// The register's value after those calls.
     pub held: Option<u64>,
-    /// The calls of which one had to come next.
+    /// The candidates for the next call, none of which was valid.
     pub stuck: Vec<Operation>,
 }
 
@@ -96,23 +96,23 @@ impl fmt::Display for Violation {
 
 impl std::error::Error for Violation {}
 
-/// The calls that have their place in an order so far.
+/// A search state: the calls that have been linearized so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Placed {
-    /// All answered calls before this one.
+    /// All completed calls below this index are linearized.
     next: usize,
-    /// Answered calls after that one, in rising order.
+    /// Linearized completed calls above that index, in ascending order.
     ahead: Vec<usize>,
-    /// Unanswered ones that took effect, in rising order.
+    /// Calls with an unknown outcome that took effect, in ascending order.
     unanswered: Vec<usize>,
-    /// What the register holds after them.
+    /// The register's value after these calls.
     held: Option<u64>,
 }
 
-/// Looks for an order of these calls to one register, which holds nothing at first.
+/// Checks that these calls to one register, which is initially empty, are linearizable.
 ///
 /// # Errors
-/// There is none; the error shows the longest that was found.
+/// If they are not. The error describes the longest valid order that was found.
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut operations = operations.to_vec();
     operations.sort_unstable_by_key(|operation| operation.begun);
@@ -131,7 +131,7 @@ pub fn check(operations: &[Operation]) -> Result<(), Violation> {
             let stuck = candidates.iter().map(|at| answered[*at]).collect();
             longest = Some(Violation { placed_count, held: placed.held, stuck });
         }
-        // What is pushed last is tried first: a call without an answer took effect only if nothing else fits.
+        // The last state pushed is tried first, so a call with an unknown outcome is used only if nothing else fits.
         let first_end = candidates.iter().filter_map(|at| answered[*at].ended).min();
         for (at, operation) in unanswered.iter().enumerate() {
             if Some(operation.begun) > first_end {
@@ -155,7 +155,7 @@ pub fn check(operations: &[Operation]) -> Result<(), Violation> {
 }
 
 impl Placed {
-    /// The answered calls that may come next: those that began before any other of them had ended.
+    /// The completed calls that may come next: those that began before any other remaining call ended.
     fn candidates(&self, answered: &[Operation]) -> Vec<usize> {
         let mut first_end = u64::MAX;
         let mut found = Vec::new();
@@ -187,7 +187,7 @@ impl Placed {
         Some(after)
     }
 
-    /// None where it has its place already, or would change nothing.
+    /// Returns `None` if the call is already linearized, or would change nothing.
     fn with_unanswered(&self, at: usize, action: Action) -> Option<Self> {
         let place = self.unanswered.binary_search(&at).err()?;
         let mut held = self.held;
@@ -200,7 +200,7 @@ impl Placed {
     }
 }
 
-/// Whether a register that holds `held` answers so; changes it as it would.
+/// Applies `action` to a register with the value `held`, and returns whether its result is consistent with that value.
 fn take_effect(held: &mut Option<u64>, action: Action) -> bool {
     match action {
         Action::Read(seen) => *held == seen,

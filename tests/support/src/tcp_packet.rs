@@ -1,39 +1,39 @@
-//! Packets of TCP over IPv4, made by hand (RFC 791 §3.1, RFC 9293 §3.1).
+//! Builds raw TCP/IPv4 packets (RFC 791 §3.1, RFC 9293 §3.1).
 
 use std::net::SocketAddrV4;
 
 const HEADER_BYTES: usize = 20;
 const PROTOCOL_TCP: u8 = 6;
 
-/// What the flags of a segment say.
+/// TCP header flags.
 pub mod flags {
-    /// No more will come.
+    /// The sender has no more data.
     pub const FIN: u8 = 0x01;
-    /// A connection begins.
+    /// Opens a connection.
     pub const SYN: u8 = 0x02;
-    /// The acknowledgement counts.
+    /// The acknowledgement number is valid.
     pub const ACK: u8 = 0x10;
 }
 
-/// A packet with a segment.
+/// An IPv4 packet that carries a TCP segment.
 #[derive(Clone, Copy, Debug)]
 pub struct TcpPacket<'a> {
-    /// From where.
+    /// The source address and port.
     pub source: SocketAddrV4,
-    /// To where.
+    /// The destination address and port.
     pub target: SocketAddrV4,
-    /// Some of [`flags`]; with [`flags::SYN`] it offers segments of 1,460 bytes.
+    /// A combination of [`flags`]. With [`flags::SYN`], the segment advertises an MSS of 1,460 bytes.
     pub flags: u8,
-    /// The number of its first byte.
+    /// The sequence number.
     pub sequence: u32,
-    /// The number of the byte that is expected next.
+    /// The acknowledgement number.
     pub acknowledgement: u32,
-    /// What is sent.
+    /// The payload.
     pub content: &'a [u8],
 }
 
 impl TcpPacket<'_> {
-    /// The packet, from the IP header on, with true checksums.
+    /// Serializes the packet, starting at the IP header, with valid checksums.
     pub fn to_bytes(&self) -> Vec<u8> {
         let addresses = [self.source.ip().octets(), self.target.ip().octets()].concat();
         let mut segment = self.segment();
@@ -46,7 +46,7 @@ impl TcpPacket<'_> {
 
         let mut packet = vec![0x45, 0];
         packet.extend((HEADER_BYTES as u16 + length).to_be_bytes());
-        // Not to be taken apart on its way.
+        // 0x40 is the Don't Fragment flag.
         packet.extend([0, 0, 0x40, 0, 64, PROTOCOL_TCP, 0, 0]);
         packet.extend(addresses);
         let sum = checksum(&packet);

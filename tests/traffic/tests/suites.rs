@@ -1,4 +1,4 @@
-//! Every suite that sends a node what clients should not, in one program: linked one by one they take minutes.
+//! All suites that test a node with misbehaving clients, in one binary, because linking them separately takes minutes.
 
 mod desync;
 mod downgrade;

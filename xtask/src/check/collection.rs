@@ -1,4 +1,4 @@
-//! The Ansible collection's modules, which its generator makes from the committed OpenAPI document.
+//! Checks and regenerates the Ansible collection's modules, which are generated from the committed OpenAPI document.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 use crate::process;
 use crate::workspace;
 
-/// Fails where a module is not what the document says.
+/// Fails if a module is out of date with the OpenAPI document.
 pub(super) fn check() -> Result<()> {
     if !process::status(generator()?.arg("--check"))?.success() {
         bail!("the modules are out of date; `cargo xtask fix` rewrites them");
@@ -25,7 +25,7 @@ fn generator() -> Result<Command> {
         bail!("python3 is missing: install the Debian package python3, or Python 3.9 or newer");
     };
     let mut command = Command::new(python);
-    // Compiled files would lie beside the sources.
+    // `-B` keeps Python from writing bytecode files next to the sources.
     command.arg("-B").arg(workspace::root().join("ansible/tools/generate.py"));
     Ok(command)
 }

@@ -1,4 +1,4 @@
-//! What Prometheus and Grafana are given, and what the guide says of it: made from the list of metrics.
+//! The Prometheus rules, the Grafana dashboard and their section of the manual, generated from the list of metrics.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,19 +9,19 @@ use serde_json::Value;
 use crate::build;
 use crate::workspace;
 
-/// Where the files lie.
+/// The directory of the generated files.
 const FOLDER: &str = "packaging/monitoring";
 
-/// What the example `monitoring` of `ballast-telemetry` prints. It prints nothing where a query asks for a metric that is
-/// not there.
+/// The output of the `monitoring` example of `ballast-telemetry`. The example prints nothing if a query refers to an
+/// unknown metric.
 pub(super) struct Monitoring {
-    /// The part of the guide, with its markers.
+    /// The section of the manual, including its markers.
     pub(super) guide: String,
     files: Vec<(PathBuf, String)>,
 }
 
 impl Monitoring {
-    /// Makes it anew.
+    /// Runs the generator.
     pub(super) fn made() -> Result<Self> {
         let printed: Value = serde_json::from_str(&build::printed_by("--example", "monitoring")?)?;
         let text = |value: &Value| value.as_str().map(str::to_owned).context("a text is no text");
@@ -31,7 +31,7 @@ impl Monitoring {
         Ok(Self { guide: text(&printed["guide"])?, files: files.collect::<Result<_>>()? })
     }
 
-    /// Files that are not what the code says, or not there, and their new text.
+    /// The files that are missing or out of date, with their new contents.
     pub(super) fn stale_files(self) -> impl Iterator<Item = (PathBuf, String)> {
         let files = self.files.into_iter();
         files.filter(|(path, text)| fs::read_to_string(path).ok().as_ref() != Some(text))

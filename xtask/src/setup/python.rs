@@ -1,4 +1,4 @@
-//! Programs from PyPI that suites need, each in an environment of its own.
+//! Programs from PyPI that the test suites need, each in its own virtual environment.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -8,11 +8,11 @@ use anyhow::{Context, Result};
 use crate::process::{self, Step};
 use crate::workspace;
 
-/// A provider of OpenID Connect for people to sign in with. It reads a field that authlib 1.10 does not have.
+/// A mock OpenID Connect provider for sign-in tests. It reads a field that authlib 1.10 does not have.
 pub(crate) const OIDC_PROVIDER: Program =
     Program { name: "oidc-provider-mock", version: "0.3.4", companions: &["authlib==1.6.12"] };
 
-/// Asks the API for all that its document offers.
+/// Fuzzes every operation in the API's OpenAPI document.
 pub(crate) const SCHEMATHESIS: Program =
     Program { name: "schemathesis", version: "4.32.5", companions: &[] };
 
@@ -20,7 +20,7 @@ pub(crate) const SCHEMATHESIS: Program =
 pub(crate) const OPENAPI_PYTHON_CLIENT: Program =
     Program { name: "openapi-python-client", version: "0.29.1", companions: &[] };
 
-/// Checks the Ansible collection. It brings the newest Ansible that Python allows, with `ansible-test`.
+/// Checks the Ansible collection. It pulls in the newest Ansible for this Python version, including `ansible-test`.
 pub(crate) const ANSIBLE_LINT: Program =
     Program { name: "ansible-lint", version: "26.10.1", companions: &["ruff==0.17.8"] };
 
@@ -34,23 +34,23 @@ pub(crate) const MYPY: Program = Program {
     companions: &["ruff==0.17.8", "cryptography==38.0.4", "h2==4.3.0", "types-PyYAML"],
 };
 
-/// A program that its package is named after.
+/// A program that has the same name as its package.
 pub(crate) struct Program {
     name: &'static str,
     version: &'static str,
-    /// Further packages for its environment.
+    /// Additional packages for its environment.
     companions: &'static [&'static str],
 }
 
 impl Program {
-    /// Where it is, or will be.
+    /// The program's path, whether or not it is installed yet.
     pub(crate) fn path(&self) -> Result<PathBuf> {
         let Self { name, version, .. } = self;
         let program = if *name == AIOQUIC.name { "python3" } else { name };
         Ok(workspace::tools_dir()?.join(format!("{name}-{version}/bin/{program}")))
     }
 
-    /// Installs it where it is missing.
+    /// Installs the program if it is missing.
     pub(crate) fn install(&self) -> Result<()> {
         let Self { name, version, companions } = self;
         let program = self.path()?;

@@ -1,7 +1,7 @@
-//! What operators are called for, and nothing else.
+//! The alerts. Each one is a condition that needs an operator's attention.
 //!
-//! Severities are those of the status: `critical` where clients are turned away or nothing can be changed, `warning`
-//! where something has failed or will soon.
+//! Severities match those of the status: `critical` if clients are rejected or the configuration cannot be changed,
+//! `warning` if something has failed or is about to.
 
 use ballast_model::diagnostic::Severity::{self, Critical, Warning};
 use ballast_telemetry::FailureReason::{
@@ -9,7 +9,7 @@ use ballast_telemetry::FailureReason::{
     Overload, PoolTlsUnusable, QueueFull, QueueTimeout, RequestLoop, Shed, TokenKeysMissing,
 };
 
-/// Reasons for which clients are turned away though neither they nor a rule wanted it: `$turned_away` in queries.
+/// Failure reasons that are neither caused by the client nor intended by a rule. Queries use them as `$turned_away`.
 pub(crate) const TURNED_AWAY: &[FailureReason] = &[
     AuthUnavailable,
     CircuitOpen,
@@ -26,37 +26,37 @@ pub(crate) const TURNED_AWAY: &[FailureReason] = &[
     TokenKeysMissing,
 ];
 
-/// A query whose results are kept as series of their own.
+/// A recording rule: a query whose results are stored as new series.
 pub(crate) struct Record {
     /// The name of the series.
     pub(crate) name: &'static str,
     /// PromQL, line by line.
     pub(crate) query: &'static [&'static str],
-    /// Why they are kept.
+    /// Why the rule exists.
     pub(crate) reason: &'static str,
 }
 
-/// Something that somebody should see to.
+/// An alerting rule.
 pub(crate) struct Alert {
-    /// Its name, which never changes: people route and silence alerts by it.
+    /// The alert's name. It must never change, because operators route and silence alerts by name.
     pub(crate) name: &'static str,
-    /// How grave it is.
+    /// The value of the `severity` label.
     pub(crate) severity: Severity,
-    /// PromQL, line by line. Whatever it finds is wrong.
+    /// PromQL, line by line. Every series that it returns triggers the alert.
     pub(crate) query: &'static [&'static str],
-    /// For how long it must be so.
+    /// How long the condition must hold before the alert fires (`for` in Prometheus).
     pub(crate) hold: &'static str,
-    /// Why this threshold and this time.
+    /// The rationale for the threshold and the duration.
     pub(crate) reason: &'static str,
-    /// What has happened, with the labels that say where.
+    /// What has happened, including the labels that identify the affected resource.
     pub(crate) summary: &'static str,
     /// What it means, and what to do.
     pub(crate) advice: &'static str,
-    /// Where the guide says more.
+    /// The page of the manual with more details.
     pub(crate) page: &'static str,
 }
 
-/// What alerts compare with.
+/// The recording rules that the alerts depend on.
 pub(crate) const RECORDS: &[Record] = &[Record {
     name: "virtual_server:ballast_first_byte_seconds:p90",
     query: &[
@@ -67,7 +67,7 @@ pub(crate) const RECORDS: &[Record] = &[Record {
     reason: "BallastSlow compares this with the previous day. `>= 0` drops NaN, so idle periods have no samples.",
 }];
 
-/// All of them, what clients notice first.
+/// All alerts, starting with those that affect clients.
 pub(crate) const ALERTS: &[Alert] = &[
     Alert {
         name: "BallastNoTrafficNode",

@@ -1,7 +1,7 @@
-//! The dashboard as Grafana imports it.
+//! Generates the Grafana dashboard.
 //!
-//! Invariant: it is bound to no data source. People choose one in the dashboard, so that it works as well where files are
-//! laid into Grafana's folder, which fills in no inputs.
+//! Invariant: the dashboard is not bound to a data source. Users select one with a dashboard variable, so the dashboard
+//! also works with file provisioning, which does not fill in import inputs.
 
 use serde_json::{Value, json};
 
@@ -9,9 +9,9 @@ use crate::panels::{Alarm, Form, Panel, ROWS};
 use crate::query::Asked;
 use crate::rules::{checked, record_names};
 
-/// Columns of a dashboard.
+/// Number of columns in Grafana's grid.
 const COLUMN_COUNT: u32 = 24;
-/// The version of the format; newer Grafanas convert it.
+/// Version of the dashboard schema. Newer versions of Grafana migrate it.
 const SCHEMA_VERSION: u32 = 39;
 const NUMBER_HEIGHT: u32 = 4;
 const HEIGHT: u32 = 8;
@@ -19,7 +19,7 @@ const HEIGHT: u32 = 8;
 /// The dashboard, as JSON.
 ///
 /// # Errors
-/// A query that asks for what is not there.
+/// If a query refers to an unknown metric or label.
 pub(crate) fn file() -> Result<String, String> {
     let mut panels = Vec::new();
     let mut top = 0;
@@ -38,7 +38,7 @@ pub(crate) fn file() -> Result<String, String> {
             panels.push(shown(panel, panels.len() + 1, [x, y, height])?);
             x += panel.width;
             if panel.form == Form::Table {
-                // Numbers stand beside it, one row above the other.
+                // Stat panels are placed next to the table, in two rows.
                 start = x;
             }
         }
@@ -119,7 +119,7 @@ fn shown(panel: &Panel, id: usize, [x, y, height]: [u32; 3]) -> Result<Value, St
     Ok(document)
 }
 
-/// Colours by value.
+/// The threshold steps that color a panel by its value.
 fn steps(alarm: Alarm) -> Value {
     match alarm {
         Alarm::From(value) => {
@@ -132,12 +132,12 @@ fn steps(alarm: Alarm) -> Value {
     }
 }
 
-/// Whichever data source is chosen in the dashboard.
+/// A reference to the data source that is selected in the dashboard.
 fn source() -> Value {
     json!({ "type": "prometheus", "uid": "${datasource}" })
 }
 
-/// What people choose above the panels.
+/// The dashboard variables, shown above the panels.
 fn variables() -> Vec<Value> {
     let source_variable = json!({
         "label": "Data source", "name": "datasource", "query": "prometheus", "refresh": 1, "type": "datasource",
@@ -156,7 +156,7 @@ fn variables() -> Vec<Value> {
         ),
         ("instance", "Node", r#"label_values(ballast_build_info{cluster=~"$cluster"}, instance)"#),
     ];
-    // `.*` also finds series without the label, where nobody gives clusters names.
+    // `.*` also matches series without the label, for setups that do not add a `cluster` label.
     let others = others.map(|(name, label, query)| {
         json!({
             "allValue": ".*", "current": { "selected": true, "text": ["All"], "value": ["$__all"] },

@@ -1,7 +1,7 @@
-//! Prints what Prometheus and Grafana are given: a JSON object of the files in `packaging/monitoring`, and `guide`, the
-//! part of the guide that explains the alerts. `cargo xtask fix` puts all of it into its place.
+//! Prints the Prometheus rules and the Grafana dashboard as one JSON object. `files` holds the contents of
+//! `packaging/monitoring`, and `guide` the manual's section on alerts. `cargo xtask fix` writes them to their files.
 //!
-//! Invariant: whatever a query asks for is in the list of metrics, or nothing is printed.
+//! Invariant: nothing is printed unless every metric that a query uses is in the list of metrics.
 
 use serde_json::json;
 

@@ -1,20 +1,20 @@
-//! What the dashboard shows, in the order in which an operator looks: what is wrong, who notices, and then why.
+//! The dashboard's panels, in the order an operator needs them: problems, their impact on clients, and then causes.
 
 /// How a panel shows its results.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// Lines over time.
+    /// A time series graph.
     Lines,
-    /// One large number as it is now.
+    /// A stat panel with the current value.
     Number,
-    /// A row for each series as it is now.
+    /// A table with one row for each current series.
     Table,
 }
 
-/// When a number is red.
+/// The threshold at which a value turns red.
 #[derive(Clone, Copy)]
 pub(crate) enum Alarm {
-    /// From this value on.
+    /// At or above this value.
     From(f64),
     /// Below this value.
     Below(f64),
@@ -22,16 +22,16 @@ pub(crate) enum Alarm {
     Never,
 }
 
-/// What one panel shows.
+/// The definition of a panel.
 pub(crate) struct Panel {
     pub(crate) title: &'static str,
     pub(crate) form: Form,
-    /// Of 24 columns.
+    /// Width in grid columns, out of 24.
     pub(crate) width: u32,
-    /// As Grafana calls it.
+    /// Grafana's ID of the unit.
     pub(crate) unit: &'static str,
     pub(crate) alarm: Alarm,
-    /// PromQL, and the name of what it finds.
+    /// Pairs of a PromQL query and its legend.
     pub(crate) queries: &'static [(&'static str, &'static str)],
 }
 
@@ -58,7 +58,7 @@ const fn lines(
     Panel { title, form: Form::Lines, width: 8, unit, alarm: Alarm::Never, queries }
 }
 
-/// All of it.
+/// All rows of the dashboard.
 pub(crate) const ROWS: &[Row] = &[
     Row {
         title: "Problems",

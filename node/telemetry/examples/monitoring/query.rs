@@ -1,29 +1,29 @@
-//! Checks PromQL against the list of metrics: names, labels, reasons, and that counters are only asked for their rate.
+//! Checks PromQL against the list of metrics: names and labels must exist, and counters may only be used as rates.
 //!
-//! It reads as much of the language as that takes; `promtool` reads all of it, in the tests.
+//! It parses only as much PromQL as these checks need. The tests validate the full syntax with `promtool`.
 
 use ballast_telemetry::prometheus::MetricKind;
 use ballast_telemetry::prometheus::families::{self, FamilyDescription};
 
-/// Labels that Prometheus or its operators give to whatever is scraped, and that of histograms' buckets.
+/// Labels that Prometheus or its operators add to every scraped series, plus the bucket label of histograms.
 const TARGET_LABELS: &[&str] = &["cluster", "instance", "job", "le"];
-/// What a list of labels may follow.
+/// Keywords that can be followed by a list of labels.
 const LISTS: &[&str] = &["by", "group_left", "group_right", "ignoring", "on", "without"];
 
-/// What a query asks for.
+/// The metrics and labels that a query refers to.
 #[derive(Default)]
 pub(crate) struct Asked<'a> {
-    /// Families, in their order.
+    /// Metric families, in order of appearance.
     pub(crate) families: Vec<&'static FamilyDescription>,
-    /// Names of labels.
+    /// Label names.
     labels: Vec<&'a str>,
 }
 
 impl<'a> Asked<'a> {
-    /// Reads a query. `records` are series that other queries make.
+    /// Parses a query. `records` are the names of the series that recording rules produce.
     ///
     /// # Errors
-    /// It asks for what is not there.
+    /// If the query refers to an unknown metric or label, or uses a metric in a way that does not fit its type.
     pub(crate) fn read(query: &'a str, records: &[&str]) -> Result<Self, String> {
         let mut asked = Self::default();
         let (mut rest, mut before) = (query, "");
@@ -59,7 +59,7 @@ impl<'a> Asked<'a> {
         Ok(asked)
     }
 
-    /// Notes a word outside of texts and lists, if it is a series.
+    /// Checks and records a word outside of strings and label lists, if it is a metric name.
     fn note(&mut self, word: &str, is_of_rate: bool, records: &[&str]) -> Result<(), String> {
         let is_series = word.starts_with("ballast_") || word.starts_with("process_");
         if records.contains(&word) || !(is_series || word.contains(':')) {
@@ -77,7 +77,7 @@ impl<'a> Asked<'a> {
     }
 
     fn check_labels(&self) -> Result<(), String> {
-        // Series of other queries have labels that nobody lists.
+        // The labels of recorded series are not declared anywhere.
         if self.families.is_empty() {
             return Ok(());
         }
@@ -92,12 +92,12 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// Names may hold colons, and variables of Grafana begin with a dollar.
+/// Whether `c` can be part of a word. Names may contain colons, and Grafana variables start with a dollar sign.
 fn is_of_word(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '_' | ':' | '$' | '.')
 }
 
-/// The family of a series, such as of `…_bucket`.
+/// Returns the metric family of a series. Histogram series have a suffix such as `_bucket`.
 fn family_of(series: &str) -> Option<&'static FamilyDescription> {
     let mut all = families::GROUPS.iter().flat_map(|group| group.families).copied();
     all.find(|family| match family.kind {
@@ -108,10 +108,10 @@ fn family_of(series: &str) -> Option<&'static FamilyDescription> {
     })
 }
 
-/// Fails where a text speaks of a label that the results of its query don't have.
+/// Checks that a summary or legend refers only to labels that the results of its query have.
 ///
 /// # Errors
-/// The label.
+/// Names the missing label.
 pub(crate) fn check_text(text: &str, query: &str, asked: &Asked<'_>) -> Result<(), String> {
     // An aggregation keeps the labels that it lists.
     let list = ["sum by (", "min by (", "max by (", "count by ("]
@@ -126,7 +126,7 @@ pub(crate) fn check_text(text: &str, query: &str, asked: &Asked<'_>) -> Result<(
     };
     for rest in text.split("$labels.").skip(1) {
         let label = rest.split(|c: char| !is_of_word(c)).next().unwrap_or_default();
-        // Series of other queries have labels that nobody lists.
+        // The labels of recorded series are not declared anywhere.
         if !asked.families.is_empty() && !kept.contains(&label) {
             return Err(format!("its text names the label {label}, which its results don't have"));
         }

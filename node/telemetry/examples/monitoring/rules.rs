@@ -1,4 +1,4 @@
-//! The file of rules for Prometheus, and what the guide says of each alert.
+//! Generates the Prometheus rule file and the manual's description of each alert.
 
 use crate::alerts::{ALERTS, Alert, RECORDS, TURNED_AWAY};
 use crate::query::{Asked, check_text};
@@ -21,7 +21,7 @@ pub(crate) fn record_names() -> Vec<&'static str> {
 /// The rules, as YAML.
 ///
 /// # Errors
-/// A query that asks for what is not there.
+/// If a query refers to an unknown metric or label.
 pub(crate) fn file() -> Result<String, String> {
     let mut text = HEAD.to_owned();
     for record in RECORDS {
@@ -48,7 +48,7 @@ pub(crate) fn file() -> Result<String, String> {
     Ok(text)
 }
 
-/// What the guide says of each alert, below a heading to which the alert leads.
+/// The manual's description of each alert, under the heading that the alert's `runbook_url` links to.
 pub(crate) fn guide() -> String {
     let mut text = String::new();
     for Alert { name, severity, hold, summary, advice, reason, page, .. } in ALERTS {
@@ -62,10 +62,10 @@ pub(crate) fn guide() -> String {
     text
 }
 
-/// The whole query, once everything that it asks for is known to be there, and what `text` says of its results.
+/// Joins the lines of a query and validates it, along with the labels that `text` refers to.
 ///
 /// # Errors
-/// What is not there.
+/// Names the unknown metric or label.
 pub(crate) fn checked(name: &str, lines: &[&str], text: &str) -> Result<String, String> {
     let codes: Vec<_> = TURNED_AWAY.iter().map(|reason| reason.code()).collect();
     let query = lines.join("\n").replace("$turned_away", &codes.join("|"));
@@ -75,18 +75,18 @@ pub(crate) fn checked(name: &str, lines: &[&str], text: &str) -> Result<String, 
     Ok(query)
 }
 
-/// A text of several lines under a key.
+/// Formats multi-line text as a YAML block scalar under `key`.
 fn block(indent: &str, key: &str, text: &str) -> String {
     let lines: Vec<_> = text.lines().map(|line| format!("{indent}  {line}\n")).collect();
     format!("{indent}{key}: |-\n{}", lines.concat())
 }
 
-/// A text between quotes, which YAML reads as JSON does.
+/// Quotes a string as JSON, which is also valid YAML.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// A summary as the guide writes it: `{{ $labels.instance }}` is `instance` there.
+/// Formats a summary for the manual, where `{{ $labels.instance }}` becomes `instance`.
 fn without_labels(summary: &str) -> String {
     summary.replace("{{ $labels.", "`").replace(" }}", "`")
 }

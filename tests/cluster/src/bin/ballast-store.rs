@@ -1,10 +1,10 @@
-//! The store of one node and nothing else, for a test that kills it thousands of times. A whole node takes a second of a
-//! processor to start; what must not lose anything is this.
+//! Runs only the Raft store of one node, for a test that kills it thousands of times. A full node takes a second of CPU
+//! time to start, and the store is the part that must not lose data.
 //!
 //! ```text
-//!  standard output   has NAME VALUE …     once: what the cluster holds, read after a majority has confirmed it
-//!                    wrote VALUE          each write that was acknowledged
-//!  standard input    COUNT                that many further writes
+//!  standard output   has NAME VALUE …     once: the cluster's values, read after a quorum has confirmed them
+//!                    wrote VALUE          for each acknowledged write
+//!  standard input    COUNT                perform this many more writes
 //! ```
 
 use std::net::SocketAddr;
@@ -19,9 +19,9 @@ use ballast_raft_store::{Listen, OpenError, SnapshotPolicy, Store, StoreConfig, 
 use ballast_test_support::wait::wait_for_some;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-/// Longest wait for the port of the process before, and for a majority.
+/// Timeout for the previous process to release the port, and for a quorum.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Few, so that snapshots are written and logs cut short all the time.
+/// Small counts, so that snapshots and log truncation happen all the time.
 const SNAPSHOTS: SnapshotPolicy = SnapshotPolicy { every_count: 50, keep_count: 10 };
 
 #[tokio::main(worker_threads = 1)]
@@ -46,7 +46,7 @@ async fn main() -> Result<()> {
     while let Some(order) = orders.next_line().await? {
         let mut left: u32 = order.parse()?;
         while left > 0 {
-            // Of a write without an answer nobody knows whether it is to come: the next one is another.
+            // An unacknowledged write may still be applied later, so each attempt uses a new value.
             value += 1;
             if let Ok(Outcome::Applied { .. }) = store.propose(write(&name, value)).await {
                 println!("wrote {value}");

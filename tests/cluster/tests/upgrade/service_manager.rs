@@ -14,8 +14,8 @@ use tokio::net::{TcpStream, UnixDatagram};
 
 use super::{LIMIT, World, nothing_failed, upgrade_to};
 
-/// Opens the sockets that a service manager would, and becomes the program; a process beside it has them open, too,
-/// for as long as the tests run.
+/// Opens the sockets as a service manager would, then execs the program. A forked process also keeps the sockets open
+/// until the test process exits.
 const ACTIVATION: &str = r"
 import os, select, socket, sys
 for number, address in enumerate(os.environ['ACTIVATED'].split(',')):
@@ -67,7 +67,7 @@ async fn sockets_of_the_service_manager_are_used_where_they_are_wanted() -> Resu
     let client: Client = world.node().client(trust)?;
     client.ready().await?;
 
-    // What is not wanted for a while is not lost, and nobody waits there.
+    // A socket that is temporarily unused is kept, and refuses clients instead of leaving them waiting.
     let (served, unwanted) = (SocketAddr::from((ip, port)), SocketAddr::from((ip, unwanted)));
     let client = sign_in(&world.cluster).await?.remove(0);
     let web = client.get::<VirtualServerSpec>("web").await?;
@@ -92,7 +92,7 @@ async fn sockets_of_the_service_manager_are_used_where_they_are_wanted() -> Resu
     Ok(())
 }
 
-/// What a client is answered; none where it has to wait.
+/// Sends a request and returns the response. Returns `None` on timeout.
 async fn ask(address: SocketAddr) -> Option<io::Result<String>> {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
@@ -108,13 +108,13 @@ async fn is_refused(address: SocketAddr) -> bool {
     ask(address).await.is_some_and(|answer| answer.is_err())
 }
 
-/// What the service manager of a node hears (sd_notify(3)).
+/// A fake service manager that receives a node's sd_notify(3) messages.
 struct Manager {
     socket: UnixDatagram,
 }
 
 impl Manager {
-    /// Starts the node again, as a service manager does.
+    /// Restarts the node with `NOTIFY_SOCKET` set, as a service manager would.
     async fn start(world: &mut World) -> Result<Self> {
         let path = world.lab.dir().join("notify");
         let socket = UnixDatagram::bind(&path)?;
@@ -126,7 +126,7 @@ impl Manager {
         Ok(Self { socket })
     }
 
-    /// What it is told next, sorted; without times.
+    /// Receives the next notification and returns its lines, sorted and without the timestamp.
     async fn told(&self) -> Result<Vec<String>> {
         let mut datagram = [0; 4_096];
         let received = tokio::time::timeout(LIMIT, self.socket.recv(&mut datagram)).await;
@@ -151,7 +151,7 @@ async fn the_service_manager_hears_of_upgrades_and_of_the_death_of_the_new_proce
     let manager = Manager::start(&mut world).await?;
     let first = format!("MAINPID={}", world.node().pid().context("it runs")?);
     manager.is_told(&[&first, "READY=1", "STATUS=serving"]).await?;
-    // Clients that stay with the old processes.
+    // These clients keep the old processes alive.
     let mut streams = Vec::new();
     let mut mains = vec![first.clone()];
     for _ in 0..2 {
@@ -173,7 +173,7 @@ async fn the_service_manager_hears_of_upgrades_and_of_the_death_of_the_new_proce
         manager.is_told(&[&mains[2], "READY=1", failed]).await?;
     }
 
-    // The one in the middle is the node no longer: nobody minds.
+    // The second process has already been replaced, so killing it has no effect.
     world.node().sigkill_heir(0)?;
     world.node().link_program(&ballast_test_support::programs::find("ballastd")?)?;
     let last = format!("MAINPID={}", world.node().upgrade(LIMIT).await?);
@@ -196,7 +196,7 @@ async fn the_death_of_the_new_process_is_the_end_of_the_old_one() -> Result<()> 
         manager.told().await?;
     }
     world.node().sigkill_heir(0)?;
-    // It is the one whose end the service manager sees, and a failure: ballastd is started again.
+    // The old process becomes the main process again and exits with an error, so the service manager restarts ballastd.
     manager.is_told(&[&old]).await?;
     let node = world.node();
     wait_for("the old process to end", LIMIT, async || node.first_ended().is_some()).await?;

@@ -1,4 +1,4 @@
-//! A network device of this host, for drivers that give frames to the kernel themselves.
+//! A local network interface, for load drivers that pass frames directly to the kernel.
 
 use std::borrow::Cow;
 use std::process::Command;
@@ -10,10 +10,10 @@ use ballast_test_support::TcpPacket;
 use serde_json::Value;
 
 const ETHERNET_IPV4: [u8; 2] = [0x08, 0x00];
-/// The hardware address that frames come from.
+/// The source MAC address of the frames.
 const SENDER: [u8; 6] = [2; 6];
 
-/// A device at one moment.
+/// A snapshot of an interface's state.
 pub(super) struct Device {
     index: u32,
     address: Vec<u8>,
@@ -22,7 +22,7 @@ pub(super) struct Device {
 }
 
 impl Device {
-    /// As `ip` describes it.
+    /// Looks up an interface with `ip`.
     pub(super) fn named(name: &str) -> Result<Self> {
         let arguments = ["-json", "link", "show", "dev", name];
         let output = Command::new("ip").args(arguments).output()?;
@@ -38,22 +38,22 @@ impl Device {
         })
     }
 
-    /// The program that is attached to it.
+    /// The XDP program that is attached to the interface.
     pub(super) fn program(&self) -> Result<Xdp> {
         let id = self.program_id.context("the device has no program")?;
-        // Others may end meanwhile.
+        // Skip errors, because other programs may be unloaded during the iteration.
         let info = loaded_programs().flatten().find(|info| u64::from(info.id()) == id);
         let info = info.context("the device's program is gone")?;
         Ok(Xdp::from_program_info(info, Cow::Borrowed("attached"), XdpAttachType::Interface)?)
     }
 
-    /// A frame to it.
+    /// Wraps a packet in an Ethernet frame addressed to the interface.
     pub(super) fn frame(&self, packet: &TcpPacket<'_>) -> Vec<u8> {
         [&self.address[..], &SENDER, &ETHERNET_IPV4, &packet.to_bytes()].concat()
     }
 
-    /// `struct xdp_md` for a frame that came by it: begin and end of the frame, of what stands before it, the device
-    /// and its queue.
+    /// The `struct xdp_md` for a frame received on the interface: `data`, `data_end`, `data_meta`, the ingress
+    /// interface, its queue, and the egress interface.
     pub(super) fn context(&self, frame_bytes: u32) -> Vec<u8> {
         [0, frame_bytes, 0, self.index, 0, 0].map(u32::to_ne_bytes).concat()
     }

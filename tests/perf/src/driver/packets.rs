@@ -1,8 +1,8 @@
-//! Packets through the program that a network device has, without any network: the kernel runs it on each and says how
-//! long that took (BPF_PROG_TEST_RUN).
+//! Times an interface's XDP program without a network. The kernel runs it on each packet with BPF_PROG_TEST_RUN and
+//! reports the duration.
 //!
-//! Invariant: a packet counts only if what became of it is what its kind is for. One that the program rewrites is
-//! given to it once a call, for the kernel does not restore it between runs.
+//! Invariant: a sample counts only if the verdict is the one expected for that kind of packet. Packets that the program
+//! rewrites are run once per call, because the kernel does not restore them between runs.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -20,56 +20,56 @@ use serde::{Deserialize, Serialize};
 use super::device::Device;
 use crate::statistics::{median, percentile};
 
-/// Runs in one call of a packet that stays as it is: the clock is read once for all of them.
+/// Runs per call for packets that the program does not modify. The kernel times them as one batch.
 const REPEAT_COUNT: u32 = 1_000;
-/// Calls of each kind in a turn: of those with many runs, and of those with one.
+/// Calls per kind and turn: for kinds with repeated runs, and for kinds with a single run.
 const CALL_COUNT: u32 = 20;
 const SINGLE_CALL_COUNT: u32 = 1_000;
 
-/// What programs of devices return (`enum xdp_action` of the kernel).
+/// XDP verdicts (the kernel's `enum xdp_action`).
 const DROPPED: u32 = 1;
 const PASSED: u32 = 2;
 const SENT: [u32; 2] = [3, 4];
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Options {
-    /// The device.
+    /// The network interface.
     #[arg(long)]
     interface: String,
-    /// A virtual server that forwards packets.
+    /// A virtual server with kernel forwarding.
     #[arg(long)]
     target: SocketAddrV4,
-    /// One that does so by direct routing.
+    /// A virtual server with direct server return.
     #[arg(long)]
     direct: SocketAddrV4,
-    /// One that turns some clients away.
+    /// A virtual server with a deny list.
     #[arg(long)]
     guarded: SocketAddrV4,
-    /// An address that has none.
+    /// An address without a virtual server.
     #[arg(long)]
     stranger: SocketAddrV4,
-    /// A client.
+    /// The first client address.
     #[arg(long)]
     client: Ipv4Addr,
-    /// A client that is turned away there.
+    /// A client address on the deny list.
     #[arg(long)]
     denied: Ipv4Addr,
-    /// Turns of each kind.
+    /// Number of turns for each kind of packet.
     #[arg(long, default_value_t = 5)]
     turns: u32,
 }
 
-/// What a run costs, in ns.
+/// The cost of one run, in ns.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Cost {
     pub(crate) median_ns: f64,
     pub(crate) p10_ns: f64,
-    /// The median of the whole system call, where that has one run. It includes writes to memory that the CPU ends after
-    /// the kernel has read its clock.
+    /// The median duration of the whole system call, for calls with a single run. It includes memory writes that the
+    /// CPU completes after the kernel has read its clock.
     pub(crate) call_ns: Option<f64>,
 }
 
-/// How long a run has taken as the kernel says, and its whole call, in ns.
+/// The duration of a run as reported by the kernel, and of the whole system call, in ns.
 struct Times {
     run_ns: f64,
     call_ns: f64,
@@ -81,27 +81,27 @@ pub(crate) type Costs = BTreeMap<String, Cost>;
 /// A kind of packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
-    /// For a program that does nothing, once a call and many times.
+    /// Baselines with a no-op program: one run per call, and repeated runs.
     EmptyOnce,
     Empty,
-    /// For nobody that the node serves.
+    /// A packet that is not for any virtual server.
     Pass,
-    /// A SYN that says at once that nothing will come.
+    /// A packet with both SYN and FIN set.
     Malformed,
-    /// From a client that is turned away.
+    /// A packet from a client on the deny list.
     Denied,
-    /// The first one of a client.
+    /// The first packet of a flow.
     NewFlow,
-    /// The same where answers do not pass the node: it enters one direction, not two.
+    /// The first packet of a flow with direct server return, which adds a table entry for only one direction.
     NewDirectFlow,
-    /// A further one.
+    /// A later packet of a known flow.
     FlowHit,
 }
 
 impl Kind {
-    /// Those with many runs in a call.
+    /// Kinds with repeated runs per call.
     const REPEATED: &[Self] = &[Self::Empty, Self::Pass, Self::Malformed, Self::Denied];
-    /// Those with one.
+    /// Kinds with a single run per call.
     const SINGLE: &[Self] = &[Self::EmptyOnce, Self::NewFlow, Self::NewDirectFlow, Self::FlowHit];
 
     fn name(self) -> &'static str {
@@ -130,13 +130,13 @@ impl Kind {
     }
 }
 
-/// The programs, and where packets seem to come from.
+/// The programs to run, and the interface on which packets appear to arrive.
 struct Runner<'a> {
     options: &'a Options,
     attached: Xdp,
     empty: Ebpf,
     device: Device,
-    /// Clients so far.
+    /// Number of clients simulated so far.
     client_count: u32,
 }
 
@@ -144,15 +144,15 @@ struct Runner<'a> {
 pub(crate) fn run(options: &Options) -> Result<Costs> {
     let mut runner = Runner::new(options)?;
     let mut samples: BTreeMap<Kind, Vec<Times>> = BTreeMap::new();
-    // They are not mixed: before and after many runs the kernel sleeps, and the CPU's caches lose the tables.
+    // Do not mix the two groups. The kernel sleeps around repeated runs, which evicts the tables from the CPU caches.
     for (kinds, calls) in [(Kind::REPEATED, CALL_COUNT), (Kind::SINGLE, SINGLE_CALL_COUNT)] {
         for turn in 0..=options.turns as usize {
             for place in 0..kinds.len() {
-                // Another kind is first in each turn.
+                // Rotate the order in each turn.
                 let kind = kinds[(turn + place) % kinds.len()];
                 for _ in 0..calls {
                     let times = runner.time(kind).with_context(|| kind.name())?;
-                    // What only the first ones cost is nobody's.
+                    // Discard the warm-up turn.
                     samples.entry(kind).or_default().extend((turn > 0).then_some(times));
                 }
             }
@@ -176,11 +176,11 @@ impl<'a> Runner<'a> {
         Ok(Self { options, attached: device.program()?, empty, device, client_count: 0 })
     }
 
-    /// What one run costs.
+    /// Times one run.
     fn time(&mut self, kind: Kind) -> Result<Times> {
         let packet = self.packet(kind);
         if kind == Kind::FlowHit {
-            // Each has a flow of its own, and what a flow's first packets change is done.
+            // Each sample has its own flow. Establish it first, so that the timed packet changes no state.
             let first = TcpPacket { flags: SYN, sequence: packet.sequence - 1, ..packet };
             self.call(Kind::NewFlow, &self.device.frame(&first))?;
             self.call(kind, &self.device.frame(&packet))?;
@@ -193,7 +193,7 @@ impl<'a> Runner<'a> {
         if matches!(kind, Kind::NewFlow | Kind::NewDirectFlow | Kind::FlowHit) {
             self.client_count += 1;
         }
-        // 60,000 ports of each address.
+        // Use 60,000 ports per address.
         let address = Ipv4Addr::from(u32::from(client) + self.client_count / 60_000);
         let port = 1_024 + (self.client_count % 60_000) as u16;
         let packet = TcpPacket {

@@ -1,5 +1,5 @@
-//! A member, and who passes connections on to it: a node of ballast, nftables and HAProxy, each on a host of its own,
-//! for clients of its own. The member answers each client by the way that it comes.
+//! The testbed: one member behind three load balancers (a Ballast node, nftables and HAProxy). Each has its own host
+//! and its own client. The member's responses return through the load balancer that the client used.
 
 use std::net::SocketAddrV4;
 use std::time::Duration;
@@ -14,36 +14,36 @@ use super::{LOAD_CPU, NODE_CPU};
 use crate::driver::replay::{self, DEVICE};
 use crate::l7::start_nginx;
 
-/// The subjects: nobody in between, the node, and the peers.
+/// The subjects: a direct connection, the node, and the two other load balancers.
 pub(super) const DIRECT: &str = "direct";
 pub(super) const BALLAST: &str = "ballast";
 pub(super) const NFTABLES: &str = "nftables";
 pub(super) const HAPROXY: &str = "haproxy";
 pub(super) const PEERS: [&str; 2] = [NFTABLES, HAPROXY];
 
-/// Where everybody listens.
+/// The port that all subjects listen on.
 const PORT: u16 = 80;
-/// Where the node turns some clients away, where it asks for cookies in need, and where it routes directly.
+/// The node's ports with a deny list, with automatic SYN cookies, and with direct server return.
 const GUARDED_PORT: u16 = 81;
 const FLOODED_PORT: u16 = 82;
 const DR_PORT: u16 = 83;
 
-/// Clients that are turned away (RFC 5737), and those that single packets seem to come from (RFC 2544).
+/// Denied clients (RFC 5737), and the first source address of the per-packet benchmark (RFC 2544).
 const DENIED: &str = "198.51.100.0/24";
 const DENIED_CLIENT: &str = "198.51.100.7";
 const CLIENTS: &str = "198.19.0.1";
-/// The network of the flood's clients.
+/// The source network of the SYN flood.
 const FLOODERS: &str = "198.18.0.0/15";
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// A way to the member.
+/// A path to the member that is being measured.
 pub(super) struct Subject {
     pub(super) name: &'static str,
-    /// Where clients connect to.
+    /// The address that clients connect to.
     pub(super) address: SocketAddrV4,
     pub(super) client: Host,
-    /// A process of it that has another CPU than the load.
+    /// The subject's process, if it runs on a different CPU than the load.
     pub(super) pid: Option<u32>,
 }
 
@@ -51,16 +51,16 @@ pub(super) struct Bed {
     pub(super) subjects: Vec<Subject>,
     /// The host of the node.
     pub(super) node: Host,
-    /// That of nftables.
+    /// The nftables host.
     pub(super) nftables: Host,
-    /// That of HAProxy, and the process there that serves replayed connections.
+    /// The HAProxy host, and the process on it that serves replayed connections.
     pub(super) haproxy: (Host, Process),
-    /// Where the flood goes, and where it comes from.
+    /// The target of the flood, and the host that sends it.
     pub(super) flooded: SocketAddrV4,
     pub(super) attacker: Host,
     cluster: Cluster,
     _processes: [Process; 2],
-    // Last: what runs in it ends first.
+    // Declared last, so that the processes in it are dropped first.
     _lab: Lab,
 }
 
@@ -76,7 +76,7 @@ impl Bed {
         add_replay_device(&haproxy).await?;
         let ends = [&haproxy, &member].map(|host| SocketAddrV4::new(host.ip(), PORT));
         let proxy = start_haproxy(&haproxy, LOAD_CPU, ends)?;
-        // It waits until the driver has written a batch, as it would for a card.
+        // With batch scheduling, HAProxy waits until the driver has written a whole batch, as it would with a NIC.
         let batched = [LOAD_CPU, &["chrt", "--batch", "0"]].concat();
         let replayed = start_haproxy(&haproxy, &batched, [replay::TARGET, replay::MEMBER])?;
         let node = cluster.nodes[0].host().clone();
@@ -119,7 +119,7 @@ impl Bed {
         subjects.find(|subject| subject.name == name).with_context(|| format!("no {name}"))
     }
 
-    /// What the driver of single packets is told of the node.
+    /// The arguments that describe the node to the per-packet driver.
     pub(super) fn packets(&self) -> [String; 6] {
         let ip = self.node.ip();
         [
@@ -132,7 +132,7 @@ impl Bed {
         ]
     }
 
-    /// Whether the node asks new clients of the flooded virtual server for cookies.
+    /// Whether SYN cookies are active on the flooded virtual server.
     pub(super) async fn asks_for_cookies(&self) -> bool {
         let status = self.cluster.client().node_status().await;
         let kernel = status.ok().and_then(|status| status.kernel);
@@ -141,7 +141,7 @@ impl Bed {
     }
 }
 
-/// A host whose checksums are true, and that uses ports again soon.
+/// Creates a host that computes checksums in software and reuses ports quickly.
 async fn host(lab: &Lab, name: &str, last: u8) -> Result<Host> {
     let host = lab.host(name, last)?;
     host.compute_checksums()?;
@@ -157,7 +157,7 @@ async fn run(host: &Host, program: &str, arguments: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Gives a host the device for replayed connections, with their virtual server and member. Nothing else is sent by it.
+/// Adds the TAP device for replayed connections, with their virtual address and member. It carries no other traffic.
 async fn add_replay_device(host: &Host) -> Result<()> {
     let (target, member) = (replay::TARGET.ip(), replay::MEMBER.ip());
     for line in [
@@ -170,11 +170,11 @@ async fn add_replay_device(host: &Host) -> Result<()> {
     ] {
         host.ip_command(&line).await?;
     }
-    // Programs send past the queue of a device. So does the network stack here.
+    // XDP bypasses the device's qdisc, so make the network stack do the same.
     run(host, "tc", &["qdisc", "replace", "dev", DEVICE, "root", "noqueue"]).await
 }
 
-/// One node, whose kernel forwards to the member; and the number of its process.
+/// Starts a one-node cluster whose kernel forwards to the member. Also returns the node's PID.
 async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
     let options = NodeOptions {
         kernel: Some(KernelDriver::Native),
@@ -196,8 +196,8 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
             {"name": "replayed", "spec": {"members": [
                 {"name": "member", "address": replay::MEMBER.ip(), "port": replay::MEMBER.port()}]}}],
         "virtual_servers": [
-            // The peers ask for none either; and single packets begin thousands of connections that nobody goes on
-            // with.
+            // No SYN cookies: the other load balancers do not use them, and the per-packet benchmark leaves thousands
+            // of connections half-open.
             server("plain", PORT, json!({"syn_cookies": "never"})),
             server("guarded", GUARDED_PORT,
                 json!({"syn_cookies": "never", "deny_regions": ["denied"]})),
@@ -223,14 +223,14 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
     Ok((cluster, pid))
 }
 
-/// A host whose kernel passes connections on to the member as nftables tells it.
+/// Creates a host that forwards connections to the member with nftables DNAT.
 async fn nftables(lab: &Lab, member: &Host) -> Result<Host> {
     let host = host(lab, NFTABLES, 41).await?;
-    // Clients and member are on one network: nobody is to be told of a shorter way.
+    // The clients and the member are on the same network, so disable ICMP redirects.
     let (all, own) = ("net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0");
     run(&host, "sysctl", &["-q", "-w", "net.ipv4.ip_forward=1", all, own]).await?;
     add_replay_device(&host).await?;
-    // A network card would have checked the sums.
+    // A real NIC would already have verified the checksums.
     let redirects = format!("net.ipv4.conf.{DEVICE}.send_redirects=0");
     run(&host, "sysctl", &["-q", "-w", &redirects, "net.netfilter.nf_conntrack_checksum=0"])
         .await?;
@@ -271,7 +271,7 @@ fn start_haproxy(
     process.context("haproxy (Debian package haproxy)")
 }
 
-/// Waits until a client gets an answer from the member.
+/// Waits until a subject's client gets a response from the member.
 async fn answers(subject: &Subject) -> Result<()> {
     let url = format!("http://{}/", subject.address);
     let mut said = String::new();

@@ -1,7 +1,7 @@
-//! What a connection costs a balancer alone, from its network card to its network card.
+//! Measures the cost of a connection to the load balancer alone, from receiving on its NIC to transmitting.
 //!
-//! Invariant: all CPU time of a balancer's process counts. For ballastd that includes clearing ended flows away; what the
-//! kernel clears away later for the peers is not seen.
+//! Invariant: all CPU time of the load balancer's process counts. For ballastd that includes cleaning up closed flows.
+//! The kernel's deferred cleanup for the other load balancers is not measured.
 
 use std::time::{Duration, Instant};
 
@@ -15,19 +15,19 @@ use crate::procfs::ThreadTimes;
 use crate::report::{Bar, Report};
 use crate::statistics::median;
 
-/// Replays in a round: each is short, and the machine may be slower or faster in it.
+/// Replays per round. Each is short, so the machine's speed may vary between them.
 const REPLAYS_PER_ROUND: u32 = 2;
-/// For so long the node is watched while it has nothing to do, before and afterwards.
+/// How long the node's idle CPU usage is measured, before and after the replays.
 const IDLE: Duration = Duration::from_secs(6);
-/// After so long it has removed the flows of connections that ended.
+/// The time that the node needs to remove the flows of closed connections.
 const CLEARED: Duration = Duration::from_secs(18);
 
-/// The same connections through everybody, in turns.
+/// Replays the same connections through each subject in turn.
 pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
     let node = bed.subject(BALLAST)?.pid.context("the node runs")?;
     let proxy = bed.haproxy.1.id();
     let subjects = [(BALLAST, &bed.node), (NFTABLES, &bed.nftables), (HAPROXY, &bed.haproxy.0)];
-    // The node has loaded all of its program then.
+    // Give the node time to finish loading its XDP program.
     let_pass(IDLE).await;
     let idle_before_ns = idle_ns(node).await?;
     let (began, at_start) = (Instant::now(), ThreadTimes::of(node)?);
@@ -35,7 +35,7 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
     let turn_count = 1 + rounds * REPLAYS_PER_ROUND;
     let mut costs: [Vec<Costs>; 3] = Default::default();
     for turn in 0..turn_count {
-        // Another subject is first in each turn.
+        // Rotate the order in each turn.
         for at in (0..subjects.len()).map(|place| (turn as usize + place) % subjects.len()) {
             let (name, host) = subjects[at];
             let before = ThreadTimes::of(proxy)?;
@@ -43,7 +43,7 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
             if name == HAPROXY {
                 cost.connection_ns += ns_since(proxy, &before)? / f64::from(CONNECTION_COUNT);
             }
-            // What only the first ones cost is nobody's.
+            // Discard the warm-up turn.
             costs[at].extend((turn > 0).then_some(cost));
         }
     }
@@ -59,7 +59,7 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
         let of = |metric: fn(&Costs) -> f64| median(&costs.iter().map(metric).collect::<Vec<_>>());
         let metrics = report.subjects.entry((*name).to_owned()).or_default();
         metrics.insert("connection_ns".to_owned(), of(|cost| cost.connection_ns));
-        // A proxy's process is not watched step by step.
+        // A proxy's process is not timed per packet.
         metrics.extend((*name != HAPROXY).then(|| ("packet_ns".to_owned(), of(|it| it.packet_ns))));
         metrics.extend((*name == BALLAST).then(|| ("of_it_ballastd_ns".to_owned(), node_ns)));
     }
@@ -83,7 +83,7 @@ async fn replay(host: &Host, turn: u32, has_program: bool) -> Result<Costs> {
     serde_json::from_slice(&output.stdout).context("the driver's costs")
 }
 
-/// What a process that has nothing to do runs in the time [`IDLE`].
+/// The CPU time that an idle process uses during [`IDLE`].
 async fn idle_ns(pid: u32) -> Result<f64> {
     let before = ThreadTimes::of(pid)?;
     let_pass(IDLE).await;

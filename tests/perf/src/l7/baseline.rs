@@ -1,9 +1,9 @@
-//! Another build of ballast, compared with this one.
+//! Compares this build of Ballast with another one.
 //!
-//! Both are asked at the same time, because a machine that runs other machines changes its speed from one second to the next.
-//! Two processes of one build differ by up to 3 % for as long as they run, so each sample has a new pair of processes.
+//! Both are loaded at the same time, because a virtual machine's speed changes from one second to the next. Two
+//! processes of the same build differ by up to 3% for their whole lifetime, so each sample uses a new pair.
 //!
-//! Invariant: both builds are treated alike, and a row gets more samples while its result is open, whichever side it leans to.
+//! Invariant: both builds are treated alike. A row gets more samples while it is inconclusive, whichever way it leans.
 
 use std::path::Path;
 
@@ -21,14 +21,14 @@ use crate::procfs::{ThreadTimes, Usage};
 use crate::report::{Bar, Report};
 use crate::statistics::{median, median_interval};
 
-/// CPU time relative to the other build, at most.
+/// Maximum CPU time relative to the other build.
 const LIMIT: f64 = 1.02;
-/// Length of a turn of wrk over TLS. Two of them on one CPU may take the first second for their handshakes.
+/// Length of a wrk turn over TLS. Two instances on one CPU may spend the first second on handshakes.
 const TLS_TURN_S: u32 = 4;
-/// Pairs of processes for each round, at most.
+/// Maximum number of process pairs per round.
 const PAIR_MAX_COUNT: u32 = 12;
 
-/// What this build needs of a CPU for each of these rows, relative to `program`.
+/// Measures this build's CPU time for each of these rows, relative to `program`.
 pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> Result<Report> {
     let mut samples: Vec<_> = rows.iter().map(|row| (*row, Vec::new())).collect();
     let has_recent = rows.iter().any(|row| row.listener.is_recent());
@@ -37,7 +37,7 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
         if open.is_empty() {
             break;
         }
-        // The builds take turns at being started and asked first.
+        // Alternate which build is started and loaded first.
         let is_own_first = number.is_multiple_of(2);
         let first = Build::start((!is_own_first).then_some(program), has_recent).await?;
         let second = Build::start(is_own_first.then_some(program), has_recent).await?;
@@ -58,20 +58,20 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
     Ok(report)
 }
 
-/// Whether chance may have decided on which side of the limit the median lies.
+/// Whether the result is inconclusive: the median could be on its side of the limit by chance.
 fn is_open(ratios: &[f64]) -> bool {
     median_interval(ratios).is_none_or(|(low, high)| (low..=high).contains(&LIMIT))
 }
 
-/// What the first needs of a CPU for the same, relative to the second.
+/// The first build's CPU time for the same work, relative to the second's.
 async fn ratio(first: &Build, second: &Build, row: &Scenario) -> Result<f64> {
-    // The first requests cost more than those that follow.
+    // Warm up, because the first requests cost more than later ones.
     tokio::try_join!(first.send(row, TURN_S), second.send(row, TURN_S))?;
     let (first, second) = tokio::try_join!(first.cost(row), second.cost(row))?;
     Ok(first / second)
 }
 
-/// A process of one build, with members and load of its own.
+/// A process of one build, with its own members and load generator.
 struct Build {
     subject: Subject,
     load: Load,
@@ -79,7 +79,7 @@ struct Build {
 }
 
 impl Build {
-    /// Starts that program, or this build.
+    /// Starts `program`, or this build if it is `None`.
     async fn start(program: Option<&Path>, has_recent: bool) -> Result<Self> {
         let lab = Lab::loopback()?;
         let origin = Origin::start(&lab).await?;
@@ -99,7 +99,7 @@ impl Build {
         let outcome = self.send(row, if begins_slowly { TLS_TURN_S } else { TURN_S }).await?;
         let cpu_us = ThreadTimes::of(self.subject.pid)?.us_since(&before);
         let usage = Usage { cpu_us, ..Usage::default() };
-        // An error costs less than an answer.
+        // Failed requests are cheaper than successful ones, and would skew the result.
         ensure!(outcome.failures == 0, "{} requests failed", outcome.failures);
         Ok(metrics(row, &outcome, &usage)?[row.cost.metric()])
     }

@@ -1,4 +1,4 @@
-//! Three members of etcd on hosts of a lab, and what a client says to them.
+//! A three-member etcd cluster on lab hosts, and a minimal client for it.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use super::VALUE_BYTES;
 
 const READY_LIMIT: Duration = Duration::from_secs(30);
 
-/// A cluster; it ends when dropped.
+/// An etcd cluster. It stops when dropped.
 pub(super) struct Etcd {
     ways: Vec<Forward>,
     _members: Vec<Process>,
 }
 
 impl Etcd {
-    /// Starts it and waits until it takes writes.
+    /// Starts the cluster and waits until it accepts writes.
     pub(super) async fn start(lab: &Lab) -> Result<Self> {
         let hosts: Vec<Host> = (1..=3)
             .map(|number| lab.host(&format!("etcd-{number}"), 40 + number))
@@ -46,13 +46,13 @@ impl Etcd {
         Ok(etcd)
     }
 
-    /// Writes so many values one after the other, on one connection.
+    /// Writes `count` values sequentially, on one connection.
     pub(super) async fn write(&self, client: usize, count: usize) -> Result<()> {
         let address = self.ways[client % self.ways.len()].address();
         let mut stream = BufReader::new(TcpStream::connect(address).await?);
         stream.get_ref().set_nodelay(true)?;
         for number in 0..count {
-            // Digits are Base64 as they stand, where their number is a multiple of four.
+            // A string of digits is valid Base64 if its length is a multiple of four.
             let value = format!("{number:0width$}", width = VALUE_BYTES);
             let body = format!("{{\"key\":\"{client:08}\",\"value\":\"{value}\"}}");
             let head = format!(

@@ -1,10 +1,10 @@
-//! Takes packets out of tunnels on a host whose kernel can't.
+//! Decapsulates tunneled packets on a host whose kernel has no tunnel support.
 
 use clap::Parser;
 
 #[derive(Parser)]
 struct Arguments {
-    /// Where packets in UDP datagrams come (GUE, variant 1).
+    /// The UDP port for GUE (variant 1).
     gue_port: u16,
 }
 

@@ -1,4 +1,4 @@
-//! Exchanges bytes and datagrams whose every byte is compared.
+//! Exchanges data over TCP and UDP, and verifies every byte.
 
 use std::net::SocketAddr;
 
@@ -13,11 +13,11 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Side {
-    /// Be a client, and report as JSON.
+    /// Run as a client, and print a JSON report.
     Ask(ExchangeOptions),
-    /// Be a member.
+    /// Run as a member.
     Serve {
-        /// What it calls itself.
+        /// The name that the member reports to clients.
         #[arg(long)]
         name: String,
         /// Where to listen, for TCP and UDP.

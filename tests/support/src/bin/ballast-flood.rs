@@ -1,4 +1,4 @@
-//! Floods an address of a lab with SYNs from forged addresses.
+//! Floods a lab address with SYNs from spoofed source addresses.
 
 use ballast_test_support::flood::{FloodOptions, run};
 use clap::Parser;

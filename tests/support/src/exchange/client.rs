@@ -1,4 +1,4 @@
-//! The client's side: every connection at once, each with an end in time.
+//! The client side. All connections run concurrently, under one timeout.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -12,16 +12,16 @@ use tokio::time::timeout;
 use super::member::{receive, send};
 use super::{ExchangeOptions, ExchangeReport, Exchanged, pattern};
 
-/// How long an answer to a datagram is waited for before that is sent again.
+/// How long to wait for a response before resending a datagram.
 const ANSWER_LIMIT: Duration = Duration::from_millis(300);
 
-/// Room for an answer: the largest datagram.
+/// Size of the receive buffer, enough for the largest datagram.
 const DATAGRAM_MAX_BYTES: usize = 65_535;
 
-/// What `ballast-exchange ask` does.
+/// The implementation of `ballast-exchange ask`.
 ///
 /// # Errors
-/// When anything is not as it should be.
+/// If a connection fails, data is corrupted, or the exchange times out.
 pub async fn ask(options: &ExchangeOptions) -> Result<ExchangeReport> {
     let mut clients = JoinSet::new();
     for number in 0..options.count {
@@ -70,7 +70,7 @@ async fn connection(options: &ExchangeOptions, port: u16) -> Result<Exchanged> {
         anyhow::Ok(greeting)
     };
     let (sent, greeting) = tokio::join!(sending, taking);
-    // What the member says tells more than that it hung up.
+    // Report the member's error first, because it is more informative than a failed write.
     let greeting = greeting?;
     sent.context("sending")?;
     exchanged(&greeting, client)
@@ -79,7 +79,7 @@ async fn connection(options: &ExchangeOptions, port: u16) -> Result<Exchanged> {
 async fn connect(target: SocketAddr, port: u16) -> std::io::Result<TcpStream> {
     let socket = if target.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     if port != 0 {
-        // It may have been used a moment ago.
+        // The port may have been used recently.
         socket.set_reuseaddr(true)?;
         socket.bind((any(target), port).into())?;
     }
@@ -97,7 +97,7 @@ async fn datagrams(options: &ExchangeOptions, port: u16) -> Result<(Exchanged, u
     for number in early.chain(0..options.datagrams) {
         let datagram = [number.to_be_bytes().as_slice(), pattern(number, options.bytes)].concat();
         loop {
-            // An error tells of an earlier one that nobody took.
+            // An error refers to an earlier datagram that was refused.
             let _refused = socket.send(&datagram).await;
             if let Some(greeting) = answer(&socket, &datagram, &mut storage).await? {
                 let before = first.get_or_insert_with(|| greeting.clone());
@@ -110,7 +110,7 @@ async fn datagrams(options: &ExchangeOptions, port: u16) -> Result<(Exchanged, u
     Ok((exchanged(&first.context("no datagrams were asked for")?, client)?, resent))
 }
 
-/// The greeting in front of a datagram that has come back; none where it does not come.
+/// Waits for the echo of `sent`, and returns the greeting that precedes it. Returns `None` on timeout.
 async fn answer(socket: &UdpSocket, sent: &[u8], storage: &mut [u8]) -> Result<Option<String>> {
     let mine = async {
         loop {
@@ -118,7 +118,7 @@ async fn answer(socket: &UdpSocket, sent: &[u8], storage: &mut [u8]) -> Result<O
             let content = &storage[..count];
             let end = content.iter().position(|byte| *byte == b'\n').context("no greeting")?;
             let (greeting, returned) = content.split_at(end + 1);
-            // An answer to one that was sent twice may come late.
+            // Skip late responses to earlier datagrams that were sent twice.
             if returned.get(..8) == sent.get(..8) {
                 ensure!(returned == sent, "a datagram came back changed");
                 return anyhow::Ok(String::from_utf8_lossy(greeting).into_owned());

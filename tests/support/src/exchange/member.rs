@@ -1,4 +1,4 @@
-//! The member's side.
+//! The member side.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use tokio::sync::Semaphore;
 
 use super::pattern;
 
-/// Most connections at once; more wait in the listeners' queues.
+/// Maximum number of concurrent connections. Others wait in the accept queues.
 const CONNECTION_MAX_COUNT: usize = 1_024;
 
-/// Room for a datagram with a greeting in front.
+/// Size of the receive buffer, enough for the largest datagram.
 const DATAGRAM_MAX_BYTES: usize = 65_535;
 
-/// What `ballast-exchange serve` does: listens at these addresses until it is stopped.
+/// The implementation of `ballast-exchange serve`. It listens on these addresses until it is stopped.
 ///
 /// # Errors
-/// When it can't listen.
+/// If it cannot listen on an address.
 pub async fn serve(name: &str, listen: &[SocketAddr]) -> Result<()> {
     let limit = Arc::new(Semaphore::new(CONNECTION_MAX_COUNT));
     let mut serving = tokio::task::JoinSet::new();
@@ -43,7 +43,7 @@ async fn serve_streams(listener: TcpListener, name: String, limit: Arc<Semaphore
         let (stream, client) = listener.accept().await?;
         let name = name.clone();
         tokio::spawn(async move {
-            // Clients notice, and tell more of it.
+            // Ignore errors. The client sees them too, and reports them in more detail.
             drop(serve_stream(stream, &name, client).await);
             drop(permit);
         });
@@ -52,7 +52,7 @@ async fn serve_streams(listener: TcpListener, name: String, limit: Arc<Semaphore
 
 async fn serve_stream(mut stream: TcpStream, name: &str, client: SocketAddr) -> Result<()> {
     let (mut read, mut write) = stream.split();
-    // The greeting goes first: there are protocols in which clients wait for it.
+    // Send the greeting first, as in protocols where the client waits for the server.
     write.write_all(format!("{name} {client}\n").as_bytes()).await?;
     let bytes = read.read_u64().await?;
     let (sent, received) = tokio::join!(send(&mut write, bytes), receive(&mut read, bytes));
@@ -68,16 +68,16 @@ async fn serve_stream(mut stream: TcpStream, name: &str, client: SocketAddr) -> 
 async fn serve_datagrams(socket: UdpSocket, name: String) -> Result<()> {
     let mut storage = vec![0; DATAGRAM_MAX_BYTES];
     loop {
-        // An error tells that a client has gone.
+        // An error means that a client has gone away.
         let Ok((count, client)) = socket.recv_from(&mut storage).await else { continue };
         let greeting = format!("{name} {client}\n");
         let answer = [greeting.as_bytes(), &storage[..count]].concat();
-        // What finds no room is lost, as in any network; the client sends it again.
+        // If a buffer is full, the datagram is dropped, as in any network. The client resends it.
         let _lost = socket.send_to(&answer, client).await;
     }
 }
 
-/// Sends so much of the pattern.
+/// Sends `bytes` bytes of the pattern.
 pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: u64) -> Result<()> {
     let mut sent = 0;
     while sent < bytes {
@@ -88,7 +88,7 @@ pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: u64) -> 
     Ok(stream.flush().await?)
 }
 
-/// Takes so much, and compares it with the pattern.
+/// Receives `bytes` bytes and compares them with the pattern.
 pub(super) async fn receive(stream: &mut (impl AsyncRead + Unpin), bytes: u64) -> Result<()> {
     let mut storage = vec![0; 64 * 1024];
     let mut taken = 0;

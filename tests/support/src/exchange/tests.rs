@@ -3,7 +3,7 @@ use super::*;
 use crate::wait::wait_for;
 
 async fn member() -> SocketAddr {
-    // A port that is free for both protocols: whoever takes it meanwhile fails the test, not another one.
+    // Assume that the port is free for UDP too. If another process takes it meanwhile, only this test fails.
     let free = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = free.local_addr().unwrap();
     drop(free);

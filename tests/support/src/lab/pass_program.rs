@@ -1,15 +1,15 @@
-//! The smallest program for a network device: it lets every packet pass.
+//! A minimal XDP program that passes every packet.
 //!
-//! Written out as the file that a compiler would make of it, so that a lab needs none: an ELF object of four sections,
-//! the two instructions, their licence, the symbol that names them, and the names.
+//! The ELF object is assembled here, so that labs need no eBPF compiler. It has four sections: the two instructions,
+//! the license, the symbol table and the string table.
 
-/// `r0 = XDP_PASS; exit`: what a compiler makes of `return 2`.
+/// `r0 = XDP_PASS; exit`, which is what `return 2` compiles to.
 const INSTRUCTIONS: [u8; 16] = [0xb7, 0, 0, 0, 2, 0, 0, 0, 0x95, 0, 0, 0, 0, 0, 0, 0];
 const LICENCE: &[u8] = b"Dual MIT/GPL\0";
-/// Names, each after a zero.
+/// The string table. Names are separated by NUL bytes.
 const NAMES: &[u8] = b"\0.strtab\0.symtab\0xdp\0license\0pass\0";
 
-/// The section that the program stands in.
+/// The section that contains the program.
 pub const SECTION: &str = "xdp";
 
 /// elf(5)
@@ -24,26 +24,26 @@ const STRINGS: u32 = 3;
 const ALLOCATED: u64 = 2;
 const EXECUTABLE: u64 = 4;
 const WRITABLE: u64 = 1;
-/// A function that others see.
+/// `STB_GLOBAL` and `STT_FUNC`.
 const GLOBAL_FUNCTION: u8 = 0x12;
 
-/// A section besides the first one, which is always empty.
+/// A section other than the null section at index 0.
 struct Section {
     name: &'static str,
     kind: u32,
     flags: u64,
     content: Vec<u8>,
-    /// For symbols: the section with their names, and which of them is the first global one.
+    /// For the symbol table: the index of its string table, and the index of the first global symbol.
     names_and_first_global: (u32, u32),
     entry_bytes: u64,
 }
 
-/// The object, as a file would hold it.
+/// The contents of the object file.
 pub fn object() -> Vec<u8> {
     object_of(&INSTRUCTIONS)
 }
 
-/// The same with other instructions under the name `pass`.
+/// Like [`object`], but with other instructions under the name `pass`.
 pub fn object_of(instructions: &[u8]) -> Vec<u8> {
     let plain = |name, kind, flags, content: &[u8]| Section {
         name,
@@ -84,9 +84,9 @@ pub fn object_of(instructions: &[u8]) -> Vec<u8> {
     [header(HEADER_BYTES + contents.len()), contents, headers].concat()
 }
 
-/// The file's header: the sections' headers stand at `sections_at`.
+/// The ELF header. `sections_at` is the offset of the section header table.
 fn header(sections_at: usize) -> Vec<u8> {
-    // 64 bits, the lower byte first, version 1.
+    // 64-bit, little-endian, version 1.
     let mut header = b"\x7fELF\x02\x01\x01".to_vec();
     header.resize(16, 0);
     header.extend(RELOCATABLE.to_le_bytes());
@@ -95,14 +95,14 @@ fn header(sections_at: usize) -> Vec<u8> {
     header.extend([0; 16]);
     header.extend((sections_at as u64).to_le_bytes());
     header.extend(0_u32.to_le_bytes());
-    // No program headers; five sections, of which the last one has the names.
+    // No program headers. There are five sections, and the last one is the string table.
     for number in [HEADER_BYTES as u16, 0, 0, SECTION_HEADER_BYTES, 5, 4] {
         header.extend(number.to_le_bytes());
     }
     header
 }
 
-/// None, and the program at the beginning of the first section.
+/// The symbol table: the null symbol, and the program at the start of section 1.
 fn symbols(program_bytes: usize) -> Vec<u8> {
     let mut symbols = vec![0; SYMBOL_BYTES as usize];
     symbols.extend(place_of("pass").to_le_bytes());
@@ -113,7 +113,7 @@ fn symbols(program_bytes: usize) -> Vec<u8> {
     symbols
 }
 
-/// Where a name stands in `NAMES`.
+/// The offset of a name in `NAMES`.
 fn place_of(name: &str) -> u32 {
     let found = NAMES.windows(name.len() + 1).position(|window| {
         window.split_last().is_some_and(|(last, text)| *last == 0 && text == name.as_bytes())
@@ -121,7 +121,7 @@ fn place_of(name: &str) -> u32 {
     u32::try_from(found.expect("every name is there")).expect("there are few")
 }
 
-/// Up to where the next section may begin.
+/// Pads to the alignment of the next section.
 fn pad(contents: &mut Vec<u8>) {
     contents.resize(contents.len().next_multiple_of(8), 0);
 }

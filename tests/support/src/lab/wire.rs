@@ -1,7 +1,6 @@
-//! What makes a lab's cables like real ones for programs that the kernel runs on packets (XDP), and for those who
-//! want some frames lost.
+//! Makes a lab's veth links behave like physical ones for XDP programs, and injects packet loss.
 //!
-//! Invariant: what is done to a host's cable lasts as long as the lab.
+//! Invariant: changes to a host's link last as long as the lab.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,20 +11,20 @@ use anyhow::{Context, Result, ensure};
 use super::{Host, Lab, Segment, namespaces, pass_program};
 
 impl Lab {
-    /// Loses so many of a thousand TCP packets on a network, at random, until [`Lab::heal`].
+    /// Randomly drops `per_mille` of every 1,000 TCP packets on a segment, until [`Lab::heal`].
     ///
     /// # Errors
-    /// On loopback, or when `nft` fails.
+    /// In a loopback lab, or if `nft` fails.
     pub fn lose(&self, segment: Segment, per_mille: u16) -> Result<()> {
         self.switch()?.lose(segment, per_mille)
     }
 }
 
 impl Host {
-    /// Runs `ip` there with these words; what it prints.
+    /// Runs `ip` on the host with these space-separated arguments, and returns its output.
     ///
     /// # Errors
-    /// When it fails.
+    /// If the command fails.
     pub async fn ip_command(&self, words: &str) -> Result<String> {
         let mut ip = self.command("ip");
         ip.args(words.split(' '));
@@ -33,11 +32,11 @@ impl Host {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Has its kernel compute checksums by itself. It leaves them to network cards otherwise, and a lab's cables have
-    /// none: whoever looks at packets on their way, as XDP does, would find unfinished ones.
+    /// Disables checksum offload. A lab's links have no NIC to fill in the checksums, so an XDP program or anything
+    /// else that inspects packets in transit would see incomplete ones.
     ///
     /// # Errors
-    /// On loopback, or without `ethtool`.
+    /// In a loopback lab, or without `ethtool`.
     pub fn compute_checksums(&self) -> Result<()> {
         let namespace = self.namespace().context("a lab on loopback has no cables")?;
         for segment in Segment::ALL.into_iter().filter(|segment| self.lab().has(*segment)) {
@@ -48,11 +47,11 @@ impl Host {
         Ok(())
     }
 
-    /// Lets a program in the driver of this host's device on the clients' network send packets: of two such devices one
-    /// takes them only if it has a program too, whatever that does.
+    /// Lets a native XDP program transmit on this host's interfaces, except on the cluster network. A veth device
+    /// accepts such frames from its peer only if it has an XDP program too, so this attaches one on the switch side.
     ///
     /// # Errors
-    /// On loopback, or where `ip` can't load programs.
+    /// In a loopback lab, or if `ip` cannot load eBPF programs.
     pub fn take_frames_of_drivers(&self) -> Result<()> {
         let object = self.lab().dir().join("pass.o");
         fs::write(&object, pass_program::object())?;
@@ -60,10 +59,10 @@ impl Host {
         self.lab().switch()?.attach(self.inner.last, object, pass_program::SECTION)
     }
 
-    /// A folder in which programs and maps of the kernel outlive the process that made them, until the lab is removed.
+    /// Mounts a bpffs directory, where pinned programs and maps outlive their process until the lab is removed.
     ///
     /// # Errors
-    /// Without root, or where the kernel has no such filesystem.
+    /// Without root, or if the kernel does not support bpffs.
     pub fn bpf_dir(&self) -> Result<PathBuf> {
         let folder = self.dir()?.join("bpf");
         if !folder.is_dir() {
@@ -76,10 +75,10 @@ impl Host {
         Ok(folder)
     }
 
-    /// Sends packets for `to`, an address or a network, by way of `gateway`.
+    /// Adds a route to `to`, an address or a network, via `gateway`.
     ///
     /// # Errors
-    /// On loopback, or when `ip` fails.
+    /// In a loopback lab, or if `ip` fails.
     pub fn route(&self, to: &str, gateway: std::net::IpAddr) -> Result<()> {
         let namespace = self.namespace().context("a lab on loopback has no routes")?;
         let gateway = gateway.to_string();
@@ -90,7 +89,7 @@ impl Host {
     }
 }
 
-/// Unmounts what is mounted below `dir`: else it can't be removed.
+/// Unmounts everything below `dir`, so that it can be removed.
 pub(super) fn unmount_below(dir: &Path) {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let places = mounts.lines().filter_map(|line| line.split(' ').nth(1));

@@ -19,20 +19,20 @@ fn right_histories_pass() {
     let histories: &[&[Operation]] = &[
         &[],
         &[call(0, 1, Read(None)), call(2, 3, Write(1)), call(4, 5, Read(Some(1)))],
-        // While a write runs, reads see it or not, but in this order.
+        // Reads during a write may see the old value and then the new one.
         &[call(0, 9, Write(1)), call(1, 2, Read(None)), call(3, 4, Read(Some(1)))],
-        // Both writes run when both reads see the one that began first last.
+        // Concurrent writes may take effect in the opposite order from the one they began in.
         &[
             call(0, 9, Write(1)),
             call(1, 8, Write(2)),
             call(2, 3, Read(Some(2))),
             call(4, 5, Read(Some(1))),
         ],
-        // Without an answer it may take effect late,
+        // A write with an unknown outcome may take effect late,
         &[unanswered(0, Write(1)), call(1, 2, Read(None)), call(3, 4, Read(Some(1)))],
         // or never,
         &[call(0, 1, Write(1)), unanswered(2, Write(2)), call(3, 4, Read(Some(1)))],
-        // and after what was written later.
+        // or after a later write.
         &[
             unanswered(0, Write(1)),
             call(1, 2, Write(2)),
@@ -87,7 +87,7 @@ fn wrong_histories_are_found() {
     }
 }
 
-/// Every order of the calls, tried one by one.
+/// A brute-force reference checker that tries every order of the calls.
 fn is_explained(rest: &[Operation], held: Option<u64>) -> bool {
     let first_end = rest.iter().filter_map(|operation| operation.ended).min();
     let Some(first_end) = first_end else { return true };

@@ -1,4 +1,4 @@
-//! Pebble, the authority for tests of those who made Let's Encrypt, with name servers that know what they are told.
+//! Pebble, the ACME test CA of Let's Encrypt, with a DNS server whose records the tests control.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -13,21 +13,21 @@ use crate::lab::{Host, Lab};
 use crate::process::{self, Process};
 use crate::wait::wait_for;
 
-/// Longest time for it to start: it makes keys of RSA first.
+/// Startup timeout. Pebble generates RSA keys first.
 const START_LIMIT: Duration = Duration::from_secs(60);
 const CALL_LIMIT: Duration = Duration::from_secs(10);
 
-/// Who has an account elsewhere, which this authority asks for.
+/// The key ID for external account binding (EAB), which this CA requires.
 pub const EXTERNAL_KEY_ID: &str = "kid-1";
-/// The key of that account.
+/// The HMAC key for that key ID.
 pub const EXTERNAL_HMAC_KEY: &str =
     "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W";
 
-/// An authority that runs. It gives accounts only to those that have one elsewhere.
+/// A running Pebble CA. It creates accounts only with external account binding.
 #[derive(Debug)]
 pub struct Pebble {
     host: Host,
-    /// Who vouches for its directory.
+    /// The CA certificate that verifies Pebble's HTTPS endpoints.
     authority_pem: PathBuf,
     directory: SocketAddr,
     management: SocketAddr,
@@ -37,10 +37,10 @@ pub struct Pebble {
 }
 
 impl Pebble {
-    /// Starts one that asks on those ports of a name, by HTTP and by TLS, and takes `address` for that of every name.
+    /// Starts a CA that validates HTTP-01 and TLS-ALPN-01 on `ports`. By default, every name resolves to `address`.
     ///
     /// # Errors
-    /// It is not installed, or can't be started.
+    /// If Pebble is not installed, or cannot be started.
     pub fn start(
         lab: &Lab,
         authority: &TestCa,
@@ -50,10 +50,10 @@ impl Pebble {
         Self::start_with_dns(lab, authority, ports, address, None)
     }
 
-    /// As [`start`](Self::start), but it resolves names at `resolver` if there is one.
+    /// Like [`start`](Self::start), but resolves names with `resolver`, if given.
     ///
     /// # Errors
-    /// It is not installed, or can't be started.
+    /// If Pebble is not installed, or cannot be started.
     pub fn start_with_dns(
         lab: &Lab,
         authority: &TestCa,
@@ -93,7 +93,7 @@ impl Pebble {
         let mut command = host.command("pebble");
         command.arg("-strict").arg("-config").arg(config);
         command.args(["-dnsserver", &resolver.unwrap_or(dns).to_string()]);
-        // It sleeps, and refuses and goes without what it asked for, at random otherwise.
+        // By default, Pebble randomly delays validations, rejects nonces and reuses authorizations.
         command.env("PEBBLE_VA_NOSLEEP", "1").env("PEBBLE_WFE_NONCEREJECT", "0");
         command.env("PEBBLE_AUTHZREUSE", "0");
         let process =
@@ -109,20 +109,20 @@ impl Pebble {
         })
     }
 
-    /// Its directory.
+    /// The ACME directory URL.
     pub fn directory_url(&self) -> String {
         format!("https://{}/dir", self.directory)
     }
 
-    /// Where its name servers take `{"host": …, "value": …}`, at `/set-txt` and `/clear-txt`.
+    /// The DNS server's management URL. `/set-txt` and `/clear-txt` below it accept `{"host": …, "value": …}`.
     pub fn names_url(&self) -> String {
         format!("http://{}", self.names)
     }
 
-    /// Waits until it answers; the root that its certificates lead to, in PEM.
+    /// Waits until Pebble responds, and returns the root of the certificates that it issues, in PEM.
     ///
     /// # Errors
-    /// It does not in time; what it said is quoted.
+    /// On timeout. The error includes Pebble's log.
     pub async fn root_pem(&mut self) -> Result<String> {
         let url = format!("https://{}/roots/0", self.management);
         let mut root = None;
@@ -135,23 +135,23 @@ impl Pebble {
         root.context("it answers")
     }
 
-    /// Has a name lead to that address from now on.
+    /// Adds an A record that resolves `name` to `address`.
     ///
     /// # Errors
-    /// The name server does not answer.
+    /// If the DNS server does not respond.
     pub async fn name(&self, name: &str, address: IpAddr) -> Result<()> {
         let record: Value = json!({"host": format!("{name}."), "addresses": [address]});
         self.curl(&["--data", &record.to_string(), &format!("{}/add-a", self.names_url())]).await?;
         Ok(())
     }
 
-    /// Whether it has issued the certificate of that order.
+    /// Whether Pebble has issued the certificate for this order.
     pub fn has_issued_for(&self, order_url: &str) -> bool {
         let order = order_url.rsplit('/').next().unwrap_or_default();
         self.log().lines().any(|line| line.ends_with(&format!(" for order {order}")))
     }
 
-    /// What it has said.
+    /// Pebble's log output.
     pub fn log(&self) -> String {
         fs::read_to_string(self.process.log()).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! OpenLDAP's server with a few people and groups, in a folder of its own; never the system's service.
+//! An OpenLDAP server with a few users and groups. It runs in its own directory, and never uses the system service.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -61,21 +61,21 @@ gidNumber: 2000
 memberUid: ann
 ";
 
-/// A directory that runs. `cn=reader,dc=example,dc=com` may search it with the password `reader-secret`.
+/// A running LDAP server. `cn=reader,dc=example,dc=com` may search it with the password `reader-secret`.
 #[derive(Debug)]
 pub struct Slapd {
-    /// Where it speaks TLS after StartTLS.
+    /// The plain LDAP address, which supports StartTLS.
     pub plain: SocketAddr,
-    /// Where it speaks TLS at once.
+    /// The LDAPS address.
     pub tls: SocketAddr,
     process: Process,
 }
 
 impl Slapd {
-    /// Starts one with a certificate of `authority`.
+    /// Starts a server with a certificate issued by `authority`.
     ///
     /// # Errors
-    /// It is not installed, or does not start.
+    /// If slapd is not installed, or does not start.
     pub fn start(lab: &Lab, authority: &TestCa) -> Result<Self> {
         let host = lab.host("directory", 41)?;
         let (plain, tls) = (host.socket(host.free_port()?), host.socket(host.free_port()?));
@@ -96,7 +96,7 @@ impl Slapd {
             .context("starting slapadd: install Debian's package slapd")?;
         ensure!(loaded.status.success(), "{}", String::from_utf8_lossy(&loaded.stderr));
         let mut command = Command::new(format!("{PROGRAMS}/slapd"));
-        // With a level for debugging it stays in the foreground.
+        // Setting a debug level keeps slapd in the foreground.
         command
             .args(["-d", "0", "-h", &format!("ldap://{plain} ldaps://{tls}"), "-f"])
             .arg(&config);
@@ -104,10 +104,10 @@ impl Slapd {
         Ok(Self { plain, tls, process })
     }
 
-    /// Ends it at once.
+    /// Kills the server.
     ///
     /// # Errors
-    /// It can't be waited for.
+    /// If waiting for the process fails.
     pub fn kill(&mut self) -> Result<()> {
         self.process.kill()
     }

@@ -51,7 +51,7 @@ test.afterAll(async () => {
   await Promise.all([BLUE.stop(), GREEN.stop()]);
 });
 
-test("a click tells who changed what, when and why", async ({ page }) => {
+test("one click shows who changed what, when and why", async ({ page }) => {
   await signIn(page, appliance.url);
   const count = await clicks(page, async () => {
     await page.getByRole("link", { name: "Changes", exact: true }).click();
@@ -69,7 +69,7 @@ test("a click tells who changed what, when and why", async ({ page }) => {
   await expect(line(page, "virtual server shop")).toHaveCount(2);
 });
 
-test("a change names the member, and what was and is", async ({ page }) => {
+test("a change shows the member with its old and new values", async ({ page }) => {
   await signIn(page, `${appliance.url}/pools/web`);
   await page.getByRole("link", { name: "History", exact: true }).click();
   await expect(page.getByText("Only pools/web")).toBeVisible();
@@ -87,7 +87,7 @@ test("a change names the member, and what was and is", async ({ page }) => {
   await expect(page.getByText("No differences")).toBeVisible();
 });
 
-test("a change is undone after a look at it, and the undoing too", async ({ page }) => {
+test("a change is undone after a preview, and the undo can be undone", async ({ page }) => {
   await signIn(page, `${appliance.url}/changes`);
   const dialog = page.getByRole("dialog", { name: /^Undo change/ });
   const count = await clicks(page, async () => {
@@ -103,7 +103,7 @@ test("a change is undone after a look at it, and the undoing too", async ({ page
   expect(await weight()).toBe(5);
 });
 
-test("what would be lost, and whom it would turn away, is said before", async ({ page }) => {
+test("the undo preview warns about lost changes and rejected clients", async ({ page }) => {
   await deploy("pools/web", { ...pool(5), description: "Front ends" }, "Tell what it is");
   await signIn(page, `${appliance.url}/changes`);
   await undo(page, NOTE).click();
@@ -123,7 +123,7 @@ test("what would be lost, and whom it would turn away, is said before", async ({
   expect(Object.keys(await spread(port, 5))).toEqual(["blue"]);
 });
 
-test("drafts of several pages are made at once, and stay only when somebody says so", async ({ page }) => {
+test("drafts from several pages are applied together as a confirmed commit", async ({ page }) => {
   await signIn(page, `${appliance.url}/pools`);
   await page.getByRole("button", { name: "New pool" }).click();
   const made = await editor(page, "New pool");
@@ -174,7 +174,7 @@ test("drafts of several pages are made at once, and stay only when somebody says
   expect(Object.keys(await spread(port, 5))).toEqual(["green"]);
 });
 
-test("a change that waits is taken back at once", async ({ page }) => {
+test("an unconfirmed change can be rolled back immediately", async ({ page }) => {
   await signIn(page, appliance.url);
   const before = await api.get("pools/web");
   await deploy("pools/web", { ...pool(9), description: before.description }, "Try it", { confirm_within_ms: "600000" });
@@ -185,7 +185,7 @@ test("a change that waits is taken back at once", async ({ page }) => {
   expect(await weight()).toBe(5);
 });
 
-test("failures of members stand between the changes", async ({ page }) => {
+test("member failures can be listed among the changes", async ({ page }) => {
   const { members } = (await api.get("pools/next")).spec;
   await api.put("pools/next", { name: "next", spec: { members, monitors: ["quick"] } });
   await signIn(page, `${appliance.url}/pools/next`);
@@ -201,7 +201,7 @@ test("failures of members stand between the changes", async ({ page }) => {
   await expect(failure).toBeVisible();
 });
 
-test("the audit trail has what was refused, and is whole", async ({ page }) => {
+test("the audit trail lists denied requests and passes verification", async ({ page }) => {
   test.slow();
   const stranger = await request.newContext({ baseURL: appliance.url, ignoreHTTPSErrors: true });
   const wrong = { username: USER, password: "not this one" };
@@ -226,7 +226,7 @@ test("the audit trail has what was refused, and is whole", async ({ page }) => {
   expect((await saving).suggestedFilename()).toBe("audit.json");
 });
 
-test("on a phone, in Chinese, and with the keyboard alone", async ({ page }) => {
+test("the history works on a phone, in Chinese, and with the keyboard only", async ({ page }) => {
   await page.setViewportSize({ width: 390, height: 844 });
   await signIn(page, `${appliance.url}/changes`);
   await page.getByRole("button", { name: "简体中文" }).click();
@@ -247,7 +247,7 @@ test("on a phone, in Chinese, and with the keyboard alone", async ({ page }) => 
   expect(await weight()).toBe(2);
 });
 
-test("a viewer sees all of it and can take nothing back", async ({ page }) => {
+test("a viewer sees the history but cannot roll back", async ({ page }) => {
   await api.put("users/watcher", { name: "watcher", spec: { role: "viewer", password: PASSWORD } });
   await signIn(page, `${appliance.url}/changes`, "watcher");
   await expect(line(page, NOTE)).toBeVisible();

@@ -75,7 +75,7 @@ test("one of 300 virtual servers is found without a click", async ({ page }) => 
   await expect(dialog).toBeHidden();
 });
 
-test("before anything is typed, what is wrong is offered, then what was seen last", async ({ page }) => {
+test("an empty search suggests unhealthy resources, then recently viewed ones", async ({ page }) => {
   await signIn(page, `${appliance.url}/pools/web`);
   await page.getByRole("link", { name: "Map", exact: true }).click();
   await page.getByRole("button", { name: /^Search everything/ }).click();
@@ -94,7 +94,7 @@ test("before anything is typed, what is wrong is offered, then what was seen las
   await expect(page.getByRole("button", { name: /^Search everything/ })).toBeFocused();
 });
 
-test("the map begins with what is unhealthy, and finds a site by what is behind it", async ({ page }) => {
+test("the map starts with unhealthy sites, and finds a site by its members", async ({ page }) => {
   await signIn(page, `${appliance.url}/map`);
   const sites = page.locator(".map-site");
   await expect(sites).toHaveCount(1);
@@ -109,7 +109,7 @@ test("the map begins with what is unhealthy, and finds a site by what is behind 
   await expect(page.locator(".map-way.pointed"), "the same pool is lit everywhere").toHaveCount(10);
 });
 
-test("a user and a token are made with four clicks", async ({ page }) => {
+test("a user and a token are created with four clicks", async ({ page }) => {
   await signIn(page, appliance.url);
   const count = await clicks(page, async () => {
     await page.getByRole("link", { name: "Users", exact: true }).click();
@@ -130,7 +130,7 @@ test("a user and a token are made with four clicks", async ({ page }) => {
   await expect(row(page, "ci")).toContainText("Never expires");
 });
 
-test("who has to have a second factor adds it at the first sign-in", async ({ page }) => {
+test("a user who requires 2FA sets it up at the first sign-in", async ({ page }) => {
   const eve = await api.get(`users/${NEWCOMER}`);
   eve.spec.second_factor_required = true;
   await api.put(`users/${NEWCOMER}`, eve);
@@ -160,7 +160,7 @@ test("who has to have a second factor adds it at the first sign-in", async ({ pa
   await expect(page.getByText("Recovery codes left: 9")).toBeVisible();
 });
 
-test("an administrator takes a lost factor away, after a question", async ({ page }) => {
+test("an administrator resets a user's 2FA after confirming", async ({ page }) => {
   await signIn(page, `${appliance.url}/users`);
   await expect(row(page, NEWCOMER)).toContainText("Password and 2FA");
   await row(page, NEWCOMER).getByRole("link").click();
@@ -173,7 +173,7 @@ test("an administrator takes a lost factor away, after a question", async ({ pag
   expect((await api.get(`users/${NEWCOMER}`)).spec.second_factor).toBeUndefined();
 });
 
-test("a backup is saved, and brings a single resource back", async ({ page }) => {
+test("a backup is downloaded, and a single resource is restored from it", async ({ page }) => {
   await signIn(page, `${appliance.url}/settings`);
   await expect(page.getByText("No node has scheduled backups")).toBeVisible();
   await page.getByLabel("Passphrase", { exact: true }).fill(PASSPHRASE);
@@ -210,7 +210,7 @@ test("a backup is saved, and brings a single resource back", async ({ page }) =>
   await expect.poll(async () => (await api.get("pools/web")).description).toBe("Changed since");
 });
 
-test("the configuration goes out as a file, and what is in one is looked at before it comes in", async ({ page }) => {
+test("the configuration is exported, and an import is previewed before it is applied", async ({ page }) => {
   await signIn(page, `${appliance.url}/settings`);
   const file = await saved(page, page.getByRole("button", { name: "Export configuration" }));
   const declaration = JSON.parse(fs.readFileSync(file, "utf8"));
@@ -231,7 +231,7 @@ test("the configuration goes out as a file, and what is in one is looked at befo
   expect((await api.get(`pools/${declaration.pools[0].name}`)).description).toBe("From a file");
 });
 
-test("one paste has another machine join", async ({ page }) => {
+test("adding a node generates the join commands", async ({ page }) => {
   await signIn(page, `${appliance.url}/nodes`);
   await page.getByRole("button", { name: "Add node" }).click();
   const dialog = page.getByRole("dialog", { name: "Add node" });
@@ -248,7 +248,7 @@ test("one paste has another machine join", async ({ page }) => {
   await shot(page, "add-node");
 });
 
-test("the pages are accessible on a desk and on a phone, in both languages", async ({ page }) => {
+test("the pages are accessible on a desktop and on a phone, in both languages", async ({ page }) => {
   await signIn(page, appliance.url);
   for (const [i, path] of ["/map", "/settings", "/account", "/users", "/tokens", `/users/${USER}`].entries()) {
     await page.goto(appliance.url + path);

@@ -36,7 +36,7 @@ test.afterAll(async () => {
   await Promise.all([appliance?.stop(), other?.stop(), origin.stop()]);
 });
 
-test("many tabs share one connection, and the next one takes it over", async ({ playwright, launchOptions }) => {
+test("tabs share one connection, and another tab takes it over when the first closes", async ({ playwright, launchOptions }) => {
   // Force HTTP/1.1, as a proxy that intercepts TLS would.
   const args = [...(launchOptions.args ?? []), "--disable-http2"];
   const browser = await playwright.chromium.launch({ ...launchOptions, args });
@@ -75,7 +75,7 @@ test("many tabs share one connection, and the next one takes it over", async ({ 
   }
 });
 
-test("two clusters on one host leave each other's sessions alone", async ({ page, context }) => {
+test("two clusters on one host have independent sessions", async ({ page, context }) => {
   const beside = await context.newPage();
   await signIn(page, appliance.url);
   await signIn(beside, other.url);
@@ -89,7 +89,7 @@ test("two clusters on one host leave each other's sessions alone", async ({ page
   await expect(page.getByLabel("Cluster health")).toBeVisible();
 });
 
-test("a part of the console that does not come is asked for again", async ({ page }) => {
+test("a console module that fails to load can be retried", async ({ page }) => {
   await page.route(/\/split_\w+-\w+\.wasm$/, (route) => route.abort());
   await signIn(page, `${appliance.url}/pools`);
   const notice = page.getByRole("alert").filter({ hasText: "could not be loaded" });
@@ -100,7 +100,7 @@ test("a part of the console that does not come is asked for again", async ({ pag
   await expect(notice).toBeHidden();
 });
 
-test("what is left of a deadline is counted by the server's clock", async ({ page }) => {
+test("the time until a deadline is based on the server's clock", async ({ page }) => {
   await page.clock.install({ time: Date.now() + 600_000 });
   await signIn(page, `${appliance.url}/pools/web`);
   await page.getByRole("button", { name: "Drain… web-1" }).click();
@@ -113,7 +113,7 @@ test("what is left of a deadline is counted by the server's clock", async ({ pag
   await expect(row(page, "web-1")).not.toContainText("Draining");
 });
 
-test("refusals are told in Chinese, with their facts", async ({ page }) => {
+test("API errors are shown in Chinese, with their parameters", async ({ page }) => {
   await page.goto(appliance.url);
   await page.getByRole("button", { name: "简体中文" }).click();
   await page.getByLabel("用户名").fill(USER);

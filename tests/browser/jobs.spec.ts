@@ -59,7 +59,7 @@ test.afterAll(async () => {
 
 const JOBS: Job[] = [
   {
-    name: "find out why a site answers 503",
+    name: "find out why a site returns 503",
     most: 1,
     async do(hand) {
       const verdict = page.getByLabel("Cluster health");
@@ -69,7 +69,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "make a site with a pool, two members and a monitor",
+    name: "create a site with a pool, two members and a monitor",
     most: 3,
     async do(hand) {
       await hand.press(navigation("Virtual servers"));
@@ -83,7 +83,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "serve a site by HTTPS with a certificate",
+    name: "serve a site over HTTPS with a certificate",
     most: 5,
     async do(hand) {
       await hand.press(navigation("Virtual servers"));
@@ -98,7 +98,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "drain a member before a deploy, and put it back",
+    name: "drain a member before a deploy, and enable it again",
     most: 3,
     async do(hand) {
       await hand.find("web");
@@ -111,7 +111,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "give ten members another weight",
+    name: "change the weight of ten members",
     most: 2,
     async do(hand) {
       await hand.find("ten");
@@ -126,7 +126,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "find out which rule a request meets",
+    name: "find out which rule a request matches",
     most: 0,
     async do(hand) {
       await hand.find("shop");
@@ -146,7 +146,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "take a change back",
+    name: "undo a change",
     most: 3,
     async do(hand) {
       const pool = await api.get("pools/web");
@@ -159,7 +159,7 @@ const JOBS: Job[] = [
     },
   },
   {
-    name: "make a user and a token",
+    name: "create a user and a token",
     most: 4,
     async do(hand) {
       const name = `made-by-${hand.way}`;
@@ -242,7 +242,7 @@ for (const way of WAYS) {
   }
 }
 
-test("every page is accessible on a phone and in Chinese, and no wider than that", async () => {
+test("every page is accessible and fits the screen on a phone, in Chinese", async () => {
   test.setTimeout(180_000);
   await page.goto(lab.url("node-1"));
   await page.getByRole("button", { name: "简体中文" }).click();

@@ -42,7 +42,7 @@ test.afterAll(async () => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-test("a site is made on one page, and answers", async ({ page }) => {
+test("a site is created on one page and serves requests", async ({ page }) => {
   shopPort = await freePort();
   await signIn(page, "/virtual-servers");
   const count = await clicks(page, async () => {
@@ -72,7 +72,7 @@ test("a site is made on one page, and answers", async ({ page }) => {
   expect((await api.get("monitors/shop")).spec.http.path).toBe("/health");
 });
 
-test("what was typed outlives a look at another page, and all of a site is taken back at once", async ({ page }) => {
+test("form input survives navigation, and one undo removes the whole site", async ({ page }) => {
   await signIn(page, "/new-site");
   await text(page, "Name").fill("shop");
   await expect(page.getByText("virtual server shop already exists")).toBeVisible();
@@ -96,7 +96,7 @@ test("what was typed outlives a look at another page, and all of a site is taken
   }
 });
 
-test("a site with TLS takes certificate and key from files", async ({ page }) => {
+test("an HTTPS site loads its certificate and key from files", async ({ page }) => {
   const port = await freePort();
   await signIn(page, "/new-site");
   const count = await clicks(page, async () => {
@@ -120,7 +120,7 @@ test("a site with TLS takes certificate and key from files", async ({ page }) =>
   expect(await shownName(port)).toBe(HOST);
 });
 
-test("a certificate is replaced before it ends", async ({ page }) => {
+test("a certificate is replaced before it expires", async ({ page }) => {
   await signIn(page, "/certificates/secure");
   const shown = page.getByRole("region", { name: "Certificate details" });
   await expect(shown).toContainText(HOST);
@@ -136,7 +136,7 @@ test("a certificate is replaced before it ends", async ({ page }) => {
   await shot(page, "certificate");
 });
 
-test("a member is drained and put back, by the mouse and by keys alone", async ({ page }) => {
+test("a member is drained with the mouse and enabled with the keyboard", async ({ page }) => {
   await signIn(page, "/pools/shop");
   await expect(state(page, "web-1")).toContainText("Up");
   const drained = await clicks(page, async () => {
@@ -157,7 +157,7 @@ test("a member is drained and put back, by the mouse and by keys alone", async (
   await expect(details).toBeHidden();
 });
 
-test("ten members get another weight at once, and their old one back", async ({ page }) => {
+test("the weight of ten members is changed at once, and the change is undone", async ({ page }) => {
   await signIn(page, "/pools");
   await api.put("pools/ten", { name: "ten", spec: {} });
   await page.getByRole("link", { name: "ten", exact: true }).click();
@@ -186,7 +186,7 @@ test("ten members get another weight at once, and their old one back", async ({ 
   await expect.poll(() => weights("ten")).toEqual(Array(10).fill(1));
 });
 
-test("who takes all members out is told whom that cuts off", async ({ page }) => {
+test("disabling or removing all members warns about the impact", async ({ page }) => {
   await signIn(page, "/pools/shop");
   await expect(state(page, "web-1")).toContainText("Up");
   await page.getByLabel("Select all").check();
@@ -206,7 +206,7 @@ test("who takes all members out is told whom that cuts off", async ({ page }) =>
   expect((await api.get("pools/shop")).spec.members).toHaveLength(2);
 });
 
-test("a site is made with the keyboard alone", async ({ page }) => {
+test("a site is created with the keyboard only", async ({ page }) => {
   await signIn(page, "/virtual-servers");
   await page.getByRole("link", { name: "New site" }).focus();
   await page.keyboard.press("Enter");
@@ -223,7 +223,7 @@ test("a site is made with the keyboard alone", async ({ page }) => {
   await expect(page.getByRole("region", { name: "Test request" })).toContainText("web-1");
 });
 
-test("sites and members are for a thumb too, and in Chinese", async ({ page }) => {
+test("the site and member pages work on a phone and in Chinese", async ({ page }) => {
   await page.setViewportSize({ width: 390, height: 844 });
   await signIn(page, "/pools/shop");
   const disable = page.getByRole("button", { name: "Disable web-1" });

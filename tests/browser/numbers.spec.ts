@@ -56,7 +56,7 @@ test.afterAll(async () => {
   await Promise.all([good.stop(), new Promise((resolve) => moody.close(resolve))]);
 });
 
-test("errors that members make are told though every monitor is content", async ({ page }) => {
+test("errors from members are reported even though all monitors pass", async ({ page }) => {
   await signIn(page, appliance.url);
   const verdict = page.getByLabel("Cluster health");
   await expect(verdict).toContainText(/\d %.* of all requests are returning errors/);
@@ -66,7 +66,7 @@ test("errors that members make are told though every monitor is content", async 
   await shot(page, "overview-errors");
 });
 
-test("the overview is red where clients are turned away, and leads to what is at fault", async ({ page }) => {
+test("the overview turns red when clients are rejected, and links to the cause", async ({ page }) => {
   const archive = await api.get("virtual-servers/archive");
   await api.put("virtual-servers/archive", { ...archive, spec: { ...archive.spec, enabled: true } });
   await signIn(page, appliance.url);
@@ -102,7 +102,7 @@ test("the p99 of the last hour is two clicks away, for any virtual server", asyn
   await expect(tile(page, "5xx")).toContainText("100 %");
 });
 
-test("charts tell the values of a moment, to the pointer and to keys", async ({ page }) => {
+test("charts show the values at a point in time, with the mouse and the keyboard", async ({ page }) => {
   await signIn(page, `${appliance.url}/measurements?virtual_server=forum&last=15m`);
   const chart = page.getByRole("figure", { name: "Errors per second" });
   const moment = page.getByRole("slider");
@@ -127,7 +127,7 @@ test("charts tell the values of a moment, to the pointer and to keys", async ({ 
   expect((await download).suggestedFilename()).toBe("measurements.csv");
 });
 
-test("a time is chosen on a chart, and the browser's way back leads out of it", async ({ page }) => {
+test("dragging across a chart zooms in, and Back zooms out", async ({ page }) => {
   await signIn(page, `${appliance.url}/measurements`);
   const chart = page.getByRole("figure", { name: "Requests per second" }).getByRole("img");
   await chart.scrollIntoViewIfNeeded();
@@ -147,7 +147,7 @@ test("a time is chosen on a chart, and the browser's way back leads out of it", 
   await expect(page.getByRole("link", { name: "Zoom out" }), "the same key goes on").toBeFocused();
 });
 
-test("what changed stands beside the charts, with the way to it", async ({ page }) => {
+test("changes are listed and linked next to the charts", async ({ page }) => {
   await signIn(page, `${appliance.url}/measurements?pool=archive`);
   const happened = page.getByRole("region", { name: "Events in this time range" });
   const change = happened.getByRole("link", { name: "admin changed pool archive" });
@@ -155,7 +155,7 @@ test("what changed stands beside the charts, with the way to it", async ({ page 
   await expect(happened).toContainText(/of archive went down/);
 });
 
-test("who is limited to labels is told to choose, and sees no sum of what is others'", async ({ page }) => {
+test("a user scoped by label must select a resource, and sees no cluster totals", async ({ page }) => {
   const spec = { role: "viewer", password: PASSWORD, scope: ["team=shop"] };
   await api.put(`users/${LIMITED}`, { name: LIMITED, spec });
   await signIn(page, `${appliance.url}/measurements`, LIMITED);

@@ -73,7 +73,7 @@ test.afterAll(async () => {
   await Promise.all([good.stop(), new Promise((resolve) => moody.close(resolve))]);
 });
 
-test("why a site answers 503 is two clicks away", async ({ page }) => {
+test("the cause of a site's 503 responses is two clicks away", async ({ page }) => {
   await signIn(page, appliance.url);
   const count = await clicks(page, async () => {
     await page.getByRole("navigation").getByRole("link", { name: "Virtual servers" }).click();
@@ -93,7 +93,7 @@ test("why a site answers 503 is two clicks away", async ({ page }) => {
   await expect(page).toHaveURL(/\/pools\/web$/);
 });
 
-test("live requests tell what those that fail have in common, and which rules they meet", async ({ page }) => {
+test("live requests show what failures have in common, and which rules they match", async ({ page }) => {
   await open(page);
   const requests = part(page, "Live requests");
   await requests.getByRole("button", { name: "5xx" }).click();
@@ -125,7 +125,7 @@ test("live requests tell what those that fail have in common, and which rules th
   await expect(requests.getByText("Paused")).toBeVisible();
 });
 
-test("a filter that is wrong is not taken", async ({ page }) => {
+test("an invalid filter is rejected", async ({ page }) => {
   await open(page);
   const requests = part(page, "Live requests");
   await requests.getByText("Filter", { exact: true }).click();
@@ -158,7 +158,7 @@ test("a request is tested without being sent", async ({ page }) => {
   await expectAccessible(page);
 });
 
-test("answers are told by class, and failures by reason", async ({ page }) => {
+test("responses are grouped by status class, and failures by reason", async ({ page }) => {
   await open(page);
   const answers = part(page, "Responses in the last hour");
   const reason = answers.getByRole("listitem").filter({ hasText: "No pool member is available" });
@@ -177,7 +177,7 @@ test("answers are told by class, and failures by reason", async ({ page }) => {
   await shot(page, "site");
 });
 
-test("disabling says what it does, and can be undone", async ({ page }) => {
+test("disabling a site explains the impact, and can be undone", async ({ page }) => {
   await open(page);
   await page.getByRole("button", { name: "Disable…" }).click();
   const dialog = page.getByRole("dialog", { name: "Disable shop?" });

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_make_nothing_else_of_the_sources() {
+    fn test_files_are_excluded_from_the_source_hash() {
         assert!(is_test("api/model/src/plan/tests.rs") && is_test("api/client/tests/a/b.rs"));
         assert!(!is_test("api/model/src/plan.rs"));
     }

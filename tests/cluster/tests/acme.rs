@@ -172,7 +172,7 @@ fn servers([plain_port, first_port, site_port]: [u16; 3]) -> [Value; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_come_are_renewed_and_outlive_the_node_that_orders_them() -> Result<()> {
+async fn certificates_are_issued_and_renewed_and_orders_survive_leader_loss() -> Result<()> {
     let lab = Lab::loopback()?;
     let [plain_port, first_port, site_port] = common_ports(&lab)?;
     let authority = TestCa::new()?;

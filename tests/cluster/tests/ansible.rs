@@ -151,7 +151,7 @@ fn write_files(folder: &Path) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn modules_do_what_they_say_once_and_undo_it() -> Result<()> {
+async fn modules_support_check_mode_are_idempotent_and_delete_cleanly() -> Result<()> {
     let world = World::start().await?;
     world.export_split().await?;
     let before = world.configuration().await?;
@@ -176,7 +176,7 @@ async fn modules_do_what_they_say_once_and_undo_it() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_collection_is_as_ansible_wants_it() -> Result<()> {
+async fn collection_passes_lint_and_sanity_tests() -> Result<()> {
     let lab = Lab::loopback()?;
     let collection = copied(lab.dir()).await?;
     let lint = programs::find("ansible-lint").context("`cargo xtask setup` installs it")?;

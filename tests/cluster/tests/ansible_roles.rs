@@ -263,7 +263,7 @@ async fn rejoin(world: &World, ctl: &Ctl) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn playbooks_form_a_cluster_then_deploy_and_upgrade_unnoticed() -> Result<()> {
+async fn playbooks_form_a_cluster_then_deploy_and_upgrade_without_downtime() -> Result<()> {
     let (world, mut servers) = World::start().await?;
     world.play("site", &[]).await?;
     let again = world.play("site", &[]).await?;

@@ -63,7 +63,7 @@ async fn another_cluster_serves_the_same_certificate_from_a_backup() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_backs_up_by_itself_and_before_an_upgrade_and_anybody_with_the_key_can_read_it()
+async fn scheduled_and_pre_upgrade_backups_can_be_decrypted_with_the_key()
 -> Result<()> {
     let lab = Lab::loopback()?;
     let mut cluster = Cluster::one_node(&lab).await?;

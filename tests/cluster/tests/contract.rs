@@ -18,7 +18,7 @@ const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_co
 const STREAMS: [&str; 2] = ["/api/v1/events", "/api/v1/tail"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_answer_is_as_documented() -> Result<()> {
+async fn every_response_conforms_to_the_openapi_document() -> Result<()> {
     // Members and key providers get random addresses. The lab's namespaces keep traffic from reaching them.
     let lab = Lab::namespaces()?;
     let cluster = Cluster::one_node(&lab).await?;

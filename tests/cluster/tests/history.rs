@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 const NAME: &str = "www.example.com";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_certificate_serves_again_and_all_nodes_have_the_same_trail() -> Result<()> {
+async fn rollback_restores_a_deleted_certificate_and_audit_trails_match() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut cluster = Cluster::three_nodes(&lab).await?;
     let clients = sign_in(&cluster).await?;

@@ -12,7 +12,7 @@ use serde_json::json;
 const LIMIT: Duration = Duration::from_secs(120);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_take_up_new_keys_and_no_request_is_lost() -> Result<()> {
+async fn key_rotation_reaches_all_nodes_and_loses_no_request() -> Result<()> {
     let lab = Lab::loopback()?;
     let origin = Origin::start(&lab.host("origin", 21)?).await?;
     let mut cluster = Cluster::three_nodes(&lab).await?;

@@ -25,7 +25,7 @@ async fn ended(node: &mut Node) -> Result<bool> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_changes_its_role_and_leaves_without_losing_the_cluster_anything() -> Result<()> {
+async fn a_node_changes_its_role_and_leaves_without_disrupting_the_cluster() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut cluster = Cluster::three_nodes(&lab).await?;
     let client = cluster.client_of(0).clone();

@@ -48,7 +48,7 @@ struct Round {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn concurrent_reads_and_writes_fit_one_order_whatever_happens_to_leaders() -> Result<()> {
+async fn concurrent_reads_and_writes_are_linearizable_under_leader_faults() -> Result<()> {
     let seconds = match std::env::var("BALLAST_LINEARIZABLE_S") {
         Ok(text) => text.parse().context("BALLAST_LINEARIZABLE_S is a number of seconds")?,
         Err(_) => 0,

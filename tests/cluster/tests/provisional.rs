@@ -42,7 +42,7 @@ async fn declare(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn change_that_cuts_clients_off_is_undone_unless_somebody_confirms_it() -> Result<()> {
+async fn change_that_cuts_clients_off_is_rolled_back_unless_confirmed() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut cluster = Cluster::three_nodes(&lab).await?;
     let origin = Origin::start(&lab.host("one", 21)?).await?;

@@ -15,7 +15,7 @@ const DESCRIPTOR_COUNT: usize = 600;
 const FIRST_PORT: usize = 20_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn neither_ports_nor_clients_take_the_descriptors_that_changes_need() -> Result<()> {
+async fn listeners_and_clients_leave_file_descriptors_for_configuration_changes() -> Result<()> {
     let lab = Lab::loopback()?;
     let options = NodeOptions {
         wrapper: vec!["prlimit", "--nofile=600:600"],
@@ -58,7 +58,7 @@ async fn neither_ports_nor_clients_take_the_descriptors_that_changes_need() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn memory_of_a_large_configuration_is_given_back() -> Result<()> {
+async fn memory_is_released_after_a_large_configuration_is_deleted() -> Result<()> {
     let lab = Lab::loopback()?;
     let cluster = Cluster::one_node(&lab).await?;
     let pid = cluster.nodes[0].pid().context("it runs")?;

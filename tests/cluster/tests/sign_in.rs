@@ -39,7 +39,7 @@ async fn refusal(client: &Client, name: &str, password: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn people_of_a_directory_sign_in_and_a_dead_one_locks_nobody_out() -> Result<()> {
+async fn ldap_users_sign_in_and_an_ldap_outage_does_not_block_local_users() -> Result<()> {
     let lab = Lab::loopback()?;
     let authority = TestCa::new()?;
     let mut directory = Slapd::start(&lab, &authority)?;
@@ -131,7 +131,7 @@ fn sent_to(lab: &Lab, arguments: &[&str]) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_browser_signs_in_with_a_provider_of_openid_connect() -> Result<()> {
+async fn a_browser_signs_in_with_an_oidc_provider() -> Result<()> {
     let lab = Lab::loopback()?;
     let host = lab.host("login", 42)?;
     let address = host.socket(host.free_port()?);

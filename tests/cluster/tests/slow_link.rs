@@ -27,7 +27,7 @@ fn network(number: u32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_change_over_a_slow_link_is_no_lost_leader() -> Result<()> {
+async fn a_large_change_over_a_slow_link_causes_no_election() -> Result<()> {
     let lab = Lab::namespaces()?;
     let cluster = Cluster::three_nodes(&lab).await?;
     let leader = cluster.leader().await?;

@@ -120,7 +120,7 @@ impl Declared {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_documented_configuration_is_applied_without_drift_and_taken_back() -> Result<()> {
+async fn the_documented_configuration_is_applied_without_drift_and_destroyed() -> Result<()> {
     let lab = Lab::loopback()?;
     let cluster = Cluster::one_node(&lab).await?;
     let client = cluster.client();

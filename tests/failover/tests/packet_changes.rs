@@ -20,7 +20,7 @@ const DATAGRAM_PORT: u16 = 8_201;
 const CLIENT_COUNT: u16 = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_outlive_every_change_that_is_not_about_them() -> Result<()> {
+async fn connections_survive_changes_that_do_not_target_them() -> Result<()> {
     let mut world = PacketWorld::of_one_node(KernelDriver::Native).await?;
     world.declare_shop().await?;
     let shop = SocketAddr::from((world.world.address(GATEWAY), SHOP_PORT));

@@ -32,7 +32,7 @@ until [ -e "$2" ]; do sleep 0.05; done
 echo again >&3; read -r word <&3 && [ "$word" = again ]"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_is_lost_whom_others_lose() -> Result<()> {
+async fn client_edge_cases_are_forwarded_correctly() -> Result<()> {
     let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
     let datagrams = world.server(Mode::Nat, Protocol::Udp, (GATEWAY, PORT), "members")?;
     world.declare("datagrams", datagrams).await?;

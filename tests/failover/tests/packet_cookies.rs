@@ -33,7 +33,7 @@ const HONEST_COUNT: usize = 100;
 const CLIENT_COUNT: u16 = 8;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cookies_keep_floods_from_members_and_cost_real_clients_nothing() -> Result<()> {
+async fn syn_cookies_protect_members_from_floods_without_affecting_clients() -> Result<()> {
     let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
     world.declare_shop().await?;
     flood(&world).await.context("a flood")?;

@@ -28,7 +28,7 @@ const CLIENT_COUNT: u16 = 8;
 const WITHOUT_RIGHTS: [&str; 2] = ["setpriv", "--bounding-set=-bpf,-sys_admin"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_kernel_lets_in_whom_it_should_and_says_what_it_does() -> Result<()> {
+async fn the_kernel_enforces_access_lists_and_rate_limits_and_explains_packets() -> Result<()> {
     let mut world = PacketWorld::of_one_node(KernelDriver::Native).await?;
     world.declare_shop().await?;
     let open = world.server(Mode::Nat, Protocol::Tcp, (GATEWAY, OPEN_PORT), "members")?;

@@ -191,6 +191,6 @@ async fn every_mode_carries_every_byte_in_the_driver() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_mode_carries_every_byte_with_any_driver() -> Result<()> {
+async fn every_mode_carries_every_byte_with_generic_xdp() -> Result<()> {
     every_way(KernelDriver::Generic).await
 }

@@ -50,7 +50,7 @@ enum Loss {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Result<()> {
+async fn connections_survive_failover_and_failback() -> Result<()> {
     let group = TrafficGroupSpec {
         nodes: vec!["node-1".to_owned(), "node-2".to_owned()],
         failback: Failback { enabled: true, delay_s: 0 },

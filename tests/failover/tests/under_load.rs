@@ -11,7 +11,7 @@ const SLOW_MS: u32 = 900;
 const MOVE_COUNT: usize = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn moves_back_and_forth_lose_no_request_however_busy_clients_are() -> Result<()> {
+async fn repeated_graceful_failovers_lose_no_request_under_load() -> Result<()> {
     let world = World::start(1).await?;
     let vip = world.address(100);
     world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_receiver_finds_lengths_and_checksums_right() {
+    fn lengths_and_checksums_are_valid() {
         for (flags, content) in [(flags::SYN, &b""[..]), (flags::ACK, b"odd")] {
             let packet = TcpPacket {
                 source: "198.18.3.4:1025".parse().unwrap(),

@@ -38,7 +38,7 @@ os.execv(sys.argv[1], sys.argv[1:])
 ";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sockets_of_the_service_manager_are_used_where_they_are_wanted() -> Result<()> {
+async fn activated_sockets_are_used_if_configured_and_refuse_clients_otherwise() -> Result<()> {
     let mut world = World::start().await?;
     let host = world.node().host().clone();
     let (api, port, unwanted) = (world.node().api(), world.ports[0], host.free_port()?);
@@ -146,7 +146,7 @@ impl Manager {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_service_manager_hears_of_upgrades_and_of_the_death_of_the_new_process() -> Result<()> {
+async fn the_service_manager_is_notified_of_successful_and_failed_upgrades() -> Result<()> {
     let mut world = World::start().await?;
     let manager = Manager::start(&mut world).await?;
     let first = format!("MAINPID={}", world.node().pid().context("it runs")?);
@@ -185,7 +185,7 @@ async fn the_service_manager_hears_of_upgrades_and_of_the_death_of_the_new_proce
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_death_of_the_new_process_is_the_end_of_the_old_one() -> Result<()> {
+async fn the_old_process_exits_with_an_error_when_the_new_one_dies() -> Result<()> {
     let mut world = World::start().await?;
     let manager = Manager::start(&mut world).await?;
     let mut stream = world.load("tcp", 2, |options| options.rate = Some(100.0)).await?;

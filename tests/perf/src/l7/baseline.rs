@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_is_open_until_its_samples_agree_on_either_side() {
+    fn a_row_is_inconclusive_until_its_samples_agree_on_one_side_of_the_limit() {
         assert!(is_open(&[1.0; 5]));
         assert!(!is_open(&[1.0; 6]));
         assert!(!is_open(&[1.03; 6]));

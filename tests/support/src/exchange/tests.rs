@@ -17,7 +17,7 @@ async fn member() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn what_comes_back_right_is_reported_with_who_saw_whom() {
+async fn a_successful_exchange_reports_the_member_and_client_addresses() {
     let target = member().await;
     for options in [ExchangeOptions::tcp(target), ExchangeOptions::udp(target)] {
         let report = ask(&options).await.unwrap();
@@ -27,7 +27,7 @@ async fn what_comes_back_right_is_reported_with_who_saw_whom() {
 }
 
 #[tokio::test]
-async fn a_byte_that_is_lost_doubled_or_changed_is_noticed() {
+async fn a_lost_duplicated_or_corrupted_byte_is_detected() {
     let mut sent = Vec::new();
     send(&mut sent, 200_000).await.unwrap();
     receive(&mut sent.as_slice(), 200_000).await.unwrap();

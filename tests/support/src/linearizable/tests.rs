@@ -15,7 +15,7 @@ fn replace(old: u64, new: u64) -> Action {
 }
 
 #[test]
-fn right_histories_pass() {
+fn linearizable_histories_pass() {
     let histories: &[&[Operation]] = &[
         &[],
         &[call(0, 1, Read(None)), call(2, 3, Write(1)), call(4, 5, Read(Some(1)))],
@@ -53,7 +53,7 @@ fn right_histories_pass() {
 }
 
 #[test]
-fn wrong_histories_are_found() {
+fn non_linearizable_histories_are_rejected() {
     let histories: &[(&str, &[Operation])] = &[
         ("a stale read", &[call(0, 1, Write(1)), call(2, 3, Write(2)), call(4, 5, Read(Some(1)))]),
         ("a lost write", &[call(0, 1, Write(1)), call(2, 3, Read(None))]),
@@ -102,7 +102,7 @@ fn is_explained(rest: &[Operation], held: Option<u64>) -> bool {
 }
 
 #[test]
-fn it_agrees_with_trying_every_order() {
+fn checker_agrees_with_brute_force_search() {
     let mut state = 7_u64;
     let mut below = |limit: u64| {
         // Steele and others, "Fast splittable pseudorandom number generators" (2014).
@@ -140,7 +140,7 @@ fn it_agrees_with_trying_every_order() {
 }
 
 #[test]
-fn a_long_history_of_clients_that_all_write_at_once_is_checked() {
+fn a_long_history_of_concurrent_writes_is_checked() {
     let recorder = Recorder::default();
     for round in 0..1_000 {
         let begun: Vec<u64> = (0..5).map(|_| recorder.begin()).collect();

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_repeats_itself_gets_small_and_comes_back_whole() {
+    fn repetitive_data_compresses_well_and_round_trips() {
         let value = vec![("10.0.0.1", 8080); 50_000];
         let (json, compressed) = (serde_json::to_vec(&value).unwrap(), encode(&value).unwrap());
         assert!(compressed.len() * 20 < json.len(), "{}", compressed.len());
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_beyond_the_limit_or_beyond_the_content_is_refused() {
+    fn length_above_the_limit_or_the_content_size_is_rejected() {
         for length in [u32::MAX, 100] {
             let mut compressed = encode(&"short").unwrap();
             *compressed.last_chunk_mut().unwrap() = length.to_le_bytes();
@@ -83,7 +83,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn damage_never_makes_it_longer(text in "[ab]{0,200}", at: usize, byte: u8) {
+        fn corruption_never_changes_the_decoded_length(text in "[ab]{0,200}", at: usize, byte: u8) {
             let mut compressed = encode(&text).unwrap();
             let at = at % (compressed.len() - 4);
             compressed[at] = byte;

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn envelope_opens_for_its_node_alone_also_after_a_restart() {
+    fn only_the_recipient_can_open_an_envelope_even_after_a_restart() {
         let (node, other) = (EnvelopeKey::generate().unwrap(), EnvelopeKey::generate().unwrap());
         let envelope = seal_for(1, &node.public_key().unwrap(), b"secret").unwrap();
         let restarted = EnvelopeKey::from_base64(&node.to_base64().unwrap()).unwrap();

@@ -386,7 +386,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_are_written_as_they_are_read() {
+    fn borrowed_and_owned_documents_serialize_identically() {
         let key = json!({ "key_id": 1, "nonce": "n", "ciphertext": "c" });
         let with_key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
         let documents = [

@@ -112,7 +112,7 @@ fn resource(kind: Kind, name: &str) -> ResourceRef {
 }
 
 #[test]
-fn a_deleted_certificate_comes_back_with_its_key_and_a_new_pool_goes() {
+fn rollback_restores_a_deleted_certificate_with_its_key_and_deletes_a_new_pool() {
     let mut log = Log::begun();
     let certificate = json!({ "chain_pem": "chain", "private_key_sealed": sealed() });
     let then = log.edit(vec![put(Kind::Certificate, "www", &certificate), pool("web", &[80])]);
@@ -130,7 +130,7 @@ fn a_deleted_certificate_comes_back_with_its_key_and_a_new_pool_goes() {
 }
 
 #[test]
-fn only_what_is_asked_for_comes_back_and_nothing_that_changed_since_the_preview() {
+fn rollback_affects_only_selected_resources_and_fails_after_a_concurrent_change() {
     let mut log = Log::begun();
     let then = log.edit(vec![pool("a", &[80]), pool("b", &[80])]);
     log.edit(vec![pool("a", &[81]), pool("b", &[81])]);
@@ -143,7 +143,7 @@ fn only_what_is_asked_for_comes_back_and_nothing_that_changed_since_the_preview(
 }
 
 #[test]
-fn members_keep_their_state_on_the_way_back() {
+fn rollback_preserves_member_states() {
     let mut log = Log::begun();
     let then = log.edit(vec![pool("web", &[80, 81])]);
     let state = MemberState { admin_state: AdminState::ForcedOffline, drain_until_ms: None };
@@ -163,7 +163,7 @@ fn members_keep_their_state_on_the_way_back() {
 }
 
 #[test]
-fn the_way_back_keeps_the_newest_certificate_of_an_authority() {
+fn rollback_keeps_the_newest_acme_certificate() {
     let mut log = Log::begun();
     let certificate = |name: &str| {
         put(Kind::Certificate, "www", &json!({ "acme": { "account": "ca", "names": [name] } }))
@@ -206,7 +206,7 @@ fn the_way_back_keeps_the_newest_certificate_of_an_authority() {
 }
 
 #[test]
-fn a_secret_that_was_sealed_anew_is_no_change_to_go_back_from() {
+fn rollback_ignores_reencrypted_secrets() {
     let mut log = Log::begun();
     let certificate = json!({ "chain_pem": "c", "private_key_sealed": sealed() });
     let then = log.edit(vec![put(Kind::Certificate, "www", &certificate)]);
@@ -237,7 +237,7 @@ fn the_difference_between_two_changes_shows_fields_and_no_secrets() {
 }
 
 #[test]
-fn the_oldest_are_forgotten_first_and_the_way_back_ends_there() {
+fn oldest_records_are_dropped_first_and_limit_rollback() {
     let mut log = Log::begun();
     let written: Vec<u64> = (1..=9).map(|port| log.edit(vec![pool("web", &[port])])).collect();
     let history = Arc::make_mut(&mut log.history);
@@ -285,7 +285,7 @@ fn sign_ins_are_bounded_and_neither_displace_nor_are_displaced() {
 }
 
 #[test]
-fn refused_tries_displace_no_changes() {
+fn refusals_do_not_evict_changes() {
     let mut log = Log::begun();
     let changed = log.edit(vec![pool("web", &[80])]);
     for _ in 0..REFUSALS_KEPT_MAX_COUNT + 3 {
@@ -297,7 +297,7 @@ fn refused_tries_displace_no_changes() {
 }
 
 #[test]
-fn a_record_that_was_rewritten_or_taken_out_is_named() {
+fn verification_locates_a_modified_or_removed_record() {
     let mut log = Log::begun();
     let written: Vec<u64> = (1..=4).map(|port| log.edit(vec![pool("web", &[port])])).collect();
     log.history.verify().unwrap();
@@ -317,7 +317,7 @@ fn a_record_that_was_rewritten_or_taken_out_is_named() {
 }
 
 #[test]
-fn it_goes_with_snapshots_and_one_without_it_opens() {
+fn snapshots_round_trip_with_and_without_history() {
     let mut log = Log::begun();
     log.edit(vec![pool("web", &[80])]);
     log.refuse();
@@ -331,7 +331,7 @@ fn it_goes_with_snapshots_and_one_without_it_opens() {
 }
 
 #[test]
-fn it_begins_when_every_node_can_keep_it() {
+fn history_starts_once_every_node_supports_it() {
     let mut log = Log::bootstrapped();
     let missed = log.edit(vec![pool("web", &[80])]);
     assert_eq!((log.history.records().count(), log.history.oldest()), (0, None));

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn entry_is_waited_for_until_its_append_is_flushed() {
+    async fn waiting_for_an_entry_ends_when_its_append_is_flushed() {
         let flushes = Flushes::default();
         assert_eq!(reached(&flushes, 9).await, Some(true));
         flushes.begin(4, 10);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_reached_after_a_failure() {
+    async fn waiting_fails_after_a_flush_error() {
         let flushes = Flushes::default();
         flushes.begin(1, 0);
         flushes.end(false);

@@ -506,7 +506,7 @@ async fn compare(
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_outage_loses_what_was_acknowledged() {
+async fn acknowledged_writes_survive_power_failures_and_partitions() {
     for seed in 0..SEED_COUNT {
         let outcome = simulate(seed, None).await;
         assert_eq!(outcome, Ok(()), "seed {seed}");
@@ -514,7 +514,7 @@ async fn no_outage_loses_what_was_acknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn planted_bugs_are_found() {
+async fn injected_bugs_are_detected() {
     let bugs = [
         Bug::AcknowledgesBeforeFlush,
         Bug::ForgetsVote,

@@ -87,7 +87,7 @@ fn files(state_dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn damage_to_any_file_is_noticed_or_loses_nothing() {
+async fn corruption_of_any_file_is_detected_or_harmless() {
     let original = TempDir::new().unwrap();
     fill(original.path()).await;
     let before = content(copy_of(original.path()).path()).await.unwrap();

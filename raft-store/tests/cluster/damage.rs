@@ -45,12 +45,12 @@ async fn truncated_database_is_quarantined() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn vanished_database_is_quarantined() {
+async fn missing_database_is_quarantined() {
     quarantined(|state_dir| std::fs::remove_dir_all(state_dir.join("store")).unwrap()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn vanished_database_is_quarantined_though_its_flush_count_is_gone_too() {
+async fn missing_database_is_quarantined_even_without_its_sequence_file() {
     quarantined(|state_dir| {
         std::fs::remove_dir_all(state_dir.join("store")).unwrap();
         std::fs::remove_file(state_dir.join("store-sequence")).unwrap();
@@ -96,7 +96,7 @@ async fn store_in_use_is_left_alone() {
 
 /// Regression test: rejoining used to need a token from an administrator, although the node could prove its identity.
 #[tokio::test(flavor = "multi_thread")]
-async fn node_with_a_damaged_store_takes_its_place_anew() {
+async fn node_with_a_damaged_store_rejoins_with_a_new_id() {
     let mut nodes = cluster().await;
     applied(nodes[0].store(), "m").await;
     let number = nodes[2].store().node_id();

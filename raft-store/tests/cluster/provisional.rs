@@ -17,7 +17,7 @@ async fn proposed(store: &Store, command: Command) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn change_that_nobody_confirms_is_undone_though_its_leader_is_gone() {
+async fn unconfirmed_change_is_rolled_back_after_the_leader_fails() {
     let mut nodes = cluster().await;
     wait_for("all to know what the others read", || {
         let snapshot = nodes[0].store().snapshot();
@@ -43,7 +43,7 @@ async fn change_that_nobody_confirms_is_undone_though_its_leader_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn change_whose_time_ends_while_every_node_is_down_is_undone_after_the_start() {
+async fn change_that_expires_while_all_nodes_are_down_is_rolled_back_at_startup() {
     let mut node = first_node().await;
     let hour_ms = 60 * 60 * 1_000;
     let change = proposed(node.store(), provisional("gone", 1, hour_ms)).await;

@@ -8,7 +8,7 @@ const LARGE_COUNT: usize = 256;
 const CHANGE_COUNT: usize = 24;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_few_large_changes_make_a_snapshot() {
+async fn a_few_large_changes_trigger_a_snapshot() {
     let node = first_node().await;
     let snapshots = node.directory.path().join("store/snapshots");
     let snapshot_count = || std::fs::read_dir(&snapshots).unwrap().count();

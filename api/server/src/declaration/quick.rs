@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_is_read_as_by_the_usual_way() {
+    fn fast_path_matches_slow_path() {
         let member = |port: u16| json!({ "address": "10.0.0.1", "port": port });
         let with = |port: u16, state: &str| json!({ "address": "10.0.0.1", "port": port, "admin_state": state });
         let pools = json!({ "pools": [
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_is_left_to_the_usual_way() {
+    fn invalid_input_falls_back_to_slow_path() {
         for document in [
             r#"{"pools": [], "pools": []}"#,
             r#"{"pools": [{"name": "a", "spec": {"fail_open": true, "fail_open": true}}]}"#,

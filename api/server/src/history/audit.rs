@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_entry_in_which_nodes_differ_is_named() {
+    fn report_names_first_entry_where_nodes_diverge() {
         let one = || finding("lb1", &[(3, "a"), (5, "b"), (7, "c")]);
         assert!(judge(vec![one(), finding("lb2", &[(5, "b"), (7, "c")])]).is_intact);
         let report = judge(vec![one(), finding("lb2", &[(3, "a"), (5, "x"), (7, "y")])]);

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_of_the_whole_time_are_no_mean_of_those_of_its_steps() {
+    fn total_quantiles_are_not_averaged_over_steps() {
         let mut sum = Sum::new(GRID);
         assert_eq!(sum.total(false), None, "nobody has measured");
         // One slow request in a quiet step, and very many fast ones in a busy step.
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_serve_together_and_see_the_same_members() {
+    fn traffic_is_summed_across_nodes_but_members_count_once() {
         let node = columns(&[
             (KNOWN_S, [10, 0, 10]),
             (names::CONNECTIONS, [50, 0, 5]),

@@ -75,7 +75,7 @@ fn told(draft: AnyDraft) -> (Vec<String>, Vec<String>) {
 }
 
 #[test]
-fn plan_names_the_servers_that_would_turn_clients_away_and_why() {
+fn plan_warns_of_predicted_outages_with_their_cause() {
     let (warnings, codes) = told(pool("web", "alive", &[81]));
     let expected = "after this change, virtual server shop returns 503 to all clients: no enabled member of pool web is up";
     assert_eq!(
@@ -89,7 +89,7 @@ fn plan_names_the_servers_that_would_turn_clients_away_and_why() {
 }
 
 #[test]
-fn what_nobody_can_know_before_is_no_outage() {
+fn unknown_health_is_not_reported_as_an_outage() {
     assert_eq!(told(pool("web", "alive", &[81, 90])), (vec![], vec![]));
     let (warnings, codes) = told(pool("web", "alive", &[90]));
     assert_eq!(codes, ["health_unknown"], "all members are new: {warnings:?}");

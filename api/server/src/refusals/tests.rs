@@ -6,7 +6,7 @@ fn note(refusals: &Refusals, actor: &str, source: &str) {
 }
 
 #[test]
-fn the_same_tries_are_one_and_a_flood_stays_small() {
+fn identical_refusals_are_merged_and_floods_are_bounded() {
     let refusals = Refusals::default();
     for host in 1..=9 {
         // A client that controls a network can use any address in it.

@@ -15,7 +15,7 @@ fn with_header(name: &str, value: &str) -> ServerTestRequest {
 }
 
 #[test]
-fn a_request_is_as_a_client_would_send_it() {
+fn builds_the_request_a_client_would_send() {
     let (host, request) = built(&ServerTestRequest::default()).unwrap();
     assert_eq!(host, "192.0.2.10");
     assert_eq!((request.method().as_str(), request.uri().to_string().as_str()), ("GET", "/"));
@@ -32,7 +32,7 @@ fn a_request_is_as_a_client_would_send_it() {
 }
 
 #[test]
-fn a_test_changes_nothing_and_asks_nobody_else() {
+fn unsafe_methods_and_invalid_paths_hosts_and_headers_are_rejected() {
     let faults = |wanted: ServerTestRequest| built(&wanted).unwrap_err();
     let method = "POST".to_owned();
     assert_eq!(faults(ServerTestRequest { method, ..Default::default() }), ["/method"]);
@@ -53,7 +53,7 @@ fn a_test_changes_nothing_and_asks_nobody_else() {
 }
 
 #[test]
-fn a_listener_on_all_addresses_is_asked_by_the_loopback() {
+fn wildcard_listener_is_reached_through_loopback() {
     for (listener, expected) in [
         ("0.0.0.0:80", "127.0.0.1:80"),
         ("[::]:443", "[::1]:443"),

@@ -45,7 +45,7 @@ pub(super) async fn enrol(node: &Node, admin: &As) -> (Vec<u8>, u64, Vec<String>
 }
 
 #[tokio::test]
-async fn each_code_signs_in_once_and_nothing_shows_the_secret() {
+async fn codes_are_single_use_and_the_secret_is_never_shown() {
     let node = Node::start().await;
     let admin = node.admin().await;
     node.post(&admin, TOTP, json!({ "password": "not that one" }))
@@ -73,7 +73,7 @@ async fn each_code_signs_in_once_and_nothing_shows_the_secret() {
 }
 
 #[tokio::test]
-async fn an_account_says_how_it_is_guarded_and_what_is_asked_of_it() {
+async fn account_reports_its_permissions_and_2fa_status() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let spec = json!({ "role": "viewer", "password": PASSWORD, "scope": ["team=web"] });
@@ -101,7 +101,7 @@ async fn an_account_says_how_it_is_guarded_and_what_is_asked_of_it() {
 }
 
 #[tokio::test]
-async fn a_lost_factor_is_taken_away_by_its_owner_or_an_administrator() {
+async fn user_can_disable_2fa_with_a_recovery_code() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let (_, _, recovery) = enrol(&node, &admin).await;
@@ -113,7 +113,7 @@ async fn a_lost_factor_is_taken_away_by_its_owner_or_an_administrator() {
 }
 
 #[tokio::test]
-async fn who_needs_a_second_factor_can_add_it_and_nothing_else() {
+async fn user_who_must_set_up_2fa_can_do_nothing_else() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let path = "/api/v1/users/admin";
@@ -129,7 +129,7 @@ async fn who_needs_a_second_factor_can_add_it_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_second_factor_can_be_asked_of_a_role_and_those_above_it() {
+async fn second_factor_can_be_required_for_a_role_and_higher_roles() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let user = |role: &str| json!({ "spec": { "role": role, "password": PASSWORD } });

@@ -33,7 +33,7 @@ async fn declare(node: &Node, admin: &As) {
 }
 
 #[tokio::test]
-async fn an_account_has_a_key_that_nobody_reads_and_keeps_it_while_it_is_the_same() {
+async fn account_key_is_hidden_and_kept_while_the_account_is_unchanged() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let with = |url: &str, hmac_key: Option<&str>| {
@@ -74,7 +74,7 @@ async fn an_account_has_a_key_that_nobody_reads_and_keeps_it_while_it_is_the_sam
 }
 
 #[tokio::test]
-async fn how_far_a_certificate_is_can_be_read_and_another_one_asked_for() {
+async fn issuance_status_can_be_read_and_renewal_requested() {
     let node = Node::start().await;
     let admin = node.admin().await;
     declare(&node, &admin).await;
@@ -102,7 +102,7 @@ async fn how_far_a_certificate_is_can_be_read_and_another_one_asked_for() {
 }
 
 #[tokio::test]
-async fn a_team_renews_its_own_certificates_and_makes_no_accounts() {
+async fn team_can_renew_its_certificates_but_not_create_acme_accounts() {
     let node = Node::start().await;
     let admin = node.admin().await;
     declare(&node, &admin).await;

@@ -24,7 +24,7 @@ pub(super) async fn back_up(node: &Node, admin: &As) -> Value {
 }
 
 #[tokio::test]
-async fn a_new_cluster_gets_all_of_another_after_a_preview() {
+async fn backup_is_previewed_and_restored_onto_a_new_cluster() {
     let (old, new) = (Node::start().await, Node::start().await);
     let (admin, operator) = (old.admin().await, new.admin().await);
     let (chain, key) = certificate("site.example");
@@ -62,7 +62,7 @@ async fn a_new_cluster_gets_all_of_another_after_a_preview() {
 }
 
 #[tokio::test]
-async fn the_2fa_requirement_comes_back_with_the_accounts_and_is_never_weakened() {
+async fn the_2fa_requirement_is_restored_with_accounts_and_never_weakened() {
     let old = Node::start().await;
     let admin = old.token(&old.admin().await, "admin").await;
     let eva = json!({ "spec": { "role": "editor", "password": "evas long password" } });
@@ -117,7 +117,7 @@ async fn the_2fa_requirement_comes_back_with_the_accounts_and_is_never_weakened(
 }
 
 #[tokio::test]
-async fn one_resource_comes_back_and_what_came_later_goes_when_asked() {
+async fn restore_can_select_one_resource_or_prune_newer_ones() {
     let node = Node::start().await;
     let admin = node.admin().await;
     node.put(&admin, "/api/v1/pools/web", pool(&["10.0.0.1:80"])).await.expect(201);
@@ -148,7 +148,7 @@ async fn one_resource_comes_back_and_what_came_later_goes_when_asked() {
 }
 
 #[tokio::test]
-async fn a_file_is_opened_with_its_passphrase_and_never_with_a_key() {
+async fn server_decrypts_backups_with_a_passphrase_but_never_a_private_key() {
     let node = Node::start().await;
     let admin = node.admin().await;
     node.put(&admin, "/api/v1/pools/web", pool(&["10.0.0.1:80"])).await.expect(201);
@@ -189,7 +189,7 @@ async fn a_file_is_opened_with_its_passphrase_and_never_with_a_key() {
 }
 
 #[tokio::test]
-async fn each_node_tells_of_the_backups_that_it_makes() {
+async fn each_node_reports_its_automatic_backups() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let told = node.get(&admin, "/api/v1/backups").await.expect(200).json();
@@ -201,7 +201,7 @@ async fn each_node_tells_of_the_backups_that_it_makes() {
 }
 
 #[tokio::test]
-async fn what_is_no_backup_or_could_not_be_opened_is_refused() {
+async fn invalid_backup_and_restore_requests_are_refused() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let foreign = node.post(&admin, "/api/v1/restore", json!({ "pools": [] })).await;

@@ -13,7 +13,7 @@ async fn newest(node: &Node, who: &As) -> Value {
 }
 
 #[tokio::test]
-async fn a_deleted_certificate_comes_back_with_its_key_and_what_was_previewed_is_done() {
+async fn rollback_restores_a_deleted_certificate_and_rejects_a_stale_preview() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let (chain, key) = certificate("www.example.com");
@@ -60,7 +60,7 @@ async fn a_deleted_certificate_comes_back_with_its_key_and_what_was_previewed_is
 }
 
 #[tokio::test]
-async fn what_is_no_longer_or_not_yet_there_is_told_apart() {
+async fn expired_and_future_indexes_return_different_errors() {
     let node = Node::start().await;
     let admin = node.admin().await;
     node.put(&admin, "/api/v1/pools/web", pool(&[])).await.expect(201);
@@ -78,7 +78,7 @@ async fn what_is_no_longer_or_not_yet_there_is_told_apart() {
 }
 
 #[tokio::test]
-async fn refused_tries_are_in_the_audit_trail_without_what_may_be_a_password() {
+async fn refused_requests_are_audited_without_possible_passwords() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let viewer = node.token(&admin, "viewer").await;
@@ -115,7 +115,7 @@ pub(super) async fn trail(node: &Node, who: &As) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn sign_ins_downloads_and_refused_reads_are_audited_and_are_no_changes() {
+async fn sign_ins_downloads_and_refused_reads_are_audited_but_not_listed_as_changes() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let viewer = node.token(&admin, "viewer").await;

@@ -134,7 +134,7 @@ async fn node_with_provider() -> (Node, Arc<Mutex<Value>>) {
 }
 
 #[tokio::test]
-async fn a_browser_signs_in_once_and_only_with_a_token_for_this_sign_in() {
+async fn oidc_flow_is_single_use_and_requires_a_matching_id_token() {
     let (node, claims) = node_with_provider().await;
     let begun = Begun::new(&node, "").await;
     *claims.lock().unwrap() = begun.claims();
@@ -167,7 +167,7 @@ async fn a_browser_signs_in_once_and_only_with_a_token_for_this_sign_in() {
 }
 
 #[tokio::test]
-async fn a_ticket_opens_one_session_and_only_for_who_asked_for_it() {
+async fn ticket_is_single_use_and_requires_the_verifier() {
     let (node, claims) = node_with_provider().await;
     let query = format!("?port=4711&challenge={}", sha256_hex(b"mine"));
     let begun = Begun::new(&node, &query).await;
@@ -230,7 +230,7 @@ async fn a_missing_groups_claim_is_named_and_userinfo_matters_only_for_groups() 
 }
 
 #[tokio::test]
-async fn the_test_checks_the_client_and_says_what_it_did_not_check() {
+async fn provider_test_checks_client_credentials_and_lists_skipped_steps() {
     let (node, _) = node_with_provider().await;
     let admin = node.admin().await;
     let test =
@@ -301,7 +301,7 @@ async fn a_stored_secret_is_not_a_ticket() {
 
 /// Regression test: ending a session used to require changing the provider, which ended all users' sessions.
 #[tokio::test]
-async fn sessions_of_one_person_end_one_by_one_or_all_at_once() {
+async fn sso_user_sessions_can_be_ended_individually_or_all_at_once() {
     let (node, claims) = node_with_provider().await;
     let admin = node.admin().await;
     let sign_in = async || {
@@ -365,7 +365,7 @@ async fn directory(password: Option<&'static str>) -> String {
 
 /// Regression test: only the first directory's users could sign in, and retries during an outage counted as guesses.
 #[tokio::test]
-async fn each_directory_is_asked_and_only_passwords_that_were_tried_count() {
+async fn every_directory_is_tried_and_only_checked_passwords_count_as_attempts() {
     let node = Node::start().await;
     let admin = node.admin().await;
     for (name, password) in [("a", Some("of a")), ("b", Some("of b")), ("c", None)] {
@@ -394,7 +394,7 @@ async fn each_directory_is_asked_and_only_passwords_that_were_tried_count() {
 }
 
 #[tokio::test]
-async fn the_trail_names_who_signed_in_or_has_no_role_and_an_outage_is_no_refusal() {
+async fn sso_sign_ins_and_denials_are_audited_and_a_provider_outage_returns_503() {
     let (node, claims) = node_with_provider().await;
     sign_in_with(&node, &claims, json!({})).await.expect(303);
     let dan = json!({ "preferred_username": "dan", "realm_access": { "roles": ["other"] } });

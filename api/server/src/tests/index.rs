@@ -18,7 +18,7 @@ fn names(index: &Value) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_index_has_everything_with_what_it_names_and_for_a_team_what_that_sees() {
+async fn index_lists_resources_with_references_and_respects_scope() {
     let node = Node::start().await;
     let admin = node.admin().await;
     for (name, team) in [("web", "web"), ("db", "db")] {
@@ -92,7 +92,7 @@ async fn the_index_lists_the_host_names_of_visible_resources() {
 }
 
 #[tokio::test]
-async fn the_document_is_compressed_for_those_who_take_it_so() {
+async fn openapi_document_is_gzipped_if_the_client_accepts_it() {
     let node = Node::start().await;
     let path = "/api/v1/openapi.json";
     let accept = [("accept-encoding", "br, gzip")];
@@ -107,7 +107,7 @@ async fn the_document_is_compressed_for_those_who_take_it_so() {
 }
 
 #[test]
-fn fields_that_may_be_left_out_say_what_they_are_then() {
+fn optional_fields_document_their_defaults() {
     let document = openapi::document();
     let schemas = &document["components"]["schemas"];
     let of_spec = |kind: &str, field: &str| {
@@ -135,7 +135,7 @@ fn fields_that_may_be_left_out_say_what_they_are_then() {
 
 /// Regression test: any resource name can contain dots, and such pages were treated as missing static files.
 #[tokio::test]
-async fn the_page_of_a_resource_with_a_dot_in_its_name_is_the_console() {
+async fn console_is_served_for_resource_names_with_dots() {
     let node = Node::start().await;
     for path in ["/virtual-servers/shop.example.com", "/monitors/a.b", "/pools/web.1"] {
         let page = node.get(&As::Nobody, path).await;

@@ -47,7 +47,7 @@ fn measure(node: &Node, at_s: u64, requests: u64) {
 }
 
 #[tokio::test]
-async fn points_come_with_what_may_explain_them() {
+async fn points_are_returned_with_related_marks() {
     let (node, admin) = node().await;
     let minute_s = now_ms() / 60_000 * 60;
     measure(&node, minute_s - 120, 90);
@@ -75,7 +75,7 @@ async fn points_come_with_what_may_explain_them() {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_tell_is_named() {
+async fn node_that_fails_to_report_is_listed_as_missing() {
     let (node, admin) = node().await;
     let told = node.get(&admin, &format!("{PATH}?pool=web")).await.expect(200).json();
     assert_eq!(told["missing"], json!([{ "node": "a", "why": "its disk is broken" }]));
@@ -83,7 +83,7 @@ async fn a_node_that_does_not_tell_is_named() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_answered_is_refused_with_the_reason() {
+async fn invalid_queries_are_rejected_with_a_reason() {
     let (node, admin) = node().await;
     measure(&node, 0, 0);
     let day_ms = 24 * 60 * 60 * 1_000;
@@ -111,7 +111,7 @@ async fn what_can_not_be_answered_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_team_sees_its_own() {
+async fn team_sees_only_its_own_metrics() {
     let (node, admin) = node().await;
     measure(&node, now_ms() / 1_000 - 60, 5);
     let mut own = pool(&["10.0.0.2:80"]);
@@ -128,7 +128,7 @@ async fn a_team_sees_its_own() {
 }
 
 #[tokio::test]
-async fn a_team_sees_nothing_from_before_it_got_a_name() {
+async fn team_sees_no_metrics_from_before_it_owned_the_resource() {
     let (node, admin) = node().await;
     measure(&node, now_ms() / 1_000 - 120, 40);
     let spec = json!({ "role": "viewer", "scope": ["team=web"] });

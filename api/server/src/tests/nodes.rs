@@ -5,7 +5,7 @@ use serde_json::json;
 use super::harness::Node;
 
 #[tokio::test]
-async fn a_node_that_is_there_and_needed_is_neither_replaced_nor_demoted() {
+async fn only_live_traffic_node_cannot_be_replaced_or_demoted() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let replaced = node.post(&admin, "/api/v1/nodes/a/replacement-tokens", json!({})).await;

@@ -28,7 +28,7 @@ async fn forwarding() -> (Node, As) {
 }
 
 #[tokio::test]
-async fn a_packet_is_explained_with_what_it_leaves_out() {
+async fn explain_packet_fills_in_defaults_and_validates_input() {
     let (node, admin) = forwarding().await;
     let ask = async |question: Value| {
         let mut all = json!({ "virtual_server": "shop", "source": "203.0.113.9" });
@@ -62,7 +62,7 @@ async fn a_packet_is_explained_with_what_it_leaves_out() {
 }
 
 #[tokio::test]
-async fn copies_of_packets_are_bounded_and_show_content_to_administrators_alone() {
+async fn captures_are_bounded_and_only_admins_see_payloads() {
     let (node, admin) = forwarding().await;
     let path = "/api/v1/virtual-servers/shop/packets";
     let all = node.get(&admin, path).await;
@@ -82,7 +82,7 @@ async fn copies_of_packets_are_bounded_and_show_content_to_administrators_alone(
 }
 
 #[tokio::test]
-async fn networks_leave_regions_when_their_time_is_over() {
+async fn expired_networks_are_removed_from_regions() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let now_ms = now_ms();

@@ -58,7 +58,7 @@ async fn team_db(node: &Node, admin: &As) -> As {
 }
 
 #[tokio::test]
-async fn a_team_sees_its_own_and_what_is_shared() {
+async fn team_sees_only_its_own_and_shared_resources() {
     let (node, admin, web) = teams().await;
     let listed = node.get(&web, "/api/v1/pools").await.expect(200).json();
     let names: Vec<_> = listed["items"].as_array().unwrap().iter().map(|it| &it["name"]).collect();
@@ -86,7 +86,7 @@ async fn a_team_sees_its_own_and_what_is_shared() {
 }
 
 #[tokio::test]
-async fn a_team_changes_its_own_alone_and_can_not_give_it_away() {
+async fn team_changes_only_its_own_resources_and_cannot_move_them_out_of_scope() {
     let (node, admin, web) = teams().await;
     let put = async |name: &str, body: Value| {
         node.put(&web, &format!("/api/v1/pools/{name}"), body).await
@@ -111,7 +111,7 @@ async fn a_team_changes_its_own_alone_and_can_not_give_it_away() {
 }
 
 #[tokio::test]
-async fn a_team_refers_to_its_own_and_what_is_shared() {
+async fn team_can_reference_only_its_own_and_shared_resources() {
     let (node, admin, web) = teams().await;
     let put = async |who: &As, pool: &str, port: u16| {
         node.put(who, "/api/v1/virtual-servers/shop", server(pool, port)).await
@@ -172,7 +172,7 @@ async fn names_of_other_teams_resources_hide_no_warning() {
 }
 
 #[tokio::test]
-async fn a_token_rule_that_never_runs_is_warned_of_in_plans_and_writes() {
+async fn unreachable_rule_causes_a_warning_in_plans_and_writes() {
     let (node, admin, web) = teams().await;
     let when = |prefix: &str| json!({ "path": { "prefix": prefix } });
     let route = json!({ "name": "v1", "when": when("/v1"), "action": { "pool": "web" } });
@@ -203,7 +203,7 @@ async fn a_token_rule_that_never_runs_is_warned_of_in_plans_and_writes() {
 }
 
 #[tokio::test]
-async fn what_is_the_clusters_is_refused_with_the_reason() {
+async fn cluster_wide_routes_refuse_scoped_accounts() {
     let (node, admin, _web) = teams().await;
     // The probe uses an unknown parameter, so even an authorized request is rejected before it has any effect.
     let spec = json!({ "role": "editor", "scope": ["team=none"] });
@@ -226,7 +226,7 @@ async fn what_is_the_clusters_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_token_works_from_its_networks_and_makes_none_that_may_do_more() {
+async fn token_is_limited_to_its_networks_and_cannot_create_a_broader_token() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let spec = json!({ "role": "admin", "allowed_networks": ["192.0.2.0/24"] });
@@ -260,7 +260,7 @@ async fn a_token_works_from_its_networks_and_makes_none_that_may_do_more() {
 
 /// Regression test: such a token could create a user who could sign in from anywhere, with no expiry.
 #[tokio::test]
-async fn a_token_that_ends_makes_no_account_that_stays() {
+async fn expiring_token_cannot_create_or_widen_a_permanent_account() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let user = |role: &str| json!({ "spec": { "role": role, "password": PASSWORD } });

@@ -12,7 +12,7 @@ fn server(spec: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_virtual_server_is_sent_a_request_and_its_answer_is_told() {
+async fn request_is_sent_to_the_virtual_server_and_its_response_returned() {
     let node = Node::start().await;
     let admin = node.admin().await;
     node.put(&admin, "/api/v1/pools/web", pool(&["10.0.0.1:80"])).await.expect(201);

@@ -167,7 +167,7 @@ async fn no_secret_is_in_the_bundle_in_any_form() {
 }
 
 #[tokio::test]
-async fn a_dead_node_is_named_and_the_others_tell_all_they_know() {
+async fn bundle_lists_an_unreachable_node_and_includes_the_others() {
     let node = Node::start().await;
     let admin = node.admin().await;
     // Dropping the listener makes the node unreachable.

@@ -15,7 +15,7 @@ fn port(node: &Node) -> Option<u16> {
 }
 
 #[tokio::test]
-async fn change_that_waits_is_listed_told_and_confirmed_or_undone_by_an_editor() {
+async fn unconfirmed_change_is_reported_and_an_editor_can_confirm_or_roll_it_back() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let viewer = node.token(&admin, "viewer").await;
@@ -65,7 +65,7 @@ async fn change_that_waits_is_listed_told_and_confirmed_or_undone_by_an_editor()
 }
 
 #[tokio::test]
-async fn time_to_confirm_has_bounds_and_users_are_not_changed_provisionally() {
+async fn confirmation_timeout_is_bounded_and_not_allowed_for_users() {
     let node = Node::start().await;
     let admin = node.admin().await;
     for within in ["0", "86400001", "soon"] {

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_snapshot_holds_goes_but_for_the_newest_bytes() {
+    fn snapshotted_entries_are_purged_except_for_the_newest_bytes() {
         let mut sizes = sizes(&[100, 5, 100, 5, 100]);
         assert_eq!(sizes.between(0, 5), 310);
         assert_eq!(sizes.between(2, 4), 105);

@@ -62,7 +62,7 @@ async fn stored(state_dir: &Path) -> String {
 
 /// Regression test: the entries used to remain until another thousand changes had been made.
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_that_show_a_private_key_go_as_soon_as_it_is_taken_out() {
+async fn entries_that_expose_a_private_key_are_purged_once_it_is_removed() {
     let directory = TempDir::new().unwrap();
     let state_dir = directory.path();
     let sealed = testing::first_node(state_dir).keys().seal(b"key");

@@ -12,7 +12,7 @@ fn times(clocks_ms: &[u64]) -> Vec<u64> {
 
 /// Regression test: a node whose clock was 20 minutes ahead rejected a join token that another node had created.
 #[test]
-fn nodes_come_to_the_same_time_whosever_clock_is_wrong() {
+fn nodes_agree_on_the_time_despite_a_wrong_clock() {
     assert_eq!(times(&[5_000_000]), [5_000_000]);
     assert_eq!(times(&[5_000_000, 6_200_000]), [5_000_000; 2]);
     assert_eq!(times(&[5_000_000, 6_200_000, 5_000_003]), [5_000_003; 3]);

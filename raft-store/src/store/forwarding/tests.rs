@@ -31,28 +31,28 @@ async fn groups(arrivals: &[(u64, u64)], answer_ms: u64) -> Vec<(u128, u64, usiz
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_edit_waits_for_nothing_while_no_request_is_under_way() {
+async fn edit_is_sent_immediately_when_no_request_is_in_flight() {
     assert_eq!(groups(&[(0, 1), (10, 1)], 5).await, [(0, 1, 1), (10, 1, 1)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn edits_that_come_meanwhile_share_a_request_once_the_last_one_is_answered() {
+async fn edits_queued_during_a_request_are_batched_when_it_completes() {
     assert_eq!(groups(&[(0, 1), (4, 1), (4, 1), (4, 1)], 5).await, [(0, 1, 1), (5, 1, 3)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_without_an_answer_holds_no_edit_up() {
+async fn stalled_request_does_not_block_later_edits() {
     assert_eq!(groups(&[(0, 1), (10, 1), (11, 1)], 60_000).await, [(0, 1, 1), (12, 1, 2)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn edits_for_another_leader_have_a_request_of_their_own() {
+async fn edits_for_different_leaders_are_sent_separately() {
     let arrivals = [(0, 1), (10, 1), (11, 2), (11, 2)];
     assert_eq!(groups(&arrivals, 60_000).await, [(0, 1, 1), (12, 1, 1), (12, 2, 2)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_is_bounded_and_no_edit_is_left_out() {
+async fn batches_are_bounded_and_no_edit_is_dropped() {
     let sent = groups(&[(0, 1); 3 * GROUP_MAX_COUNT], 60_000).await;
     assert!(sent.iter().all(|(_, _, count)| *count <= GROUP_MAX_COUNT), "{sent:?}");
     assert_eq!(sent.iter().map(|(_, _, count)| count).sum::<usize>(), 3 * GROUP_MAX_COUNT);

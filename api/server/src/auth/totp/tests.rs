@@ -2,7 +2,7 @@ use super::*;
 
 /// The last 6 digits of the 8-digit test vectors in RFC 6238, appendix B.
 #[test]
-fn codes_are_those_of_the_standard() {
+fn codes_match_rfc_6238_test_vectors() {
     let secret = b"12345678901234567890";
     for (time_s, code) in [
         (59, "287082"),
@@ -25,7 +25,7 @@ fn codes_are_those_of_the_standard() {
 
 /// RFC 4648 §10.
 #[test]
-fn base32_is_that_of_the_standard() {
+fn base32_matches_rfc_4648_test_vectors() {
     for (bytes, text) in [
         ("", ""),
         ("f", "MY"),

@@ -25,7 +25,7 @@ fn tcp(options: usize) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_said_stays_out_whatever_stands_before_it() {
+fn payload_is_omitted_after_any_header_chain() {
     let (ethernet4, ethernet6) = (&[8, 0][..], &[0x86, 0xdd][..]);
     let tagged = &[0x81, 0, 0, 5, 8, 0][..];
     let options = [6, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
@@ -52,7 +52,7 @@ fn what_is_said_stays_out_whatever_stands_before_it() {
 }
 
 #[test]
-fn a_file_holds_each_packet_with_its_time_and_length() {
+fn file_records_each_packet_with_timestamp_and_length() {
     let bytes = frame(&[&[8, 0], &ipv4(17, 0, 0), &[1; 8]]);
     let sample = PacketSample { at_us: 3_000_007, length_bytes: 1_500, bytes };
     let shown = file(std::slice::from_ref(&sample), false);

@@ -21,7 +21,7 @@ fn messages(nodes: &[NodeReport]) -> [Vec<String>; 2] {
 }
 
 #[test]
-fn virtual_servers_with_one_fault_are_told_in_one_sentence() {
+fn virtual_servers_with_the_same_error_share_one_problem() {
     let without = |problem: &str| KernelStatus {
         problem: Some(problem.to_owned()),
         virtual_servers: vec![
@@ -48,7 +48,7 @@ fn virtual_servers_with_one_fault_are_told_in_one_sentence() {
 }
 
 #[test]
-fn what_flows_lack_is_told_of_each_node() {
+fn flow_table_and_sync_problems_are_reported_per_node() {
     let peer = |node: &str, reachable, in_step| FlowPeerStatus {
         node: node.to_owned(),
         reachable,
@@ -72,7 +72,7 @@ fn what_flows_lack_is_told_of_each_node() {
 }
 
 #[test]
-fn a_member_behind_a_router_is_told_once() {
+fn member_behind_a_router_is_reported_once() {
     let member = KernelMember {
         pool: "web".to_owned(),
         member: "m1".to_owned(),
@@ -94,7 +94,7 @@ fn a_member_behind_a_router_is_told_once() {
 }
 
 #[test]
-fn cookies_that_are_always_on_tell_of_no_flood() {
+fn always_on_syn_cookies_are_not_reported_as_a_flood() {
     for (syn_cookies, count) in [(SynCookies::Always, 0), (SynCookies::Auto, 1)] {
         let packets = Some(PacketSettings { syn_cookies, ..PacketSettings::default() });
         let spec = VirtualServerSpec::new(Protocol::Tcp, ([192, 0, 2, 10], 80).into(), "pool");
@@ -111,7 +111,7 @@ fn cookies_that_are_always_on_tell_of_no_flood() {
 }
 
 #[test]
-fn forwarding_that_was_never_on_is_a_problem_only_beside_a_node_that_routes() {
+fn ip_forwarding_never_enabled_is_a_problem_only_if_another_node_forwards() {
     let codes = |states: [SysctlState; 2]| {
         let nodes = [("lb1", states[0]), ("lb2", states[1])].map(|(name, state)| {
             let sysctl = KernelSysctl::new("net.ipv4.ip_forward".to_owned(), state);

@@ -1,13 +1,13 @@
-//! Certificates that the cluster gets from authorities by itself (ACME, RFC 8555), ordered by whichever node leads.
+//! Automatic certificates (ACME, RFC 8555). The leader orders them from certificate authorities (CAs).
 //!
 //! ```text
-//!  what is due ──► a job for each certificate ──► authority ──► chain and key, in one entry
-//!     ▲                 │ each step into the log
-//!     └─────────────────┘ another leader goes on with the same order
+//!  due certificates ──► one job for each ──► CA ──► chain and key, in one log entry
+//!     ▲                    │ each step is recorded in the Raft log
+//!     └────────────────────┘ a new leader resumes the same order
 //! ```
 //!
-//! Invariant: an authority is asked again only when the state says so, whoever leads: what has failed, and when to try
-//! again, stands in the log.
+//! Invariant: a CA is contacted again only when the replicated state allows it, whichever node leads. Failures and
+//! retry times are stored in the Raft log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -49,18 +49,18 @@ use dns::Records;
 use fault::Fault;
 use order::Job;
 
-/// How often it is looked whether a certificate is due.
+/// Interval between checks for certificates that are due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Certificates that are worked on at once.
+/// The maximum number of certificates that are processed concurrently.
 const JOB_MAX_COUNT: usize = 8;
-/// How long a certificate rests for which something else was declared, or somebody else has worked, meanwhile.
+/// Cooldown for a certificate whose configuration changed, or whose order another node advanced, during its job.
 const REST_AFTER_CHANGE: Duration = Duration::from_secs(5);
-/// How long one rests whose failure the cluster could not be told: its authority must not hear of it all the time.
+/// Cooldown after a failure that could not be recorded in the cluster, so that the CA is not retried constantly.
 const REST_UNTOLD: Duration = Duration::from_secs(60);
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What every job needs.
+/// The state that all jobs share.
 #[derive(Clone)]
 struct Context {
     store: Store,
@@ -86,7 +86,7 @@ pub(crate) async fn follow(
         let abandoned =
             open_orders.update(&snapshot.state, |name| jobs.under_way.contains_key(name));
         if !leads(&context.store) {
-            // The next leader goes on with the orders.
+            // The next leader resumes the orders.
             jobs.end().await;
             continue;
         }
@@ -103,31 +103,31 @@ pub(crate) async fn follow(
             }
         }
     }
-    // Another process may open the store then.
+    // Release the store, so that another process can open it.
     jobs.end().await;
 }
 
-/// What is under way.
+/// The running jobs.
 #[derive(Default)]
 struct Jobs {
     tasks: JoinSet<Ended>,
-    /// By certificate: what its job orders; none while it only deletes records.
+    /// The claim of each certificate's job, or `None` if the job only deletes records.
     under_way: BTreeMap<String, Option<Claim>>,
-    /// Certificates that are left alone until then.
+    /// The certificates that are cooling down, and until when.
     resting: BTreeMap<String, Instant>,
 }
 
 /// The result of a job.
 struct Ended {
     certificate: String,
-    /// How long the certificate is left alone, whatever the state says.
+    /// The certificate's cooldown, which applies regardless of the replicated state.
     rest: Duration,
     /// The dns-01 records that stay in DNS, and what they were created for.
     records: Option<(Ordered, Records)>,
 }
 
 impl Jobs {
-    /// Ends all, and waits until none holds the store any more.
+    /// Aborts all jobs, and waits until none holds the store.
     async fn end(&mut self) {
         self.tasks.shutdown().await;
         *self = Self::default();
@@ -135,7 +135,7 @@ impl Jobs {
 
     fn forget_ended(&mut self, open_orders: &mut OpenOrders) {
         while let Some(ended) = self.tasks.try_join_next() {
-            // Panics were caught within.
+            // The jobs catch their own panics.
             let Ok(Ended { certificate, rest, records }) = ended else { continue };
             if let Some(records) = records {
                 open_orders.insert(certificate.clone(), records);
@@ -146,7 +146,7 @@ impl Jobs {
         self.resting.retain(|_, until| Instant::now() < *until);
     }
 
-    /// Whether a certificate may have its turn now.
+    /// Whether a job for this certificate may start now.
     fn may_begin(&self, state: &State, task: &IssuanceTask<'_>) -> bool {
         let name = &task.certificate.name;
         if self.under_way.len() >= JOB_MAX_COUNT
@@ -155,12 +155,12 @@ impl Jobs {
         {
             return false;
         }
-        // Also if both have an open order: the CA may have returned the same one twice.
+        // This applies even if both have an open order, because the CA may have returned the same one twice.
         let claim = Claim::of(task);
         if self.under_way.values().flatten().any(|other| other.conflicts_with(&claim)) {
             return false;
         }
-        // Some that are under way have no order yet.
+        // Running jobs are counted too, because some have no order yet.
         let order_count = state.orders().count() + self.under_way.len();
         task.order.is_some() || (order_count < ACME_ORDER_MAX_COUNT && !clashes(state, task))
     }
@@ -191,7 +191,7 @@ impl Jobs {
     }
 }
 
-/// What an order needs for itself while it is open.
+/// What an order needs exclusively while it is open.
 struct Claim {
     account: String,
     names: BTreeSet<String>,
@@ -217,35 +217,35 @@ impl Claim {
 fn clashes(state: &State, task: &IssuanceTask<'_>) -> bool {
     let wanted = Claim::of(task);
     let others = state.orders().filter(|(name, _)| *name != task.certificate.name);
-    // An order for what is no longer declared is never resumed; waiting for it could deadlock two certificates.
+    // An order for an outdated configuration is never resumed. Waiting for it could deadlock two certificates.
     let mut others = others.filter_map(|(name, _)| state.issuance_task(name));
     others.any(|other| other.order.is_some() && Claim::of(&other).conflicts_with(&wanted))
 }
 
 impl Context {
-    /// Why the authority is not asked at all.
+    /// Why the challenge cannot be completed. In that case, the CA is not contacted.
     fn unanswered(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Option<Message> {
         let (config, node) = (&snapshot.state.config, self.store.node_name());
         unanswered::reason(config, &task.account.spec, &self.config, node)
     }
 
-    /// Whether nobody could answer the authority, and the cluster knows that already.
+    /// Whether the challenge cannot be completed, and the cluster has already recorded that.
     fn is_known_to_fail(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> bool {
         let Some(issuance) = snapshot.state.issuances.get(&task.certificate.name) else {
             return false;
         };
-        // Who has asked for it since wants to hear it again.
+        // If a renewal was requested after the failure, report the failure again.
         let asked_at_ms = issuance.asked_at_ms.unwrap_or(0);
         let failure = issuance.failure.as_ref().filter(|it| it.last_at_ms >= asked_at_ms);
         let why = failure.and_then(|_| self.unanswered(snapshot, task));
         why.zip(failure).is_some_and(|(why, failure)| why.text == failure.message)
     }
 
-    /// Gets a certificate; how long it is to rest whatever the state says.
+    /// Obtains a certificate. Returns the cooldown, which applies regardless of the replicated state.
     async fn work(&self, job: &mut Job, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Duration {
         let certificate = task.certificate.name.as_str();
         if let Some(why) = self.unanswered(snapshot, task) {
-            // It is looked at again all the time, and costs nobody anything.
+            // No backoff is needed, because repeating this local check is free.
             return job.fail(why, false, now_ms()).await;
         }
         let authority = match Authority::new(task.account.spec.ca_pem.clone()).await {
@@ -274,19 +274,19 @@ impl Context {
     }
 }
 
-/// When to try again, in ms since the Unix epoch; not before `busy_until_ms`, as the authority wants it.
+/// The time of the next retry, in ms since the Unix epoch. It is never before the CA's `busy_until_ms`.
 fn next_try_ms(task: &IssuanceTask<'_>, busy_until_ms: u64) -> u64 {
     let now_ms = now_ms();
     let obtained = task.certificate.spec.obtained.as_ref();
     let left = obtained.map(|it| Duration::from_millis(it.not_after_ms.saturating_sub(now_ms)));
-    // Certificates that failed together are not tried together.
+    // Add jitter, so that certificates that failed together are not retried together.
     let pause = pause(task.failure_count, left).mul_f64(0.9 + 0.2 * rand::random::<f64>());
     let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
     now_ms.saturating_add(pause_ms).max(busy_until_ms)
 }
 
-/// How long an authority is left alone after it has failed that often before: 1, 10 and 100 minutes, then a day, as
-/// Let's Encrypt asks for. With little time `left`, a certificate is tried more often than daily.
+/// The backoff after `failure_count` earlier failures: 1, 10 and 100 minutes, then a day, as Let's Encrypt recommends.
+/// A certificate with little time `left` before it expires is retried more often than daily.
 fn pause(failure_count: u32, left: Option<Duration>) -> Duration {
     let usual = match failure_count {
         0 => MINUTE,
@@ -297,13 +297,13 @@ fn pause(failure_count: u32, left: Option<Duration>) -> Duration {
     left.map_or(usual, |left| usual.min((left / 4).max(100 * MINUTE)))
 }
 
-/// Whether this node leads, and may change something.
+/// Whether this node is the leader and has a quorum.
 fn leads(store: &Store) -> bool {
     let status = store.status();
     status.leader_id == Some(store.node_id()) && status.has_quorum
 }
 
-/// The keys of an account.
+/// Decrypts the keys of an account.
 fn secrets(store: &Store, account: &AcmeAccountSpec) -> Result<AccountSecrets, Fault> {
     let unusable = |why: Message| {
         Fault::Refused(message!(
@@ -319,7 +319,7 @@ fn secrets(store: &Store, account: &AcmeAccountSpec) -> Result<AccountSecrets, F
     serde_json::from_slice(&opened).map_err(|error| unusable(Message::verbatim(error)))
 }
 
-/// Tells the cluster how far a certificate is; the index of that entry.
+/// Records an issuance step in the Raft log. Returns the index of the entry.
 async fn note(
     store: &Store,
     certificate: &str,

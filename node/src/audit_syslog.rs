@@ -1,4 +1,4 @@
-//! Sends the audit trail to a receiver of syslog: RFC 5424 over UDP, TCP or TLS.
+//! Exports the audit trail to a syslog receiver (RFC 5424) over UDP, TCP or TLS.
 //!
 //! ```text
 //! history:  ─────────┬──────────────┬───────────────┬─────────►
@@ -6,10 +6,10 @@
 //!              (replicated)   (sent 10 s ago, and no error since)
 //! ```
 //!
-//! The leader sends. Syslog has no acknowledgements, so delivery is at least once: a new connection resumes from
-//! `delivered`, and a new leader from the checkpoint. Receivers recognise duplicates by the entry's index.
+//! The leader sends the entries. Syslog has no acknowledgments, so delivery is at least once: a new connection resumes
+//! from `delivered`, and a new leader from the checkpoint. Receivers can recognize duplicates by the entry's index.
 //!
-//! Invariant: the receiver never holds up a write. The backlog is the history, which is bounded.
+//! Invariant: the receiver never blocks a write to the store. The backlog is the history, which is bounded.
 
 use std::collections::VecDeque;
 use std::io;
@@ -38,9 +38,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const FOLLOWER_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest interval between checkpoints. None is written while nothing new was delivered.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
-/// How long the receiver may take for a connection or a message.
+/// Timeout for connecting to the receiver, and for sending one message.
 const SEND_LIMIT: Duration = Duration::from_secs(10);
-/// First pause after a failure; twice as long each time.
+/// The initial retry delay. It doubles after each failure, up to the maximum.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// An entry counts as delivered once the connection has stayed up for this long after it was sent.
@@ -51,7 +51,7 @@ const REPEATED_MS: u64 = 60_000;
 const LOSS_REPORTED_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The action of the message that tells the receiver about lost entries.
 const ENTRIES_LOST: &str = "entries_lost";
-/// Longest message, in bytes: daemons take 8 KiB by default.
+/// The maximum message size, in bytes. Syslog daemons accept 8 KiB by default.
 const MESSAGE_MAX_BYTES: usize = 8 * 1024;
 /// Facility "log audit" (RFC 5424 §6.2.1) with the severities "notice" and "warning".
 const DONE_PRIORITY: u8 = 13 * 8 + 5;
@@ -62,12 +62,12 @@ const REFUSED_PRIORITY: u8 = 13 * 8 + 4;
 pub(crate) struct ExportStatus(Arc<Mutex<Option<AuditExport>>>);
 
 impl ExportStatus {
-    /// None if this node has no receiver.
+    /// Returns `None` if this node has no receiver.
     pub(crate) fn get(&self) -> Option<AuditExport> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Writes the families of the export.
+    /// Writes the export's metrics.
     pub(crate) fn write_metrics(&self, metrics: &mut Metrics) {
         let export = self.get();
         let mut write = |family: &'static FamilyDescription, value: fn(&AuditExport) -> u64| {
@@ -281,13 +281,13 @@ impl Loss {
     }
 }
 
-/// How far the leader has come.
+/// The leader's position in the audit trail.
 struct Progress {
     /// The receiver has the entries up to this one.
     delivered: u64,
     /// Entries up to this one were sent.
     sent: u64,
-    /// When the entries between the two were sent.
+    /// The send time and index of each entry between `delivered` and `sent`.
     unsure: VecDeque<(Instant, u64)>,
     /// When the last checkpoint was proposed.
     saved_at: Option<Instant>,
@@ -312,7 +312,7 @@ impl Progress {
         }
     }
 
-    /// The connection broke.
+    /// Rewinds to the last delivered entry after the connection broke.
     fn rewind(&mut self) {
         self.sent = self.delivered;
         self.unsure.clear();
@@ -322,7 +322,7 @@ impl Progress {
 /// The entry after which an export without a checkpoint starts: the last one that is older than a minute.
 fn first_index(history: &History, now_ms: u64) -> u64 {
     let records = || history.trail();
-    // Clocks differ: whatever follows the first one that may be new is sent, too.
+    // Clocks can differ between nodes, so send everything from the first recent entry on, whatever its timestamp.
     let new = records().filter(|record| record.at_ms.saturating_add(REPEATED_MS) >= now_ms);
     match new.map(|record| record.index).min() {
         Some(first) => first.saturating_sub(1),
@@ -330,7 +330,7 @@ fn first_index(history: &History, now_ms: u64) -> u64 {
     }
 }
 
-/// What is in the trail after entry `index`, in order.
+/// The audit entries after `index`, in order.
 fn entries_after(history: &History, index: u64) -> Vec<(u64, Vec<AuditEntry>)> {
     let records = history.trail();
     let newer = records.filter(|record| record.index > index);
@@ -339,7 +339,7 @@ fn entries_after(history: &History, index: u64) -> Vec<(u64, Vec<AuditEntry>)> {
     found
 }
 
-/// One entry as RFC 5424 has it, with JSON as its text. Of very many resources only the first are named.
+/// Formats an entry as an RFC 5424 message with a JSON body. A long list of changed resources is truncated to fit.
 fn message(mut entry: AuditEntry, node: &str) -> String {
     let is_warning = entry.refusal.is_some() || entry.action == ENTRIES_LOST;
     let priority = if is_warning { REFUSED_PRIORITY } else { DONE_PRIORITY };

@@ -1,7 +1,6 @@
-//! Backups that the node makes by itself: in time, before it hands over to another version, and once that version has
-//! the store.
+//! Automatic backups: on a schedule, before a handover to another version, and after that version has opened the store.
 //!
-//! Invariant: a backup is whole or not there, and one is deleted only after a newer one of its kind was made.
+//! Invariant: a backup is written atomically, and is deleted only after a newer one of its kind has been created.
 
 use std::fs::{self, DirBuilder};
 use std::io::Write;
@@ -20,33 +19,33 @@ use tokio_util::sync::CancellationToken;
 use crate::config::BackupConfig;
 use crate::view::View;
 
-/// How often it is looked whether one is due.
+/// Interval between checks for a backup that is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
-/// The version that names of files tell.
+/// The version in the file names of new backups.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Follows the version in the name of a backup that was made around an upgrade.
+/// Follows the version in the file name of a backup that was created before or after an upgrade.
 const UPGRADE_SUFFIX: &str = "+upgrade";
 
-/// Why a backup was made. Each kind has its own retention count, so reloads can't push out scheduled backups.
+/// Why a backup was created. Each kind has its own retention count, so reloads cannot evict scheduled backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Occasion {
     Schedule,
     Upgrade,
 }
 
-/// A backup that is there.
+/// An existing backup file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Kept {
-    /// When it was made, in ms since the Unix epoch.
+    /// When it was created, in ms since the Unix epoch.
     made_at_ms: u64,
-    /// The version that made it.
+    /// The version that created it.
     version: String,
     occasion: Occasion,
     path: PathBuf,
 }
 
-/// Makes backups as they are due, until `stop`. The node tells when the last was made, or why there is none.
+/// Creates backups when they are due, until `stop`. Publishes the time of the newest one, or the error, in the status.
 pub(crate) async fn keep(
     settings: BackupConfig,
     store: Store,
@@ -63,7 +62,7 @@ pub(crate) async fn keep(
     let mut looks = interval(LOOK_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stop.run_until_cancelled(looks.tick()).await.is_some() {
-        // After a start the newest entries may not be applied yet. Without a quorum, what is here has to do.
+        // After a start, the newest entries may not be applied yet. Without a quorum, back up the local state as it is.
         let _newest = stop.run_until_cancelled(store.read_barrier()).await;
         let (settings, store) = (settings.clone(), store.clone());
         let looked = tokio::task::spawn_blocking(move || look(&settings, &store)).await;
@@ -78,7 +77,7 @@ pub(crate) async fn keep(
     }
 }
 
-/// Makes a backup if one is due, and tells which there are.
+/// Creates a backup if one is due, and returns a summary of the existing ones.
 fn look(settings: &BackupConfig, store: &Store) -> KeptBackups {
     let made = list(&settings.directory).and_then(|kept| {
         due(&kept, settings.interval).map_or(Ok(()), |occasion| make(settings, store, occasion))
@@ -91,8 +90,8 @@ fn look(settings: &BackupConfig, store: &Store) -> KeptBackups {
     }
 }
 
-/// Makes a backup, where the node makes any, before another version gets the store. An upgrade does without it where it
-/// fails.
+/// Creates a backup before another version takes over the store, if backups are configured. A failure does not stop the
+/// upgrade.
 pub(crate) async fn before_upgrade(settings: Option<&BackupConfig>, store: Option<&Store>) {
     let Some((settings, store)) = settings.cloned().zip(store.cloned()) else { return };
     let made = tokio::task::spawn_blocking(move || match is_backed_up(&settings, &store) {
@@ -105,7 +104,7 @@ pub(crate) async fn before_upgrade(settings: Option<&BackupConfig>, store: Optio
 }
 
 fn make(settings: &BackupConfig, store: &Store, occasion: Occasion) -> Result<()> {
-    // Read first: a change that slips in between then causes another backup rather than none.
+    // Read the index first. A concurrent change then causes an extra backup instead of being missed.
     let index = last_change_index(store);
     let bytes = ballast_api::back_up(store, &settings.lock)?;
     let path = write(&settings.directory, &bytes, now_ms(), occasion)?;
@@ -119,7 +118,7 @@ fn make(settings: &BackupConfig, store: &Store, occasion: Occasion) -> Result<()
     remove_old(&settings.directory, settings.kept_count, occasion)
 }
 
-/// Whether the newest backup was made by this version and holds the last change.
+/// Whether the newest backup was created by this version and includes the last change.
 fn is_backed_up(settings: &BackupConfig, store: &Store) -> bool {
     let kept = list(&settings.directory).unwrap_or_default();
     kept.last().is_some_and(|newest| {
@@ -133,7 +132,7 @@ fn marker(backup: &Path, index: u64) -> String {
     format!("{index} {}\n", backup.display())
 }
 
-/// The index of the last change in the history. The log's own index won't do: every election raises it.
+/// The index of the last change in the history. The Raft log index is unsuitable, because every election raises it.
 fn last_change_index(store: &Store) -> u64 {
     let history = store.read_history();
     let last = history.records().next_back().map(|record| record.index);
@@ -143,7 +142,7 @@ fn last_change_index(store: &Store) -> u64 {
 /// Which backup is due: the newest scheduled one is too old, or the newest of all is of another version.
 fn due(kept: &[Kept], interval: Duration) -> Option<Occasion> {
     let scheduled = kept.iter().rfind(|it| it.occasion == Occasion::Schedule);
-    // A clock that was set back must not hold up backups for longer.
+    // Use the absolute difference, so that setting the clock back cannot delay backups for long.
     let age = scheduled.map(|newest| Duration::from_millis(now_ms().abs_diff(newest.made_at_ms)));
     if age.is_none_or(|age| age >= interval) {
         return Some(Occasion::Schedule);
@@ -173,7 +172,7 @@ fn remove_old(directory: &Path, kept_count: usize, occasion: Occasion) -> Result
     Ok(())
 }
 
-/// The backups that nodes made by themselves, the newest last. Other files are left alone.
+/// Lists the automatic backups, oldest first. Other files are ignored.
 fn list(directory: &Path) -> Result<Vec<Kept>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,

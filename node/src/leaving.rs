@@ -1,11 +1,11 @@
-//! A node that leaves its cluster for good, asked by `ballastd leave` on its machine.
+//! Permanently removes this node from its cluster when `ballastd leave` requests it on the same machine.
 //!
 //! ```text
-//! others take its addresses ─► it is removed ─► its last clients are let go ─► the process ends
+//! hand over its addresses ─► remove it from the cluster ─► drain its clients ─► exit
 //! ```
 //!
-//! Invariant: it is not removed before other nodes have its addresses; and where it can't leave, it gets back what it
-//! had.
+//! Invariant: the node is removed only after other nodes have taken over its addresses. If it cannot leave, its
+//! previous availability is restored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,12 +24,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::view::View;
 
-/// How often it is looked whether somebody asks.
+/// Interval between checks for a leave request.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long other nodes have to take the addresses.
+/// Timeout for other nodes to take over the addresses.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Leaves the cluster once somebody asks for it, until `stop`.
+/// Waits for a leave request and carries it out, until `stop`.
 pub(crate) async fn follow(store: Store, view: Arc<View>, stop: CancellationToken) {
     let mut looks = interval(LOOK_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -44,7 +44,7 @@ pub(crate) async fn follow(store: Store, view: Arc<View>, stop: CancellationToke
         }
         match stop.run_until_cancelled(leave(&store, &view)).await {
             None => return,
-            // The node ends when its store says that it is out.
+            // The node shuts down when its store reports the removal.
             Some(Ok(())) => return stop.cancelled().await,
             Some(Err(why)) => {
                 tracing::warn!(why, "cannot leave the cluster as requested");
@@ -76,7 +76,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
     }
     tracing::info!("leaving the cluster as requested");
     let availability = match store.identity().leaving() {
-        // It was at it before this start, and in maintenance for that.
+        // It was already leaving before this restart, and had entered maintenance for that.
         Some(Leaving::Underway { availability, .. }) => availability,
         _ => node.spec.availability,
     };
@@ -85,7 +85,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
     };
     if node.spec.role == NodeRole::Traffic {
         step("moving this node's floating addresses to other nodes");
-        // In maintenance it keeps what nobody else can take.
+        // In maintenance, it keeps the groups that no other node can take.
         set_availability(store, Availability::Maintenance).await?;
         if let Err(why) = hand_over(view).await {
             give_back(store, availability).await;
@@ -159,7 +159,7 @@ fn origin(store: &Store) -> Origin {
     Origin { actor: format!("node/{}", store.node_name()), ..Origin::default() }
 }
 
-/// Tells who asked.
+/// Reports progress to `ballastd leave`.
 pub(crate) fn note(store: &Store, now: &Leaving) {
     if let Err(error) = store.identity().note_leaving(now) {
         tracing::warn!(%error, "cannot report progress to `ballastd leave`");

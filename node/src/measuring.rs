@@ -1,10 +1,10 @@
-//! Measures what is served, and keeps it for charts.
+//! Records the metrics history that charts are drawn from.
 //!
 //! ```text
-//! process     measure ── every 10 s, until its last client has gone ──┐
-//! with store  merge, note ────────────────────────────────────────────┴─► files ─► read
+//! every process           measure ── every 10 s, until it has drained ──┐
+//! process with the store  merge, note ──────────────────────────────────┴─► files ─► read
 //! ```
-//! Invariant: a disk that takes nothing costs charts, and nothing else.
+//! Invariant: a full or failing disk affects only the charts.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -27,32 +27,32 @@ use tokio_util::sync::CancellationToken;
 use crate::config::NodeConfig;
 use crate::traffic::{Traffic, field_names};
 
-/// Where the files are, below the node's state.
+/// The directory of the files, relative to the state directory.
 const FOLDER: &str = "measurements";
-/// How long the last measurements may take to be written.
+/// Timeout for writing the last samples during shutdown.
 const LAST_LIMIT: Duration = Duration::from_secs(5);
-/// How many read them at once. The others wait.
+/// The maximum number of concurrent queries. Others wait.
 const READER_MAX_COUNT: usize = 2;
-/// How often it is looked what is to be merged or deleted.
+/// Interval between compaction and retention checks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);
-/// Merging goes on in pieces of so many series, with a pause after each, so that it never takes much of a processor.
+/// Compaction works in batches of this many series, with a pause after each, to limit its CPU usage.
 const SERIES_PER_PIECE: usize = 16;
 const PIECE_PAUSE: Duration = Duration::from_millis(50);
-/// Most members that are remembered as down.
+/// The maximum number of members that are tracked as down.
 const DOWN_MAX_COUNT: usize = 10_000;
 
-/// See the module.
+/// Records, compacts and queries this node's metrics history.
 pub(crate) struct Measuring {
     timeline: Arc<Timeline>,
     readers: Arc<Semaphore>,
     /// Cancelled when another process has taken over.
     departure: CancellationToken,
-    /// Why nothing can be written.
+    /// The current write error, if any.
     fault: Mutex<Option<String>>,
 }
 
 impl Measuring {
-    /// None where the node's file says so, or the folder can't be made.
+    /// Returns `None` if `node.toml` disables the history, or its directory cannot be created.
     pub(crate) fn open(config: &NodeConfig) -> Option<Arc<Self>> {
         let max_bytes = config.measurements_max_bytes?;
         let folder = config.state_dir.join(FOLDER);
@@ -75,7 +75,7 @@ impl Measuring {
         }
     }
 
-    /// Measures until `stop`, and once more then.
+    /// Takes samples until `stop`, and a final one then.
     pub(crate) async fn measure(self: Arc<Self>, traffic: Arc<Traffic>, stop: CancellationToken) {
         let (mut before, mut has_departed) = (Instant::now(), false);
         loop {
@@ -101,7 +101,7 @@ impl Measuring {
                 }
                 this.tell(written);
             });
-            // A disk that stands still must not keep the node from ending.
+            // A stalled disk must not block the shutdown.
             let given_up = async {
                 stop.cancelled().await;
                 sleep(LAST_LIMIT).await;
@@ -125,12 +125,12 @@ impl Measuring {
         }
     }
 
-    /// Another process has taken over, and says from now on that there is measured.
+    /// Call this when another process has taken over. From then on, that process records the sampled time (`known_s`).
     pub(crate) fn depart(&self) {
         self.departure.cancel();
     }
 
-    /// Merges and deletes files until `stop`. For the process that has the store.
+    /// Compacts and deletes files until `stop`. Only the process that holds the store may run this.
     pub(crate) async fn merge(self: Arc<Self>, stop: CancellationToken) {
         let begin = || Work { keeper: self.timeline.keeper(), merge: None };
         let mut work = begin();
@@ -138,7 +138,7 @@ impl Measuring {
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while stop.run_until_cancelled(looks.tick()).await.is_some() {
             loop {
-                // Waited for, so that no other process has the files before it has ended.
+                // Always awaited, so that no other process takes over the files during a batch.
                 let piece = spawn_blocking(move || {
                     let done = work.go_on(now_ms() / 1_000);
                     (work, done)
@@ -147,7 +147,7 @@ impl Measuring {
                     Ok(ended) => ended,
                     Err(error) => {
                         tracing::error!(%error, "metrics history compaction failed");
-                        // Without anybody who deletes the oldest, files would fill the disk.
+                        // Start over. Without retention, the files would fill the disk.
                         (begin(), Ok(true))
                     }
                 };
@@ -166,7 +166,7 @@ impl Measuring {
         }
     }
 
-    /// Notes what may explain a chart, until `stop`: members that go down or come back, addresses that move here.
+    /// Records chart markers until `stop`: members that go down or recover, and addresses that move to this node.
     pub(crate) async fn note(
         self: Arc<Self>,
         node: String,
@@ -188,7 +188,7 @@ impl Measuring {
         }
     }
 
-    /// What was measured. Resolves to an error, in a sentence, where it can't be read.
+    /// Queries the metrics history. Resolves to an error message if it cannot be read.
     pub(crate) fn read(&self, ask: Ask) -> BoxFuture<'static, Result<Measured, String>> {
         let (timeline, readers) = (Arc::clone(&self.timeline), Arc::clone(&self.readers));
         Box::pin(async move {
@@ -202,7 +202,7 @@ impl Measuring {
         })
     }
 
-    /// Why nothing can be written, in a sentence.
+    /// The current write error, if any.
     pub(crate) fn fault(&self) -> Option<String> {
         self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -220,20 +220,20 @@ impl Measuring {
     }
 }
 
-/// Files to merge, and how far it has come.
+/// The state of compaction.
 struct Work {
     keeper: Keeper,
     merge: Option<Merge>,
 }
 
 impl Work {
-    /// Does a piece of it. Returns whether nothing is left for now.
+    /// Runs one batch. Returns whether nothing is left to do for now.
     fn go_on(&mut self, now_s: u64) -> io::Result<bool> {
         let merged = self.merge(now_s);
         if matches!(merged, Ok(false)) {
             return merged;
         }
-        // Also where a file can't be merged: until it is the oldest, it would keep all others from being deleted.
+        // Trim even if a merge has failed. Otherwise one bad file would block the deletion of all others.
         let trimmed = self.keeper.trim(now_s);
         merged.and_then(|is_idle| trimmed.map(|()| is_idle))
     }
@@ -253,14 +253,14 @@ impl Work {
     }
 }
 
-/// Until the end of the step; of the next one, where that is near.
+/// The time until the end of the current step, or of the next one if less than half a step remains.
 fn until_next(now_ms: u64) -> Duration {
     let step_ms = u64::from(SAMPLE_INTERVAL_S) * 1_000;
     let left_ms = step_ms - now_ms % step_ms;
     Duration::from_millis(if left_ms < step_ms / 2 { left_ms + step_ms } else { left_ms })
 }
 
-/// What is worth a mark of what a node saw. `down`: pools and names of members that it found down.
+/// The chart marker for an event, if it deserves one. `down` tracks the members that are down, by pool and name.
 fn mark_of(event: EventBody, node: &str, down: &mut BTreeSet<(String, String)>) -> Option<Mark> {
     match event {
         EventBody::Ha { transition } => {
@@ -272,13 +272,13 @@ fn mark_of(event: EventBody, node: &str, down: &mut BTreeSet<(String, String)>) 
             let who = (pool.clone(), member.clone());
             let is_news = match health {
                 Health::Down => {
-                    // Members that are deleted while they are down stay in it.
+                    // Members that are deleted while they are down would otherwise stay in the set forever.
                     if down.len() >= DOWN_MAX_COUNT {
                         down.clear();
                     }
                     down.insert(who)
                 }
-                // At the start all come up, which explains nothing.
+                // All members come up after a start, which is not worth a marker.
                 Health::Up => down.remove(&who),
                 Health::Checking | Health::Unmonitored => false,
             };
@@ -304,7 +304,7 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let timeline = Timeline::open(place.path(), ROOM_MIN_BYTES, &[]).unwrap();
         let hour = |hour: u64| place.path().join(format!("10s/{}.blocks", hour * 3_600));
-        // It leads to itself, so that nobody can open it.
+        // A symlink loop, which cannot be opened.
         symlink(hour(0), hour(0)).unwrap();
         (1..30).for_each(|it| fs::write(hour(it), "x").unwrap());
         let mut work = Work { keeper: Arc::new(timeline).keeper(), merge: None };
@@ -317,7 +317,7 @@ mod tests {
         for (now_ms, left_ms) in [(0, 10_000), (2, 9_998), (5_000, 5_000), (5_001, 14_999)] {
             assert_eq!(until_next(20_000 + now_ms), Duration::from_millis(left_ms));
         }
-        // The clock was set back a little while it slept.
+        // The clock was set back slightly during the sleep.
         assert_eq!(until_next(19_999), Duration::from_millis(10_001));
     }
 

@@ -1,6 +1,6 @@
-//! Serving on without a store, and opening it again once its disk works.
+//! Keeps serving traffic after the store has failed, and reopens the store once its disk works again.
 //!
-//! Invariant: a store that failed is read from the disk again and checked whole before anything of it is used.
+//! Invariant: a store that failed is reloaded from disk and fully verified before any of it is used.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,27 +15,27 @@ use tokio::time::Instant;
 use crate::assembly::Node;
 use crate::signals::{SignalEvent, Signals};
 
-/// How often a store that failed is tried again.
+/// The initial interval between attempts to reopen a failed store.
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
-/// The same where it fails again each time, for another reason than its disk.
+/// The maximum interval, reached if the store keeps failing for a reason other than its disk.
 const INTERVAL_MAX: Duration = Duration::from_secs(10 * 60);
-/// Room on the disk with which a store can go on for a while.
+/// The free disk space that a store needs to keep running for a while.
 const ROOM_BYTES: u64 = DiskStatus::REOPEN_BYTES;
 const BLOCK_BYTES: usize = 64 * 1024;
-/// Shows whether there is that room; removed at once.
+/// A temporary file that tests whether this space is available. It is removed immediately.
 const PROBE_FILE: &str = "room-probe";
 
-/// A store that was opened again.
+/// The last time that the store was reopened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reopened {
     at: Instant,
-    /// How often it was tried.
+    /// The retry interval that was in use.
     interval: Duration,
 }
 
 impl Node {
-    /// Goes on without a store while there is traffic, until something is told; none where the store is open
-    /// again before.
+    /// Keeps serving traffic without a store. Returns the signal that interrupts this, or `None` once the store has
+    /// been reopened.
     pub(crate) async fn outlast(
         &mut self,
         failure: &StoreFailure,
@@ -80,7 +80,7 @@ impl Node {
     }
 }
 
-/// Twice as long as before where that did not help for long.
+/// Doubles the previous interval if the store failed again soon after it was reopened.
 fn interval_after(reopened: Option<Reopened>) -> Duration {
     match reopened {
         Some(Reopened { at, interval }) if at.elapsed() < INTERVAL_MAX => {
@@ -90,7 +90,7 @@ fn interval_after(reopened: Option<Reopened>) -> Duration {
     }
 }
 
-/// Resolves once `directory` takes writes; looks each time `interval` has passed.
+/// Resolves once `directory` is writable. Checks after each `interval`.
 async fn disk_works(directory: &Path, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
@@ -106,14 +106,14 @@ async fn disk_works(directory: &Path, interval: Duration) {
 fn write_probe(directory: &Path) -> io::Result<()> {
     let path = directory.join(PROBE_FILE);
     let written = File::create(&path).and_then(|mut file| {
-        // Not of zeros: some file systems keep no room for those.
+        // Not zeros, because some file systems allocate no space for them.
         let block = [7; BLOCK_BYTES];
         for _ in 0..ROOM_BYTES / BLOCK_BYTES as u64 {
             file.write_all(&block)?;
         }
         file.sync_all()
     });
-    // Where it could not even be made there is nothing to remove.
+    // If the file could not be created, the removal fails too, and the first error is returned.
     let removed = fs::remove_file(&path);
     written.and(removed)
 }

@@ -1,4 +1,4 @@
-//! The metrics of lists of revoked certificates, by which clients are judged.
+//! Metrics for the certificate revocation lists (CRLs) that client certificates are checked against.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -8,19 +8,19 @@ use ballast_telemetry::Metrics;
 use ballast_telemetry::prometheus::{RevocationListFacts, write_revocation_lists};
 use ballast_tls::revocation::{self, ListTimes};
 
-/// What the lists say of themselves, read again once a virtual server has changed.
+/// Caches the validity times of the CRLs. They are parsed again when a virtual server changes.
 #[derive(Default)]
 pub(crate) struct RevocationLists(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
     servers: Table<VirtualServerSpec>,
-    /// By virtual server, of its list that ends first.
+    /// For each virtual server, the times of its CRL that expires first.
     times: Vec<(String, ListTimes)>,
 }
 
 impl RevocationLists {
-    /// Writes the families of the lists of these virtual servers.
+    /// Writes the CRL metrics for these virtual servers.
     pub(crate) fn write(&self, metrics: &mut Metrics, servers: &Table<VirtualServerSpec>) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !known.servers.is_same(servers) {
@@ -36,7 +36,7 @@ impl RevocationLists {
 }
 
 fn times(servers: &Table<VirtualServerSpec>) -> Vec<(String, ListTimes)> {
-    // Many virtual servers have the same.
+    // Many virtual servers share a CRL, so parse each one only once.
     let mut read = BTreeMap::<&str, Option<ListTimes>>::new();
     let mut found = Vec::new();
     for server in servers.iter().filter(|server| server.spec.enabled) {

@@ -1,6 +1,6 @@
-//! Sends a request to a virtual server as a client would, and brings what comes back.
+//! Sends a test request to a virtual server as a client would, and reports the response.
 //!
-//! Invariant: whatever comes back, it is read up to a limit, and the time is limited too.
+//! Invariant: reading the response is bounded in both size and time.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,12 +23,12 @@ use tokio_rustls::client::TlsStream;
 
 use crate::http_client::{HttpError, exchange};
 
-/// How long an answer may take as a whole.
+/// Timeout for the whole test.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How much of its body is told.
+/// The most bytes of the response body that are reported.
 const BODY_MAX_BYTES: usize = 16 * 1024;
 
-/// Sends it; what goes wrong is told in the report.
+/// Runs the test. Errors are included in the report.
 pub(crate) async fn run(test: ServerTest) -> ServerTestReport {
     let address = test.address.to_string();
     let mut report = ServerTestReport { address, ..ServerTestReport::default() };
@@ -66,7 +66,7 @@ async fn send(test: ServerTest, report: &mut ServerTestReport) -> Result<(), Htt
         read.extend_from_slice(data);
         report.is_cut = read.len() > BODY_MAX_BYTES;
         read.truncate(BODY_MAX_BYTES);
-        // Of a body that never ends this is what there is.
+        // Update the report after each frame, so that it has a partial body if the test times out.
         report.body = String::from_utf8_lossy(&read).into_owned();
         if report.is_cut {
             break;
@@ -75,7 +75,7 @@ async fn send(test: ServerTest, report: &mut ServerTestReport) -> Result<(), Htt
     Ok(())
 }
 
-/// Begins TLS with whatever certificate is shown, and notes what browsers would say of it.
+/// Performs the TLS handshake, accepting any certificate, and reports whether browsers would reject it.
 async fn secured(
     stream: TcpStream,
     address: SocketAddr,
@@ -92,17 +92,17 @@ async fn secured(
     let stream = stream.map_err(|error| HttpError::Tls(error.to_string().into()))?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let judge = move || {
-        // Where the system trusts nobody, nothing can be said.
+        // Without a system trust store, the certificate cannot be evaluated.
         let trusted = Trusted::load(None, &mut SystemRoots::default()).ok()?;
         fault_of(trusted, &shown, &name)
     };
-    // The system's authorities are read from files.
+    // Loading the system's trust store reads files, which blocks.
     let judged = tokio::task::spawn_blocking(judge);
     report.certificate_fault = judged.await.unwrap_or_default();
     Ok(stream)
 }
 
-/// What is wrong with a certificate for clients that trust `trusted`.
+/// Why a client that trusts `trusted` would reject the certificate, if it would.
 fn fault_of(
     trusted: Trusted,
     shown: &[CertificateDer<'_>],

@@ -1,4 +1,4 @@
-//! What the API asks of servers outside the cluster: identity providers.
+//! HTTP requests from the API to servers outside the cluster, such as identity providers.
 
 use std::time::Duration;
 
@@ -9,12 +9,12 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 
 use crate::http_client::{HttpClient, HttpError};
 
-/// How long an answer may take as a whole.
+/// Timeout for one request, including the whole response.
 const ASK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest answer, in bytes.
+/// The maximum response size, in bytes.
 const ANSWER_MAX_BYTES: usize = 1024 * 1024;
 
-/// Asks, and brings the whole answer.
+/// Sends the request, and returns the complete response.
 pub(crate) async fn ask(request: WebRequest) -> Result<WebAnswer, String> {
     match tokio::time::timeout(ASK_TIMEOUT, send(request)).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
@@ -24,7 +24,7 @@ pub(crate) async fn ask(request: WebRequest) -> Result<WebAnswer, String> {
 
 async fn send(request: WebRequest) -> Result<WebAnswer, HttpError> {
     let WebRequest { url, ca_pem, authorization, form } = request;
-    // The system's authorities are read from files.
+    // Loading the system's trust store reads files, which blocks.
     let client = tokio::task::spawn_blocking(move || HttpClient::new(&url, ca_pem.as_deref()));
     let client = client.await.map_err(|error| HttpError::Tls(error.to_string().into()))??;
     let accepted = HeaderValue::from_static("application/json");

@@ -1,9 +1,9 @@
-//! The lookup table of a pool for planes that choose by slots alone.
+//! A pool's lookup table, for data planes that select members only by slot.
 //!
-//! The declared table follows from names and weights, so that all nodes have the same. Slots whose members take no new
-//! clients go to others, each by way of another slot, so that they spread; the rest stays as it is.
+//! The base table is derived from member names and weights, so it is the same on all nodes. If a member accepts no new
+//! clients, each of its slots is rehashed to another slot, which spreads them evenly. The other slots do not change.
 //!
-//! Invariant: what a slot leads to depends on the declared table, on who takes clients and on nothing else.
+//! Invariant: a slot's member depends only on the base table and on the members' shares.
 
 use std::sync::Arc;
 
@@ -14,25 +14,25 @@ use crate::maglev::Maglev;
 use crate::pick::{Shares, WHOLE_SHARE};
 use crate::pool::Pool;
 
-/// Sizes of tables, primes: the first with more than a hundred slots for each member spreads evenly to one percent.
+/// Prime table sizes. The first one with more than 100 slots per member balances to within one percent.
 const SLOT_COUNTS: [u32; 10] =
     [1_021, 2_039, 4_093, 8_191, 16_381, 32_749, 65_521, 131_071, 262_139, 524_287];
-/// Slots that are looked at in the place of one whose member takes nobody, before one is drawn of those who do.
+/// How often the slot of an unavailable member is rehashed before falling back to a weighted draw.
 const ATTEMPT_MAX_COUNT: u64 = 64;
 
 /// The lookup table of a pool.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LookupTable {
     maglev: Maglev,
-    /// By which members differ from each other, in their order.
+    /// A hash of each member's name, in pool order.
     seeds: Box<[u64]>,
     weights: Box<[u16]>,
     hash: u64,
 }
 
 impl LookupTable {
-    /// The table of a pool, as it follows from its declaration; `previous`, where it is the same. None where no member has
-    /// any weight.
+    /// Builds the table from the pool's configuration, or reuses `previous` if it would be identical. Returns `None` if
+    /// all weights are zero.
     pub fn of(pool: &Pool, previous: Option<&Arc<Self>>) -> Option<Arc<Self>> {
         let members = pool.members().iter();
         let source: Vec<_> = members.map(|it| (Arc::clone(&it.name), it.weight)).collect();
@@ -49,18 +49,17 @@ impl LookupTable {
         Some(Arc::new(Self { maglev, seeds, weights, hash }))
     }
 
-    /// Tells it from other tables; equal on all nodes with the same one.
+    /// Identifies the table. Nodes with the same table get the same hash.
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// How many slots it has, a prime.
+    /// The number of slots, which is a prime.
     pub fn slot_count(&self) -> u32 {
         self.maglev.slots().len() as u32
     }
 
-    /// The member of each slot, by its place in the pool, where only those take clients that have a share. Empty where
-    /// nobody does.
+    /// The member index for each slot, using only members that have a share. Empty if no member has one.
     pub fn slots(&self, shares: &Shares) -> Box<[u16]> {
         let declared = self.maglev.slots();
         if shares.parts.iter().all(|part| *part == WHOLE_SHARE) {
@@ -85,7 +84,7 @@ impl LookupTable {
         others.next().unwrap_or_else(|| takers.draw(other(0)))
     }
 
-    /// Whether a member takes the clients of a slot. The more of its share it gets, the more slots are added.
+    /// Whether a member accepts the clients of a slot. As its share grows, it gains slots and never loses any.
     fn takes(&self, index: u16, slot: u64, shares: &Shares) -> bool {
         match shares.parts.get(usize::from(index)).copied().unwrap_or(0) {
             0 => false,
@@ -95,9 +94,9 @@ impl LookupTable {
     }
 }
 
-/// Those who take clients, by weight.
+/// The members that accept clients, for a weighted draw.
 struct Takers {
-    /// The sum of the weights before and including each, and who it is.
+    /// The cumulative weight up to and including each member, and that member's index.
     sums: Vec<(u64, u16)>,
     total: u64,
 }
@@ -115,7 +114,7 @@ impl Takers {
         Self { total: sums.last().map_or(0, |(sum, _)| *sum), sums }
     }
 
-    /// One of them; there must be any.
+    /// Draws a member by weight. There must be at least one.
     fn draw(&self, hash: u64) -> u16 {
         let point = ((u128::from(hash) * u128::from(self.total)) >> 64) as u64;
         let at = self.sums.partition_point(|(sum, _)| *sum <= point);

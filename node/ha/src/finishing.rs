@@ -1,7 +1,7 @@
-//! Clients of a group that has moved away finish here: what they have begun is answered, and then the addresses go.
+//! Drains the clients of a group that has moved away: in-flight requests complete, and then the addresses are removed.
 //!
-//! Invariant: the new owner has heard that nothing comes back any more before the addresses go, unless they have been kept
-//! for as long as they may be, or it can't be reached.
+//! Invariant: the new owner learns that draining is complete before the addresses are removed, unless the maximum
+//! linger time has passed or the new owner is unreachable.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,11 +19,11 @@ use crate::{Ha, Inner};
 
 /// Path below `/peer/v1/`.
 pub(crate) const CLIENTS_FINISHED: &str = "ha/clients-finished";
-/// How long the new owner may take to hear of it.
+/// Timeout for notifying the new owner.
 const TELL_LIMIT: Duration = Duration::from_secs(1);
-/// How long before the addresses must go the last connections are closed.
+/// The last connections are closed this long before the addresses must be removed.
 const CUT_MARGIN: Duration = Duration::from_millis(200);
-/// How often it is looked whether addresses are still here.
+/// Interval between checks of whether the addresses are still on this node.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,10 +32,10 @@ pub(crate) struct ClientsFinished {
     node_id: NodeId,
 }
 
-/// Has clients of these addresses finish. Ends at once where the group comes back.
+/// Drains the clients of the addresses in `left`. Returns early if the group moves back.
 pub(crate) async fn let_finish(inner: Arc<Inner>, left: Left) {
     let Left { group, addresses, to } = left;
-    // Cancel-safe: whatever is not done by then need not be.
+    // Cancel-safe: the remaining steps are unnecessary once another branch completes.
     tokio::select! {
         () = inner.finish(&group, addresses, to) => {}
         () = inner.until_gone(&group) => {}
@@ -43,7 +43,7 @@ pub(crate) async fn let_finish(inner: Arc<Inner>, left: Left) {
     }
 }
 
-/// What another node says that has let its clients finish.
+/// Handles a peer's notification that it has drained its clients.
 pub(crate) async fn heard(
     Extract(inner): Extract<Arc<Inner>>,
     Json(ClientsFinished { group, node_id }): Json<ClientsFinished>,
@@ -53,7 +53,7 @@ pub(crate) async fn heard(
 }
 
 impl Ha {
-    /// Every configured floating address, with whether another node or router is heard to own it.
+    /// Every configured floating address, and whether another node or router advertises that it owns it.
     pub fn floating_addresses(&self) -> BTreeMap<IpAddr, bool> {
         let (snapshot, published) = (self.0.snapshot.load(), self.0.published.load());
         let mut addresses = BTreeMap::new();
@@ -72,7 +72,7 @@ impl Inner {
         let until = Instant::now() + LINGER_MAX_TIME - CUT_MARGIN;
         let left = || until.saturating_duration_since(Instant::now());
         let _quiet = self.view.quiesce(addresses.clone(), left()).await;
-        // The last answers are on their way, and so may clients be that have not heard of the move.
+        // The last responses are still in flight, and so may be packets from clients that have not noticed the move.
         sleep(LINGER_MIN_TIME.min(left())).await;
         let _still_quiet = self.view.quiesce(addresses.clone(), left()).await;
         // Without the addresses, a client that only waits for a response could not be notified.
@@ -81,15 +81,15 @@ impl Inner {
             let node_id = attached.store.node_id();
             let told = ClientsFinished { group: group.to_owned(), node_id };
             let peers = attached.store.peers();
-            // One that does not hear it stops by itself.
+            // A new owner that misses the notification stops relaying after a timeout.
             let _heard = peers.call::<_, ()>(to, CLIENTS_FINISHED, &told, TELL_LIMIT).await;
         }
         self.command(Command::StopLingering { group: group.to_owned() });
-        // What still comes is for the new owner, and finds nobody who keeps it.
+        // Keep quiescing until the addresses are removed, so that no new client stays connected to this node.
         self.until_gone(group).await;
     }
 
-    /// Returns once no address of the group is kept. Not before the thread had the time to say that some are.
+    /// Returns once no address of the group lingers. The initial sleep gives the VRRP thread time to publish its state.
     async fn until_gone(&self, group: &str) {
         sleep(LINGER_MIN_TIME).await;
         let mut looks = interval(LOOK_INTERVAL);

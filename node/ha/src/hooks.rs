@@ -1,4 +1,4 @@
-//! Failover hooks: tell something outside, such as a cloud's API, that this node has gained or lost a traffic group.
+//! Failover hooks: notify an external system, such as a cloud API, that this node has gained or lost a traffic group.
 //!
 //! ```text
 //! published groups ─► supervisor ── latest state ──► one worker per group ──► Hook::call, retried with backoff
@@ -30,25 +30,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Delay before the first retry; it doubles up to the maximum.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-/// How long a node that stops waits for its hooks.
+/// How long a node waits for its hooks during shutdown.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 
-/// Something that is called when this node gains or loses a group.
+/// A callback that runs when this node gains or loses a group.
 pub trait Hook: Send + Sync + 'static {
     /// `program` or `url`: its setting in `node.toml` is `ha.hook_NAME`.
     fn name(&self) -> &'static str;
 
-    /// Runs it once. Dropping the future must end the run.
+    /// Runs the hook once. Dropping the future must abort the run.
     ///
     /// # Errors
-    /// Why it failed. The status shows this.
+    /// The cause of the failure, which is shown in the status.
     fn call<'a>(&'a self, call: &'a HookCall) -> BoxFuture<'a, Result<(), String>>;
 }
 
-/// When hooks are ended and repeated.
+/// The timeout and repeat interval of a hook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HookTiming {
-    /// Longest time for one run.
+    /// Timeout for one run.
     pub timeout: Duration,
     /// How often the owner repeats a run that succeeded, if at all.
     pub repeat_interval: Option<Duration>,
@@ -57,9 +57,9 @@ pub struct HookTiming {
 /// What happened to a group on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HookEvent {
-    /// The node owns it.
+    /// The node now owns the group.
     Gained,
-    /// The node does not own it any more.
+    /// The node no longer owns the group.
     Lost,
 }
 
@@ -72,7 +72,7 @@ pub struct HookCall {
     pub group: String,
     /// Its floating addresses.
     pub addresses: Vec<IpAddr>,
-    /// The reason of the transition, as in the timeline.
+    /// The reason for the transition, as shown in the timeline.
     pub reason: &'static str,
     /// Distinguishes one period of ownership from the next.
     owned_since: Option<Time>,
@@ -81,7 +81,7 @@ pub struct HookCall {
 /// The outcomes of all hooks.
 #[derive(Debug, Default)]
 pub(crate) struct Hooks {
-    /// By hook and group.
+    /// Keyed by hook and group.
     outcomes: Arc<Mutex<Outcomes>>,
     departed: CancellationToken,
 }
@@ -121,7 +121,7 @@ impl HookEvent {
 }
 
 impl HookCall {
-    /// A call with these facts.
+    /// Creates a call for `event`.
     pub fn new(event: HookEvent, group: &str, addresses: &[IpAddr], reason: &'static str) -> Self {
         let (group, addresses) = (group.to_owned(), addresses.to_vec());
         Self { event, group, addresses, reason, owned_since: None }
@@ -136,7 +136,7 @@ impl Ha {
 }
 
 impl Hooks {
-    /// Ends all hooks without a `lost`: a new process owns the groups, and runs its own hooks.
+    /// Stops all hooks without sending `lost`, because a new process owns the groups and runs its own hooks.
     pub(crate) fn depart(&self) {
         self.departed.cancel();
     }
@@ -260,7 +260,7 @@ impl Worker {
             let call = calls.borrow_and_update().clone();
             let mut newer = calls.clone();
             let reversed = async { newer.wait_for(|it| it.event != call.event).await.is_ok() };
-            // An outdated run is ended: a late `gained` would take the addresses from their new owner.
+            // Abort an outdated run: a late `gained` would take the addresses from their new owner.
             let result = tokio::select! {
                 result = timeout(self.timing.timeout, self.hook.call(&call)) => result,
                 true = reversed => {

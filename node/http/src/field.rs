@@ -48,7 +48,7 @@ impl Span {
 /// The position of one header field in a head's buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// The field's identity, if a proxy acts on it.
+    /// The well-known name, or `Other` if the proxy does not act on this field.
     pub name: FieldName,
     /// Name, separator and value, without the CRLF that follows them.
     pub line: Span,
@@ -201,8 +201,8 @@ impl FieldName {
     }
 }
 
-/// Whether applications treat both names as one. CGI maps `-` and `_` to the same variable (RFC 3875 §4.1.18), and PHP
-/// and lighttpd do so for all punctuation.
+/// Whether applications treat the two names as equal. CGI maps `-` and `_` to the same variable (RFC 3875 §4.1.18), and
+/// PHP and lighttpd do so for all punctuation.
 #[inline]
 pub fn is_same_to_applications(one: &[u8], other: &[u8]) -> bool {
     let folded =

@@ -1,7 +1,7 @@
-//! What would become of a described request: it is written down as a client would send it, and passes the stages that
-//! requests pass.
+//! Explains how a described request would be handled. The request is serialized as a client would send it, and then
+//! runs through the same stages as real requests.
 //!
-//! Invariant: asking leaves no trace: no turn is taken, no limit is charged, no client counts as seen.
+//! Invariant: explaining has no side effects on balancing state, rate limits or persistence tables.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -36,10 +36,10 @@ mod filters;
 
 use filters::DryRun;
 
-/// Runs the stages for somebody who asks what they would do.
+/// Runs the stages without side effects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DryRunner<'a> {
-    /// Of which none is charged.
+    /// These are checked, but never charged.
     pub(crate) limits: &'a RateLimits,
     pub(crate) pressure: &'a PressureLevel,
     /// Unix time.
@@ -74,7 +74,7 @@ impl Runner for DryRunner<'_> {
     }
 }
 
-/// What `server` would make of `request`.
+/// Explains how `server` would handle `request`.
 pub(crate) fn explain(
     server: &VirtualServer,
     request: &ExplainRequest,
@@ -120,7 +120,7 @@ pub(crate) fn explain(
     report
 }
 
-/// Writes the head that a client would send; its length, and how many fields it has.
+/// Writes the head that a client would send. Returns its length and its number of fields.
 fn write_head(
     request: &ExplainRequest,
     server: &VirtualServer,
@@ -129,7 +129,7 @@ fn write_head(
     let ExplainRequest { method, host, path, headers, cookies, .. } = request;
     let has_host = headers.keys().any(|name| name.eq_ignore_ascii_case("host"));
     let host = (!has_host && !host.is_empty()).then_some(("Host", host.as_str()));
-    // Only the oldest clients name no host.
+    // Only HTTP/1.0 clients omit the host.
     let version = if has_host || host.is_some() { "HTTP/1.1" } else { "HTTP/1.0" };
     let cookies: Vec<_> = cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let cookies = cookies.join("; ");
@@ -151,12 +151,12 @@ fn write_head(
         Scan::Complete { length, field_count } if field_count == written_count => {
             Ok((length, field_count))
         }
-        // Something that was described holds an end of line.
+        // A value in the described request contains a line break.
         _ => Err(HeadError::FieldValue.into()),
     }
 }
 
-/// Runs the stages; the status where the node answers by itself.
+/// Runs the stages. Returns the status if the node generates the response itself.
 fn pass(
     inbound: &Inbound<'_, '_>,
     runner: &DryRunner<'_>,
@@ -233,7 +233,7 @@ fn pass(
     route.choose(inbound, runner.now_ms, report).map(|()| None)
 }
 
-/// Where a request goes that passes.
+/// The routing of a request that is forwarded.
 struct Route<'a> {
     slot: &'a Arc<PoolSlot>,
     persistence: &'a Persistence,
@@ -244,7 +244,7 @@ struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// Takes up what policies say; the status where they have the node answer.
+    /// Applies the policies' decision. Returns the status if they make the node generate the response.
     fn rule(
         &mut self,
         ruling: &PolicyRuling<'a, '_>,
@@ -296,7 +296,7 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// Chooses a member as for a request, by turns of its own: those of the workers go on as if nobody had asked.
+    /// Picks a member as for a real request, but with a fresh `PickState`, so that the workers' state is unaffected.
     fn choose(
         &self,
         inbound: &Inbound<'_, '_>,
@@ -393,7 +393,7 @@ impl<'a> Route<'a> {
         Ok(())
     }
 
-    /// Tells why there is no member for it now, and what becomes of it then.
+    /// Reports why no member is available now, and whether the request would be queued or fail.
     fn find_none(
         &self,
         pool: &Pool,
@@ -509,7 +509,7 @@ fn why_denied(denied: &Denied<'_>) -> String {
     }
 }
 
-/// Why a request is refused before any rule is asked.
+/// Describes a rejection that does not come from a rule.
 fn refused(failure: Failure, server: &VirtualServer) -> String {
     let why = match (failure.reason, failure.rule) {
         (FailureReason::Shed, _) => {
@@ -530,9 +530,9 @@ fn refused(failure: Failure, server: &VirtualServer) -> String {
     format!("rejected: {why}")
 }
 
-/// Notes that the node answers with that failure.
+/// Records in the report that the request fails with `failure`.
 fn fail(report: &mut ExplainReport, failure: Failure, is_grpc: bool) {
-    // Clients of gRPC are told by a trailer field.
+    // gRPC reports errors in a trailer field, with HTTP status 200.
     let status = if is_grpc { 200 } else { failure.status };
     report.status = (failure.reason != FailureReason::PolicyClosed).then_some(status);
     report.reason = Some(failure.reason.code().to_owned());

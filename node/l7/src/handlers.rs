@@ -22,7 +22,7 @@ use crate::session::buffering::{Budget, BufferingTotals, WORKER_MAX_BYTES};
 use crate::session::worker::HttpWorker;
 use crate::upstream::mirror::{MirrorTotals, Mirrors};
 
-/// Makes the HTTP handler of each worker.
+/// Creates the HTTP handler for each worker.
 #[derive(Clone, Debug)]
 pub struct HttpHandlers {
     access_log: AccessLog,
@@ -50,42 +50,42 @@ impl HttpHandlers {
         }
     }
 
-    /// The same with so much memory on each worker for messages that are held; 64 MiB unless told.
+    /// Sets each worker's memory limit for buffered messages. The default is 64 MiB.
     #[must_use]
     pub fn with_buffering(self, max_bytes: usize) -> Self {
         Self { buffering_max_bytes: Some(max_bytes), ..self }
     }
 
-    /// What became of messages that were held.
+    /// The buffering counters of all workers.
     pub fn buffering_totals(&self) -> Arc<BufferingTotals> {
         Arc::clone(&self.buffering_totals)
     }
 
-    /// The same with spans of recorded requests sent somewhere.
+    /// Sets the sink for the spans of traced requests.
     #[must_use]
     pub fn with_spans(self, spans: SpanSink) -> Self {
         Self { spans, ..self }
     }
 
-    /// The same with rate limits that are shared with others.
+    /// Sets the shared rate limits.
     #[must_use]
     pub fn with_rate_limits(self, rate_limits: Arc<RateLimits>) -> Self {
         Self { rate_limits, ..self }
     }
 
-    /// The same with the node's identity and counters for QUIC.
+    /// Sets the node's QUIC identity and counters.
     #[must_use]
     pub fn with_quic(self, quic: Arc<QuicNode>) -> Self {
         Self { quic, ..self }
     }
 
-    /// The same with a live tail that others share.
+    /// Sets the shared live tail.
     #[must_use]
     pub fn with_tail(self, tail: Tail) -> Self {
         Self { tail, ..self }
     }
 
-    /// What became of copies for mirror pools.
+    /// The counters of mirrored requests.
     pub fn mirror_totals(&self) -> Arc<MirrorTotals> {
         Arc::clone(&self.mirror_totals)
     }

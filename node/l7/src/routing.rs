@@ -1,4 +1,4 @@
-//! The decision of the rules for a request. [`stages`] evaluates them.
+//! Applies the rules' decision to a request. [`stages`] evaluates the rules.
 //!
 //! ```text
 //! rules ─┬─► a response from Ballast
@@ -47,30 +47,30 @@ use answer::Refusal;
 pub(crate) use changes::HeaderChanges;
 pub(crate) use slot::RoutingSlot;
 
-/// What is to be done with a request whose virtual server has policies.
+/// How to handle a request whose virtual server has policies.
 #[derive(Debug, Default)]
 pub(crate) struct Routing<'a> {
-    /// The rule that refuses it, or else the last one that matched.
+    /// The rule that rejects the request, or else the last one that matched.
     pub(crate) rule: Option<&'a str>,
-    /// The answer, where no member is asked.
+    /// The local response, if the request is not forwarded to a member.
     pub(crate) answer: Option<Answer<'a>>,
     /// The pool that serves it, unless it is the virtual server's.
     pub(crate) pool: Option<Rc<WorkerPool>>,
-    /// How the client finds back, instead of the virtual server's way.
+    /// Overrides the virtual server's persistence.
     pub(crate) persistence: Option<&'a Persistence>,
-    /// What persistence needs besides.
+    /// Additional state for persistence.
     pub(crate) affinity: persistence::Affinity,
-    /// Timeouts instead of the virtual server's.
+    /// Overrides the virtual server's timeouts.
     pub(crate) timeouts: RequestTimeouts,
-    /// How soon it gets room where it has to wait, instead of the virtual server's setting.
+    /// Overrides the virtual server's queue priority.
     pub(crate) queue_priority: Option<Priority>,
-    /// The header fields that the rules look at.
+    /// The header fields that the rules inspect.
     pub(crate) seen: Option<&'a SeenFields>,
-    /// Changes to the header that the member gets.
+    /// Changes to the request headers.
     pub(crate) request: HeaderChanges,
-    /// Changes to the header that the client gets.
+    /// Changes to the response headers.
     pub(crate) response: HeaderChanges,
-    /// Path and query that the member is asked for; empty: those that came.
+    /// The path and query for the member. If empty, the client's are kept.
     pub(crate) target: Vec<u8>,
     /// The host for the member. If empty, the client's is kept.
     pub(crate) host: Vec<u8>,
@@ -82,9 +82,9 @@ pub(crate) struct Routing<'a> {
     pub(crate) user: Option<Box<str>>,
     /// All its claims, if a script may read them.
     pub(crate) claims: Option<Rc<Claims>>,
-    /// Whether no filter runs: ACME challenges and HTTPS redirects come before authentication.
+    /// Whether filters are skipped. ACME challenges and HTTPS redirects come before authentication.
     pub(crate) skips_filters: bool,
-    /// The pool that gets a copy.
+    /// The pool that the request is mirrored to.
     pub(crate) mirror: Option<Rc<WorkerPool>>,
     /// The path prefixes of a rewrite, if there are filters.
     pub(crate) prefixes: Option<Box<Route>>,
@@ -97,14 +97,14 @@ pub(crate) struct Routing<'a> {
 }
 
 impl Routing<'_> {
-    /// Whether nothing may come behind the body that the header could hold: some members merge both, and would get
-    /// what rules took back, or never saw.
+    /// Whether the request's trailers must be dropped. Some members merge trailers into the headers, and would then get
+    /// fields that the rules removed or never inspected.
     pub(crate) fn drops_trailer(&self) -> bool {
         self.request.is_any() || self.seen.is_some_and(|seen| !seen.is_empty())
     }
 }
 
-/// How soon a request gets room where it has to wait: as the policies say, or else the virtual server.
+/// The request's queue priority: that of the policies, or else of the virtual server.
 pub(crate) fn queue_priority(session: &Session, routing: Option<&Routing<'_>>) -> Priority {
     let by_rule = routing.and_then(|routing| routing.queue_priority);
     by_rule.unwrap_or(session.server.queue_priority)
@@ -141,7 +141,7 @@ impl Routing<'_> {
     }
 }
 
-/// Decides what becomes of a request. `routing` stays empty if it is simply forwarded to the default pool.
+/// Decides how to handle a request. `routing` stays empty if it is simply forwarded to the default pool.
 pub(crate) fn decide<'a>(
     inbound: &Inbound<'a, '_>,
     traffic: &Traffic<'a, '_>,
@@ -179,7 +179,7 @@ pub(crate) fn decide<'a>(
     }
 }
 
-/// Runs the stages for a request that is to be served.
+/// Runs the stages for a real request.
 pub(crate) struct Traffic<'a, 'r> {
     pub(crate) session: &'a Session,
     pub(crate) record: &'r Record,
@@ -216,14 +216,14 @@ impl Runner for Traffic<'_, '_> {
 }
 
 impl<'a> Routing<'a> {
-    /// Takes up what a ruling means for a request.
+    /// Applies the policies' ruling to the request.
     fn obey(&mut self, worker: &HttpWorker, ruling: &PolicyRuling<'a, '_>, text: &mut Vec<u8>) {
         let PolicyRuling { policies, decision, denied, .. } = ruling;
         let policies: &'a PolicySet = policies;
         self.rule = decision.rules().last();
         self.filters.extend(ruling.filters());
         self.user = decision.token_subject().map(Box::from);
-        // Refusals have them too: who asks from another origin could not read them else (CORS).
+        // Rejections get the response headers too, or a cross-origin client could not read them (CORS).
         self.response.collect(worker, decision, (Side::Response, decision.response_edits()), text);
         let Overrides { body_max_bytes, access_log, keep_alive } = decision.overrides();
         (self.body_max_bytes, self.access_log, self.keep_alive) =
@@ -255,7 +255,7 @@ impl<'a> Routing<'a> {
         }
     }
 
-    /// Takes up what concerns the member.
+    /// Applies the parts of the decision that concern forwarding to a member.
     fn carry_out<R: RequestView>(
         &mut self,
         worker: &HttpWorker,
@@ -282,7 +282,7 @@ impl<'a> Routing<'a> {
     }
 }
 
-/// Enough to find a request in logs, no secret.
+/// An ID for finding the request in logs. It is not suitable as a secret.
 fn new_request_id(worker: &HttpWorker) -> [u8; UUID_BYTES] {
     let random = [worker.context.random(), worker.context.random()];
     uuid_text(uuid7(worker.context.clock.coarse_unix_ms(), random))

@@ -1,7 +1,7 @@
-//! The cluster's account with an authority: found by its key, or made (RFC 8555 §7.3).
+//! Looks up the cluster's ACME account by its key, or creates it (RFC 8555 §7.3).
 //!
-//! The library makes no account that has both a key of ours and an external account, so that this one request is signed
-//! here.
+//! `instant_acme` cannot create an account with both an existing key and an external account binding, so this module
+//! signs that request itself.
 
 use aws_lc_rs::hmac;
 use aws_lc_rs::rand::SystemRandom;
@@ -22,10 +22,10 @@ use super::authority::Authority;
 use super::fault::{Fault, is_passing, kind, words};
 use crate::http_client::HttpError;
 
-/// How often a request is sent whose nonce the authority does not take (RFC 8555 §6.5).
+/// The maximum number of attempts for a request whose nonce the CA rejects (RFC 8555 §6.5).
 const ATTEMPT_MAX_COUNT: usize = 5;
 
-/// What the directory of an authority says (RFC 8555 §7.1.1), as far as it is needed here.
+/// The fields of a CA's directory (RFC 8555 §7.1.1) that are needed here.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Directory {
@@ -33,17 +33,17 @@ struct Directory {
     new_account: String,
 }
 
-/// What an authority knows of an account.
+/// The account as the CA has stored it.
 #[derive(Default, Deserialize)]
 struct Known {
     #[serde(default)]
     contact: Vec<String>,
 }
 
-/// The account of `spec` at its authority, made where there is none yet.
+/// Opens the account of `spec` at its CA, and creates it if it does not exist.
 ///
 /// # Errors
-/// The authority refuses, or can't be asked.
+/// The CA rejects the request or is unreachable.
 pub(super) async fn open(
     authority: &Authority,
     spec: &AcmeAccountSpec,
@@ -94,7 +94,7 @@ pub(super) async fn open(
             .await
             .map_err(|error| unasked(&error.to_message()))?;
         if refusal(&answer).is_some() {
-            // Another certificate may have made it at the same moment.
+            // The job of another certificate may have created it concurrently.
             let made = signer
                 .post(authority, &directory, &existing)
                 .await
@@ -135,7 +135,7 @@ fn unasked(why: &Message) -> Fault {
     Fault::Interrupted(message!("acme.request_failed", "request to the CA failed: {why}", why))
 }
 
-/// What an answer says is wrong, if it fails.
+/// The problem document of an error response, or `None` on success.
 fn refusal(answer: &Response<Bytes>) -> Option<Problem> {
     let is_failure = !answer.status().is_success();
     let nothing = || Problem { r#type: None, detail: None, status: None, subproblems: Vec::new() };
@@ -146,7 +146,7 @@ fn text_of(headers: &HeaderMap, name: &str) -> Option<String> {
     headers.get(name)?.to_str().ok().map(str::to_owned)
 }
 
-/// Signs what is said before there is an account (RFC 8555 §6.2).
+/// Signs the requests that are sent before an account exists (RFC 8555 §6.2).
 struct Signer {
     key: EcdsaKeyPair,
     /// The public key (RFC 7517).
@@ -154,7 +154,7 @@ struct Signer {
 }
 
 impl Signer {
-    /// None where that is no private key of P-256 as PKCS #8.
+    /// Returns `None` if `pkcs8` is not a P-256 private key in PKCS #8 format.
     fn new(pkcs8: &[u8]) -> Option<Self> {
         let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, pkcs8).ok()?;
         // An uncompressed point: 4, x, y (SEC 1 §2.3.3).
@@ -164,7 +164,7 @@ impl Signer {
         Some(Self { key, jwk })
     }
 
-    /// Asks for an account; again, where the authority does not take the nonce.
+    /// Sends a `newAccount` request, and retries if the CA rejects the nonce.
     async fn post(
         &self,
         authority: &Authority,
@@ -188,7 +188,7 @@ impl Signer {
         Ok(answer)
     }
 
-    /// Shows that the external account is ours as well (RFC 8555 §7.3.4); none where its key is no base64url.
+    /// Creates the external account binding (RFC 8555 §7.3.4). Returns `None` if `hmac_key` is not valid base64url.
     fn bind(&self, key_id: &str, hmac_key: &str, url: &str) -> Option<Value> {
         let key = URL_SAFE_NO_PAD.decode(hmac_key.trim_end_matches('=')).ok()?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
@@ -197,7 +197,7 @@ impl Signer {
     }
 }
 
-/// A message with its signature (RFC 7515 §7.2.2).
+/// A JWS in the flattened JSON serialization (RFC 7515 §7.2.2).
 fn sign(header: &Value, payload: &Value, signature: impl FnOnce(&[u8]) -> String) -> Value {
     let (protected, payload) = (encode(header.to_string()), encode(payload.to_string()));
     let signature = signature(format!("{protected}.{payload}").as_bytes());

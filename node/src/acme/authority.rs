@@ -1,6 +1,6 @@
-//! How an authority is asked: over TLS that verifies it, with bounds on what it answers and on how long that takes.
+//! The HTTP client for a CA, with TLS verification, a response size limit and a timeout.
 //!
-//! Invariant: whatever URLs an authority names, none is asked in plain text.
+//! Invariant: no request is sent in plain text, whatever URLs the CA returns.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,42 +18,42 @@ use tokio_rustls::TlsConnector;
 use super::fault::kind;
 use crate::http_client::{HttpClient, HttpError, connector};
 
-/// How long one answer may take as a whole.
+/// Timeout for one request, including the whole response.
 const ASK_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest answer, in bytes: a chain in PEM is the longest.
+/// The maximum response size, in bytes. The largest responses are PEM chains.
 const ANSWER_MAX_BYTES: usize = 256 * 1024;
-/// Longest time that an authority may ask to be left alone, in ms: its limits count weeks at most.
+/// The longest `Retry-After` that is honored, in ms. The rate limits of CAs span a week at most.
 const BUSY_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
-/// An authority. Clones share what it has said of its limits.
+/// A client for one CA. Clones share the CA's last `Retry-After`.
 #[derive(Clone)]
 pub(super) struct Authority {
     tls: TlsConnector,
-    /// Until when it wants to be left alone, in ms since the Unix epoch; 0 where it has not said so.
+    /// The time before which the CA wants no retry, in ms since the Unix epoch, or 0 if it has not set one.
     busy_until_ms: Arc<AtomicU64>,
 }
 
 impl Authority {
-    /// One whose certificate the authorities in `ca_pem` vouch for, or else those of the system.
+    /// A client that trusts the CA certificates in `ca_pem`, or else the system's trust store.
     ///
     /// # Errors
-    /// Those can't be read.
+    /// The CA certificates cannot be read.
     pub(super) async fn new(ca_pem: Option<String>) -> Result<Self, HttpError> {
-        // The system's are read from files.
+        // Loading the system's trust store reads files, which blocks.
         let made = tokio::task::spawn_blocking(move || connector(ca_pem.as_deref()));
         let tls = made.await.map_err(|error| HttpError::Tls(error.to_string().into()))??;
         Ok(Self { tls, busy_until_ms: Arc::default() })
     }
 
-    /// Until when it wants to be left alone, in ms since the Unix epoch; 0 where it has not said so.
+    /// The time before which the CA wants no retry, in ms since the Unix epoch, or 0 if it has not set one.
     pub(super) fn busy_until_ms(&self) -> u64 {
         self.busy_until_ms.load(Ordering::Relaxed)
     }
 
-    /// Asks, and brings the answer whatever its status is; `body` is of ACME.
+    /// Sends an ACME request. Returns the response if it is successful or contains a problem document.
     ///
     /// # Errors
-    /// There is none, or one that fails and does not say why.
+    /// There is no response, or it is an error without a problem document.
     pub(super) async fn ask(
         &self,
         method: Method,
@@ -79,7 +79,7 @@ impl Authority {
         {
             self.busy_until_ms.store(until_ms, Ordering::Relaxed);
         }
-        // Proxies in front of an authority answer with a page.
+        // Proxies in front of a CA respond with their own error pages.
         let is_explained = is_acme_problem(status, answer.body());
         if status.is_success() || is_explained {
             Ok(answer)
@@ -116,7 +116,7 @@ fn is_acme_problem(status: StatusCode, body: &[u8]) -> bool {
     }
 }
 
-/// When to ask again (RFC 9110 §10.2.3), in ms since the Unix epoch.
+/// The retry time from `Retry-After` (RFC 9110 §10.2.3), in ms since the Unix epoch.
 fn retry_at_ms(headers: &HeaderMap, now_ms: u64) -> Option<u64> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     let at_ms = match text.parse::<u64>() {

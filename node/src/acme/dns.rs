@@ -1,7 +1,7 @@
-//! Records that show whose a name is (dns-01, RFC 8555 §8.4), created by a hook or by dynamic update.
+//! TXT records that prove control of a name (dns-01, RFC 8555 §8.4), created by a hook or by dynamic update.
 //!
-//! Invariant: the node's file says what is run. The API names it, and what an authority has chosen is an argument,
-//! never a part of a command line.
+//! Invariant: only `node.toml` defines which program runs; the API just selects it by name. Values from the CA are
+//! passed as arguments, and never through a shell.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -19,10 +19,10 @@ use super::{Context, unanswered};
 
 mod rfc2136;
 
-/// What is kept of a program's complaints, in bytes.
+/// The most bytes of a hook's standard error that are kept.
 const COMPLAINT_MAX_BYTES: u64 = 1_024;
 
-/// What a program is to do.
+/// The action that a hook is called with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     Present,
@@ -47,7 +47,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Those that `order` needs; none if it needs none.
+    /// The records that `order` needs, or `None` if it needs none.
     pub(super) fn of(task: &IssuanceTask<'_>, order: &Order) -> Option<Self> {
         let provider = Self::provider_of(task).filter(|_| !order.challenges.is_empty())?;
         Some(Self { provider: provider.clone(), challenges: order.challenges.clone() })
@@ -60,10 +60,10 @@ impl Records {
         dns.map(|dns| &dns.hook)
     }
 
-    /// Creates them.
+    /// Creates the records.
     ///
     /// # Errors
-    /// Why one could not be created.
+    /// A record could not be created.
     pub(super) async fn create(&self, context: &Context) -> Result<(), Message> {
         for challenge in &self.challenges {
             self.change(context, Action::Present, challenge).await?;
@@ -71,7 +71,7 @@ impl Records {
         Ok(())
     }
 
-    /// Deletes them. A failure is only logged, because a leftover record does not affect the certificate.
+    /// Deletes the records. A failure is only logged, because a leftover record does not affect the certificate.
     pub(super) async fn delete(self, context: &Context) {
         for challenge in &self.challenges {
             if let Err(error) = self.change(context, Action::Cleanup, challenge).await {
@@ -124,10 +124,10 @@ fn record(challenge: &Challenge) -> (String, String) {
     (format!("_acme-challenge.{}", challenge.name), value)
 }
 
-/// Has `program` enter or remove the TXT record that answers `challenge`.
+/// Runs `program` to create or delete the TXT record for `challenge`.
 ///
 /// # Errors
-/// It does not end well in time; why, in a sentence.
+/// The program cannot be started, fails or times out.
 async fn run(
     program: &Path,
     limit: Duration,
@@ -150,7 +150,7 @@ async fn run(
     let ended = tokio::time::timeout(limit, async {
         if let Some(mut output) = child.stderr.take() {
             (&mut output).take(COMPLAINT_MAX_BYTES).read_to_end(&mut complaint).await?;
-            // One that has more to say must not wait for a reader.
+            // Discard the rest, so that the program does not block on a full pipe.
             tokio::io::copy(&mut output, &mut tokio::io::sink()).await?;
         }
         child.wait().await
@@ -202,8 +202,8 @@ mod tests {
         );
         let source = place.path().join("source");
         fs::write(&source, script).unwrap();
-        // Copied by another process: one that this process has just written can't be started while a test beside it
-        // starts something.
+        // Copy the script in a child process. A file that this process has just written cannot be executed while a
+        // concurrent test spawns a process (`ETXTBSY`).
         let copied = std::process::Command::new("install").args([&source, &program]).status();
         assert!(copied.unwrap().success());
         let challenge = Challenge {

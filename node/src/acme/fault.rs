@@ -1,4 +1,4 @@
-//! Why there is no certificate yet, in words that people can act on.
+//! Classifies ACME errors, and turns them into actionable messages.
 
 use std::fmt::Display;
 
@@ -8,17 +8,17 @@ use instant_acme::{Error, Problem};
 
 use crate::http_client::HttpError;
 
-/// What authorities put before the kind of an error (RFC 8555 §6.7).
+/// The namespace prefix of ACME error types (RFC 8555 §6.7).
 const KIND_PREFIX: &str = "urn:ietf:params:acme:error:";
 
-/// See the module.
+/// Why a certificate could not be obtained.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// The order can be gone on with later.
+    /// The order can be resumed later.
     Interrupted(Message),
-    /// The order is of no use any more, or there is none.
+    /// The order is unusable, or none was created.
     Refused(Message),
-    /// Somebody else has gone on with it, or something else is declared now: there is nothing to tell.
+    /// Another node has advanced the order, or the configuration has changed. There is nothing to report.
     Overtaken,
 }
 
@@ -41,7 +41,7 @@ impl From<Error> for Fault {
                     why
                 ))
             }
-            // An overloaded authority may answer with a problem where a client expects something else.
+            // An overloaded CA may return a problem document where the client expects another object.
             Error::Json(error) => Self::Interrupted(message!(
                 "acme.invalid_response",
                 "invalid response from the CA: {error}",
@@ -56,11 +56,11 @@ impl From<Error> for Fault {
     }
 }
 
-/// Whether that error says that the authority does not know an order any more.
+/// Whether the error means that the CA no longer knows the order.
 pub(super) fn is_forgotten(error: &Error) -> bool {
     match error {
         Error::Api(problem) => !is_passing(problem),
-        // Some give no reason.
+        // Some CAs respond without a problem document.
         Error::Other(error) => matches!(
             error.downcast_ref::<HttpError>(),
             Some(HttpError::Status(StatusCode::NOT_FOUND))
@@ -69,23 +69,23 @@ pub(super) fn is_forgotten(error: &Error) -> bool {
     }
 }
 
-/// Whether the authority has given no answer at all.
+/// Whether the CA did not respond at all.
 pub(super) fn is_silence(error: &Error) -> bool {
     let Error::Other(error) = error else { return false };
     !matches!(error.downcast_ref::<HttpError>(), Some(HttpError::Status(_)))
 }
 
-/// Whether an order outlives that error.
+/// Whether the error is transient, so that the order remains usable.
 pub(super) fn is_passing(problem: &Problem) -> bool {
     matches!(kind(problem), Some("badNonce" | "rateLimited" | "serverInternal"))
 }
 
-/// The kind of an error, such as `rateLimited`.
+/// The error type without its prefix, such as `rateLimited`.
 pub(super) fn kind(problem: &Problem) -> Option<&str> {
     problem.r#type.as_deref()?.strip_prefix(KIND_PREFIX)
 }
 
-/// What an authority says is wrong.
+/// Formats a problem document from the CA as a message.
 pub(super) fn words(problem: &Problem) -> Message {
     let no_reason = || message!("acme.no_reason", "no reason given");
     let detail = problem.detail.as_deref().map(|detail| detail.trim_end_matches('.'));
@@ -108,7 +108,7 @@ pub(super) fn words(problem: &Problem) -> Message {
     Message::clauses(std::iter::once(summary).chain(parts))
 }
 
-/// An error type (RFC 8555 §6.7) with a key. The CA's detail explains it in English; a translation explains the type.
+/// An error type (RFC 8555 §6.7) with a message key. The CA's detail is in English, so translations explain the type.
 fn keyed_kind(kind: &str) -> Message {
     match kind {
         "accountDoesNotExist" => {

@@ -1,10 +1,10 @@
-//! One certificate's way from what is declared to a chain and its key (RFC 8555 §7.4).
+//! Runs the ACME order for one certificate, from its configuration to a chain and private key (RFC 8555 §7.4).
 //!
 //! ```text
-//! order ─► challenges into the log ─► all nodes answer ─► it looks ─► key into the log ─► chain
+//! order ─► store challenges ─► all nodes serve them ─► CA validates ─► store key ─► finalize ─► chain
 //! ```
 //!
-//! Invariant: whatever another node needs to go on stands in the log before the authority hears of it.
+//! Invariant: everything that another node needs to resume the order is in the Raft log before the CA acts on it.
 
 use std::time::Duration;
 
@@ -23,29 +23,29 @@ use super::dns::Records;
 use super::fault::{Fault, about, is_forgotten, is_passing, kind, words};
 use super::{Context, REST_AFTER_CHANGE, REST_UNTOLD, account, note, request, secrets, unanswered};
 
-/// How long nodes may take to carry out what they are to answer. One that is down for longer is not waited for.
+/// How long to wait for all nodes to apply the challenges. Validation then starts without the nodes that are late.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the authority is asked whether it has looked, and whether the certificate is there.
+/// How the CA is polled for the validation result and for the certificate.
 const PATIENCE: RetryPolicy = RetryPolicy::new()
     .initial_delay(Duration::from_millis(250))
     .backoff(1.5)
     .timeout(Duration::from_secs(120));
 
-/// Gets one certificate.
+/// Obtains one certificate.
 pub(super) struct Job {
     context: Context,
     /// The certificate's name.
     certificate: String,
-    /// What the next step names as the order that was known.
+    /// The order URL that the next step expects to find in the replicated state.
     known_order_url: Option<String>,
-    /// The entry that has to be carried out before the authority may look.
+    /// The log index that nodes must apply before the CA may validate.
     index: u64,
     /// The order's dns-01 records, until they are deleted.
     records: Option<Records>,
 }
 
 impl Job {
-    /// For the certificate of `task`, which `snapshot` holds.
+    /// A job for the certificate of `task`, which comes from `snapshot`.
     pub(super) fn new(context: Context, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Self {
         Self {
             context,
@@ -56,10 +56,10 @@ impl Job {
         }
     }
 
-    /// Gets the certificate and hands it to the cluster.
+    /// Obtains the certificate and stores it in the cluster.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Why no certificate was obtained.
     pub(super) async fn obtain(
         &mut self,
         authority: &Authority,
@@ -100,7 +100,7 @@ impl Job {
         self.note(IssuanceStep::Obtain(Box::new(certificate))).await
     }
 
-    /// Tells the cluster why there is no certificate, and when to try again; how long to wait whatever the state says.
+    /// Records the failure and the next retry time in the cluster. Returns the local cooldown.
     pub(super) async fn fail(
         &mut self,
         message: Message,
@@ -133,7 +133,7 @@ impl Job {
         self.records
     }
 
-    /// The order that is under way, or a new one; and what the cluster knows of it.
+    /// Resumes the open order, or creates a new one. Returns the CA's order and the cluster's record of it.
     async fn order(
         &mut self,
         account: &Account,
@@ -145,7 +145,7 @@ impl Job {
                 Ok(mut order) => {
                     let is_of_use = match order.state().status {
                         OrderStatus::Pending | OrderStatus::Ready => true,
-                        // Without its key a certificate is worth nothing.
+                        // The certificate is useless without its private key.
                         OrderStatus::Processing | OrderStatus::Valid => {
                             known.private_key_sealed.is_some()
                         }
@@ -176,7 +176,7 @@ impl Job {
         Ok((order, known))
     }
 
-    /// Shows the authority whose the names are.
+    /// Completes the ACME challenges to prove control of the names.
     async fn prove(
         &self,
         order: &mut instant_acme::Order,
@@ -203,7 +203,7 @@ impl Job {
         }
     }
 
-    /// Has everybody ready whom the authority may ask.
+    /// Publishes the challenge responses, and waits until DNS or all nodes serve them.
     async fn present(&self, task: &IssuanceTask<'_>) -> Result<(), Message> {
         if let Some(records) = &self.records {
             records.create(&self.context).await?;
@@ -223,7 +223,7 @@ impl Job {
         Ok(())
     }
 
-    /// Tells the cluster how far it is.
+    /// Records an issuance step in the Raft log.
     async fn note(&mut self, step: IssuanceStep) -> Result<(), Fault> {
         let url = match &step {
             IssuanceStep::Order(order) => Some(order.url.clone()),
@@ -236,7 +236,7 @@ impl Job {
     }
 }
 
-/// The certificate as the cluster takes it, if it can be used. `node` is this one, whose clock counts.
+/// Validates the issued chain, and converts it for storage. `node` names this node in errors about its clock.
 fn checked(
     chain_pem: String,
     key_pem: &str,
@@ -251,7 +251,7 @@ fn checked(
     request::check_key(chain, key_pem).map_err(|error| unusable(&Message::verbatim(error)))?;
     let to_ms = |at_s: i64| u64::try_from(at_s).unwrap_or(0).saturating_mul(1_000);
     let (not_before_ms, not_after_ms) = (to_ms(facts.not_before_s), to_ms(facts.not_after_s));
-    // The next one would be ordered at once, and so on without end.
+    // Otherwise a renewal would be ordered immediately, in an endless loop.
     if renew_at_ms(not_before_ms, not_after_ms) <= now_ms() {
         let why = message!(
             "acme.already_due",
@@ -277,7 +277,7 @@ fn unusable(why: &Message) -> Fault {
     ))
 }
 
-/// Orders what is wanted.
+/// Places a new order.
 async fn ordered(
     account: &Account,
     snapshot: &Snapshot,
@@ -301,7 +301,7 @@ async fn ordered(
             Err(Error::Api(problem)) if kind(&problem) == Some("rateLimited") => {
                 return Err(Error::Api(problem));
             }
-            // RFC 9773 §5: another order may have replaced it, or the authority does not know it.
+            // RFC 9773 §5: another order may already have replaced it, or the CA may not know it.
             Err(error) => {
                 tracing::debug!(
                     %error,
@@ -313,7 +313,7 @@ async fn ordered(
     account.new_order(&wanted()).await
 }
 
-/// The certificate that the new one replaces, where the authority wants to know (RFC 9773 §5).
+/// The certificate that the new one replaces, if the CA supports ARI (RFC 9773 §5).
 fn replaced(
     snapshot: &Snapshot,
     task: &IssuanceTask<'_>,
@@ -327,7 +327,7 @@ fn replaced(
     CertificateIdentifier::try_from(chain.first()?).ok()
 }
 
-/// What the authority asks before it issues.
+/// The pending challenges that must be completed before the CA issues the certificate.
 async fn open_challenges(
     order: &mut instant_acme::Order,
     wanted: ChallengeType,
@@ -358,7 +358,7 @@ async fn open_challenges(
     Ok(challenges)
 }
 
-/// Has the authority look, and waits until it has.
+/// Asks the CA to validate the challenges, and waits for the result.
 async fn look(order: &mut instant_acme::Order, challenge: ChallengeType) -> Result<(), Fault> {
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
@@ -382,7 +382,7 @@ async fn look(order: &mut instant_acme::Order, challenge: ChallengeType) -> Resu
     ))
 }
 
-/// What the authority has found wrong with each name.
+/// The CA's validation errors for each name.
 async fn refusal(order: &mut instant_acme::Order) -> Option<Message> {
     let mut refusals = Vec::new();
     let mut authorizations = order.authorizations();

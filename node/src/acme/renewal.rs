@@ -1,7 +1,7 @@
-//! When authorities want certificates renewed (ARI, RFC 9773), asked by whichever node leads.
+//! ACME Renewal Information (ARI, RFC 9773): the leader asks CAs when certificates should be renewed.
 //!
-//! Invariant: the moment within a window is chosen once for the whole cluster, at random, so that authorities are not
-//! asked by everybody at the same time.
+//! Invariant: the renewal time within a window is chosen once for the whole cluster. It is random, so that a CA's
+//! clients do not all renew at the same time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,18 +23,18 @@ use super::authority::Authority;
 use super::fault::{Fault, is_silence};
 use super::{leads, note, secrets};
 
-/// How often it is looked whether an authority is to be asked.
+/// Interval between checks for ARI queries that are due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
-/// What authorities may choose between (RFC 9773 §4.3.2).
+/// Bounds on the polling interval that a CA may request (RFC 9773 §4.3.2).
 const PAUSE_MIN: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long one is left alone that has not answered.
+/// Delay before the next query after a failure.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(60 * 60);
 
-/// When authorities are asked again, by the fingerprint of the certificate.
+/// The time of the next query, by certificate fingerprint.
 type Times = BTreeMap<String, Instant>;
 
-/// Asks for every certificate that came from an authority, while this node leads, until `stop`.
+/// Polls ARI for every ACME certificate while this node leads, until `stop`.
 pub(crate) async fn follow(store: Store, stop: CancellationToken) {
     let mut looks = interval(LOOK_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -49,7 +49,7 @@ pub(crate) async fn follow(store: Store, stop: CancellationToken) {
 async fn ask_for_all(store: &Store, times: &mut Times) {
     let snapshot = store.snapshot();
     let mut present = BTreeSet::new();
-    // One for all certificates of an account; none where it can't be asked.
+    // One client for all certificates of an account, or `None` if its CA cannot be queried.
     let mut accounts = BTreeMap::<String, Option<Account>>::new();
     for certificate in snapshot.state.config.certificates.iter() {
         let Some(task) = snapshot.state.issuance_task(&certificate.name) else { continue };
@@ -75,7 +75,7 @@ async fn ask_for_all(store: &Store, times: &mut Times) {
             None => Some(PAUSE_AFTER_FAILURE),
         };
         if pause.is_none() {
-            // Its other certificates would only wait for it, and those of other authorities with them.
+            // Skip the account's other certificates. They would time out too, and delay those of other CAs.
             accounts.insert(task.account.name.clone(), None);
         }
         let pause = pause.unwrap_or(PAUSE_AFTER_FAILURE);
@@ -84,7 +84,7 @@ async fn ask_for_all(store: &Store, times: &mut Times) {
     times.retain(|fingerprint, _| present.contains(fingerprint));
 }
 
-/// Who asks the authority of `task`. It is not signed in: everybody may ask for a window.
+/// A client for the CA of `task`. It has no account URL, because ARI requests are unauthenticated.
 async fn client(store: &Store, task: &IssuanceTask<'_>) -> Result<Account, Fault> {
     let spec = &task.account.spec;
     let key = STANDARD.decode(secrets(store, spec)?.account_key);
@@ -96,19 +96,19 @@ async fn client(store: &Store, task: &IssuanceTask<'_>) -> Result<Account, Fault
     Ok(client.from_parts(String::new(), key, spec.directory_url.clone()).await?)
 }
 
-/// Asks for one certificate, and tells the cluster of a new window; how long to wait until the next time. None where
-/// the authority is silent.
+/// Queries ARI for one certificate, and records a new window in the cluster. Returns the delay until the next query, or
+/// `None` if the CA does not respond.
 async fn ask(store: &Store, account: &Account, task: &IssuanceTask<'_>) -> Option<Duration> {
     let certificate = &task.certificate.name;
     let spec = &task.certificate.spec;
     let obtained = spec.obtained.as_ref().map(|obtained| &obtained.ordered.directory_url);
     if obtained != Some(&task.wanted.directory_url) {
-        // It comes from another authority soon.
+        // The certificate will soon be replaced by one from another CA.
         return Some(PAUSE_MIN);
     }
     let chain = pem::certificates(&spec.chain_pem).unwrap_or_default();
     let identifier = chain.first().map(CertificateIdentifier::try_from);
-    // One that does not say who has issued it has no window.
+    // A certificate without an authority key identifier has no renewal window.
     let Some(Ok(identifier)) = identifier else { return Some(PAUSE_MAX) };
     let (told, pause) = match account.renewal_info(&identifier).await {
         Ok(told) => told,
@@ -137,7 +137,7 @@ async fn ask(store: &Store, account: &Account, task: &IssuanceTask<'_>) -> Optio
     Some(pause.clamp(PAUSE_MIN, PAUSE_MAX))
 }
 
-/// What is new in the window that an authority has told, and a moment in it.
+/// Chooses a renewal time in the CA's suggested window. Returns `None` if the window has not changed.
 fn renewal(told: &RenewalInfo, known: Option<&Renewal>, now_ms: u64) -> Option<Renewal> {
     let to_ms = |at_s: i64| u64::try_from(at_s).unwrap_or(0).saturating_mul(1_000);
     let window = &told.suggested_window;
@@ -151,7 +151,7 @@ fn renewal(told: &RenewalInfo, known: Option<&Renewal>, now_ms: u64) -> Option<R
         .clone()
         .filter(|url| url.len() <= ACME_TEXT_MAX_BYTES && url.starts_with("https://"));
     (!is_known).then(|| Renewal {
-        // RFC 9773 §4.2: what is over means now.
+        // RFC 9773 §4.2: if the window has passed, renew immediately.
         at_ms: match window_end_ms <= now_ms {
             true => now_ms,
             false => rand::random_range(window_start_ms..=window_end_ms),

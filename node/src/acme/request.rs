@@ -1,4 +1,4 @@
-//! The private key of a certificate, and the request that an authority signs (PKCS #10, RFC 2986).
+//! Creates a certificate's private key and its certificate signing request (CSR; PKCS #10, RFC 2986).
 
 use aws_lc_rs::digest::{SHA256, digest};
 use ballast_model::spec::certificate::acme::{CertificateKeyType, Ordered};
@@ -14,16 +14,16 @@ use rustls_pki_types::CertificateDer;
 
 use super::fault::Fault;
 
-/// The private key in PEM, which is `key_pem` where that is given, and the request for what is wanted in DER.
+/// Returns the private key in PEM and the CSR for `wanted` in DER. Generates a key unless `key_pem` is given.
 ///
 /// # Errors
-/// The key can't be made or read, or a name can't stand in a certificate.
+/// The key cannot be generated or parsed, or a name is not valid in a certificate.
 pub(super) async fn make(
     wanted: &Ordered,
     key_pem: Option<String>,
 ) -> Result<(String, Vec<u8>), Fault> {
     let (names, key_type) = (wanted.names.iter().cloned().collect(), wanted.key_type);
-    // A key of RSA may take seconds.
+    // Generating an RSA key can take seconds.
     let made = tokio::task::spawn_blocking(move || request(names, key_type, key_pem.as_deref()));
     let made = made.await.map_err(|error| error.to_string());
     let made = made.and_then(|made| made.map_err(|error| error.to_string()));
@@ -70,10 +70,10 @@ pub(super) fn fingerprint(chain: &[CertificateDer<'_>]) -> String {
     leaf.map(hex::encode).unwrap_or_default()
 }
 
-/// Checks that a chain is for that key.
+/// Checks that the chain matches the private key.
 ///
 /// # Errors
-/// It is not, or one of them can't be used; why, in words.
+/// They do not match, or one of them is unusable.
 pub(super) fn check_key(chain: Vec<CertificateDer<'static>>, key_pem: &str) -> Result<(), String> {
     let key = pem::private_key(key_pem).map_err(|fault| fault.to_string())?;
     let certified = CertifiedKey::from_der(chain, key, &default_provider());

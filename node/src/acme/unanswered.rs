@@ -1,4 +1,4 @@
-//! Why an authority would get no answer, found out before it asks: what fails there counts against its limits.
+//! Detects challenges that cannot succeed before the CA is contacted. Failed validations count against its rate limits.
 
 use ballast_model::issuance::Order;
 use ballast_model::{
@@ -7,12 +7,12 @@ use ballast_model::{
 
 use crate::config::AcmeConfig;
 
-/// Where authorities ask by HTTP (RFC 8555 §8.3), and by TLS (RFC 8737 §3).
+/// The ports on which CAs validate http-01 (RFC 8555 §8.3) and tls-alpn-01 (RFC 8737 §3).
 const HTTP_PORT: u16 = 80;
 const TLS_PORT: u16 = 443;
 
-/// Why nobody could show that account's authority whose a name is, in a sentence. `node` is this one, which would run
-/// programs.
+/// Why the account's challenge cannot be completed, if that is known in advance. `node` is the name of this node, which
+/// would run the DNS hooks.
 pub(super) fn reason(
     config: &Config,
     account: &AcmeAccountSpec,
@@ -42,7 +42,7 @@ pub(super) fn reason(
     }
 }
 
-/// What is said where a node lacks a program.
+/// The message for a DNS provider that is missing from a node's `node.toml`.
 pub(super) fn no_hook(hook: &str, node: &str) -> Message {
     message!(
         "acme.dns_provider_missing",
@@ -53,8 +53,8 @@ pub(super) fn no_hook(hook: &str, node: &str) -> Message {
     )
 }
 
-/// What may be the matter where an authority was not satisfied: a port may be forwarded to another one, so that this is
-/// no reason not to ask.
+/// A likely cause of a failed validation. It is only a hint and does not block the order, because the standard port may
+/// be forwarded to another one.
 pub(super) fn hint(config: &Config, order: &Order) -> Option<Message> {
     let listens = |port: u16, speaks: fn(Protocol) -> bool| {
         serves(config, |spec| {

@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 use super::*;
 use crate::config::SyslogTransport;
 
-/// How long anything here may take.
+/// Timeout for every wait in these tests.
 const LIMIT: Duration = Duration::from_secs(30);
 
 async fn store(directory: &TempDir) -> Store {
@@ -53,7 +53,7 @@ async fn make_pool_at(store: &Store, name: &str, at_ms: u64) {
     store.propose(command).await.unwrap();
 }
 
-/// Reads messages until one tells of `pool`; how many there were.
+/// Reads messages until one mentions `pool`. Returns how many were read.
 async fn heard(stream: &mut (impl AsyncRead + Unpin), pool: &str) -> usize {
     for count in 1.. {
         let mut length = 0;
@@ -153,7 +153,7 @@ async fn a_closed_udp_port_is_an_error() {
     let directory = TempDir::new().unwrap();
     let store = store(&directory).await;
     make_pool(&store, "one").await;
-    // Connected to itself, it holds the port and accepts datagrams from nobody else.
+    // A socket connected to itself reserves the port, but refuses datagrams from other senders.
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     socket.connect(address).await.unwrap();

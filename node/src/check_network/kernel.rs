@@ -1,4 +1,4 @@
-//! Whether this machine's kernel can forward packets of virtual servers, and at which devices.
+//! Checks whether this machine's kernel can forward packets for virtual servers, and on which interfaces.
 
 use ballast_l4_kernel::Interfaces;
 use ballast_l4_kernel::preflight::{self, Finding, Grade};
@@ -25,7 +25,7 @@ fn off(server: &str) -> Check {
     )
 }
 
-/// What the kernel can't do is no fault while nobody wants it.
+/// A missing kernel feature is only a warning unless a virtual server needs it.
 pub(super) fn judge(finding: Finding, is_needed: bool) -> Check {
     let Finding { what, grade, found, remedy } = finding;
     let verdict = match grade {

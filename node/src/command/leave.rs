@@ -1,4 +1,4 @@
-//! `ballastd leave`: has the node of this machine leave its cluster for good.
+//! `ballastd leave`: permanently removes this machine's node from its cluster.
 
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use tokio::time::{Instant, interval};
 use crate::account;
 use crate::config::NodeConfig;
 
-/// How long a running node may take to see that it is asked.
+/// How long a running node may take to notice the request.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -60,7 +60,7 @@ fn is_agreed(node: &str, cluster: &str) -> Result<bool> {
     Ok(line.trim() == "yes")
 }
 
-/// Prints each step until the node is out.
+/// Prints each step until the node has left.
 async fn watch(state_dir: &Path, node: &str) -> Result<()> {
     let asked = Instant::now();
     let mut looks = interval(LOOK_INTERVAL);

@@ -1,7 +1,7 @@
-//! The keys of a node's file that say what is run to get certificates by ACME.
+//! The `[acme]` section of `node.toml`: the DNS providers for dns-01 challenges.
 //!
-//! Invariant: the API names a program, and never says which one it is: whoever may change the configuration could run
-//! anything otherwise.
+//! Invariant: the API refers to a program only by name, never by path. Otherwise anyone who may change the
+//! configuration could run arbitrary programs.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,10 +13,10 @@ use hickory_proto::rr::Name;
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use serde::Deserialize;
 
-/// How long a program may take, in seconds.
+/// The valid range of the hook timeout, in seconds.
 const HOOK_TIMEOUT_S: RangeInclusive<u64> = 1..=600;
 
-/// As written.
+/// The section as written in the file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct AcmeSection {
@@ -25,7 +25,7 @@ pub(super) struct AcmeSection {
     dns_hook_timeout_s: u64,
 }
 
-/// A name server that takes dynamic updates (RFC 2136).
+/// A name server that accepts dynamic updates (RFC 2136).
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Rfc2136Server {
@@ -65,7 +65,7 @@ impl From<KeyAlgorithm> for TsigAlgorithm {
 }
 
 impl Rfc2136Server {
-    /// What is invalid, each starting with its key.
+    /// The validation errors, each prefixed with its key.
     fn faults(&self) -> impl Iterator<Item = &'static str> {
         let has_port = self.server.rsplit_once(':').is_some_and(|(host, port)| {
             !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0)
@@ -81,14 +81,14 @@ impl Rfc2136Server {
     }
 }
 
-/// What the node runs to get certificates.
+/// The node's ACME settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AcmeConfig {
-    /// Programs that enter records into DNS, by the names that accounts have for them.
+    /// Programs that create and delete DNS records, keyed by the names that accounts refer to.
     pub dns_hooks: BTreeMap<String, PathBuf>,
-    /// Name servers that take dynamic updates. Their names share one namespace with those of the programs.
+    /// Name servers that accept dynamic updates. Their names share one namespace with those of the programs.
     pub rfc2136: BTreeMap<String, Rfc2136Server>,
-    /// How long each may take.
+    /// Timeout for one hook run or DNS update.
     pub dns_hook_timeout: Duration,
 }
 

@@ -1,10 +1,10 @@
-//! The keys of a node's file that say where the audit trail goes.
+//! The `[audit]` section of `node.toml`: where the audit trail is exported to.
 
 use std::path::PathBuf;
 
 use serde::Deserialize;
 
-/// As written.
+/// The section as written in the file.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct AuditSection {
@@ -14,25 +14,25 @@ pub(super) struct AuditSection {
     syslog_private_key_file: Option<PathBuf>,
 }
 
-/// A receiver of syslog.
+/// A syslog receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SyslogReceiver {
-    /// How it is spoken to.
+    /// The transport protocol.
     pub transport: SyslogTransport,
     /// Its name or address.
     pub host: String,
     /// Its port.
     pub port: u16,
-    /// Whom its certificate is verified against; none: the system's authorities.
+    /// The CA certificates that verify its certificate. `None` uses the system's trust store.
     pub ca_file: Option<PathBuf>,
     /// The files of the client certificate and its key, for mutual TLS.
     pub client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
-/// How syslog is carried.
+/// The transport protocol for syslog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SyslogTransport {
-    /// RFC 6587, messages with their length in front.
+    /// RFC 6587, with octet-counting framing.
     Tcp,
     /// RFC 5425.
     Tls,
@@ -61,7 +61,7 @@ impl AuditSection {
         faults
     }
 
-    /// None where nothing is sent.
+    /// Returns `None` if the export is disabled or the setting is invalid.
     pub(super) fn receiver(&self) -> Option<SyslogReceiver> {
         let (transport, address) = self.syslog.split_once(':')?;
         let transport = match transport {

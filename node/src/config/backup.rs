@@ -1,4 +1,4 @@
-//! The keys of a node's file that say which backups it makes by itself.
+//! The `[backup]` section of `node.toml`: automatic backups.
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -7,12 +7,12 @@ use std::time::Duration;
 use ballast_model::BackupLock;
 use serde::Deserialize;
 
-/// Time between two backups, in hours.
+/// The valid range of the backup interval, in hours.
 const INTERVAL_H: RangeInclusive<u32> = 1..=8_760;
-/// Backups that are kept.
+/// The valid range of the retention count.
 const KEPT_COUNT: RangeInclusive<usize> = 1..=1_000;
 
-/// As written.
+/// The section as written in the file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct BackupSection {
@@ -22,14 +22,14 @@ pub(super) struct BackupSection {
     kept_count: usize,
 }
 
-/// Backups that the node makes by itself.
+/// The settings for automatic backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BackupConfig {
-    /// Who can open them.
+    /// The recipients who can decrypt the backups.
     pub lock: BackupLock,
-    /// Where they are.
+    /// Where the backups are stored.
     pub directory: PathBuf,
-    /// Time between two.
+    /// Interval between scheduled backups.
     pub interval: Duration,
     /// How many of each kind are kept.
     pub kept_count: usize,

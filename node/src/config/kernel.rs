@@ -1,4 +1,4 @@
-//! The keys of a node's file that say where and how the kernel forwards packets of virtual servers.
+//! The `[kernel]` section of `node.toml`: where and how the kernel forwards packets for virtual servers.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use ballast_l4_kernel::{Driver, Interfaces};
 use serde::Deserialize;
 
-/// Stands for the devices that packets take anyway.
+/// Selects the interfaces automatically.
 const AUTO: &str = "auto";
-/// Most devices that can be named.
+/// The maximum number of interfaces that can be listed.
 const INTERFACE_MAX_COUNT: usize = 64;
-/// Longest name of a device, in bytes (netdevice(7)).
+/// The maximum length of an interface name, in bytes (netdevice(7)).
 const INTERFACE_NAME_MAX_BYTES: usize = 15;
-/// Flows that may be remembered.
+/// The valid range of the flow table size.
 const FLOWS: RangeInclusive<u32> = 65_536..=16_777_216;
-/// Memory of the machine for each flow where no number is given. A flow of TCP and one of UDP take 400 bytes together.
+/// By default, the table has one flow per this much machine memory. A TCP and a UDP flow use 400 bytes together.
 const MEMORY_BYTES_PER_FLOW: u64 = 16 * 1024;
 
-/// As written.
+/// The section as written in the file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct KernelSection {
@@ -28,7 +28,7 @@ pub(super) struct KernelSection {
     flow_max_count: u32,
 }
 
-/// How the program runs at a device.
+/// The mode in which the XDP program is attached to an interface.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum DriverChoice {
@@ -38,23 +38,23 @@ enum DriverChoice {
     Generic,
 }
 
-/// Where and how the kernel forwards packets of virtual servers.
+/// Where and how the kernel forwards packets for virtual servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KernelConfig {
-    /// At which devices.
+    /// The interfaces that the XDP program is attached to.
     pub interfaces: Interfaces,
-    /// How the program runs there.
+    /// The XDP attach mode.
     pub driver: Driver,
     /// Whether the XDP program is attached before any virtual server needs it.
     pub attach_at_start: bool,
-    /// Below it the program outlives the process. None: it goes with it.
+    /// Where the XDP program is pinned, so that it outlives the process. With `None`, it is unloaded on exit.
     pub pin_dir: Option<PathBuf>,
-    /// Most flows of TCP, and as many of UDP.
+    /// The maximum number of TCP flows, and separately of UDP flows.
     pub flow_max_count: u32,
 }
 
 impl KernelConfig {
-    /// Workers alone forward.
+    /// Disables kernel forwarding, so that only the workers forward traffic.
     pub(crate) fn off() -> Self {
         Self {
             interfaces: Interfaces::Off,
@@ -128,7 +128,7 @@ impl KernelSection {
     }
 }
 
-/// What dev_valid_name() of the kernel allows.
+/// Whether the kernel's `dev_valid_name()` accepts the name.
 fn is_device_name(name: &str) -> bool {
     let is_allowed = |byte: u8| !byte.is_ascii_whitespace() && byte != b'/' && byte != b':';
     (1..=INTERFACE_NAME_MAX_BYTES).contains(&name.len())
@@ -137,7 +137,7 @@ fn is_device_name(name: &str) -> bool {
         && name.bytes().all(is_allowed)
 }
 
-/// How many flows a machine with that much memory remembers.
+/// The default flow table size for a machine with this much memory.
 pub(super) fn by_memory(bytes: u64) -> u32 {
     let flows = u32::try_from(bytes / MEMORY_BYTES_PER_FLOW).unwrap_or(u32::MAX);
     flows.clamp(*FLOWS.start(), *FLOWS.end())

@@ -1,13 +1,13 @@
-//! The key of a node's file that says how much of the disk measurements may take.
+//! The `[measurements]` section of `node.toml`: the disk space for the metrics history.
 
 use std::ops::RangeInclusive;
 
 use serde::Deserialize;
 
-/// What they may take, in MiB, where they are kept.
+/// The valid range of the size limit, in MiB, unless the history is disabled.
 const MAX_MIB: RangeInclusive<u64> = 16..=1_048_576;
 
-/// As written.
+/// The section as written in the file.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct MeasurementsSection {
@@ -26,7 +26,7 @@ impl MeasurementsSection {
         (!is_fine).then(|| "measurements.max_mib: must be 0, or between 16 and 1048576".to_owned())
     }
 
-    /// None where nothing is to be kept.
+    /// Returns `None` if the metrics history is disabled.
     pub(super) fn max_bytes(self) -> Option<u64> {
         (self.max_mib > 0).then_some(self.max_mib * 1024 * 1024)
     }

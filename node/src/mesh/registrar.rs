@@ -1,6 +1,6 @@
-//! Writes what the sidecars of this node report into the registry, many at a time.
+//! Writes the status that this node's sidecars report to the registry, in batches.
 //!
-//! Invariant: it compares rather than queues, so a write that failed, or was overwritten, is made again.
+//! Invariant: it reconciles state instead of queuing changes, so a write that failed or was overwritten is repeated.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::Mesh;
 use crate::traffic::Traffic;
 
-/// Shortest time between two writes. Each is sent to all sidecars that call the services concerned.
+/// The minimum interval between writes. Each write is pushed to all sidecars that call the affected services.
 const WRITE_INTERVAL: Duration = Duration::from_millis(100);
 /// The pause after a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -15,11 +15,11 @@ fn self_signed() -> CertifiedKey<KeyPair> {
     generate_simple_self_signed([HOST.to_owned()]).unwrap()
 }
 
-/// Gives a request this answer, and tells what it was.
+/// Reads a request, sends `answer` as the response, and returns the request.
 async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, answer: &str) -> String {
     let mut request = vec![0; 4096];
     let length = stream.read(&mut request).await.unwrap();
-    // A client that has read enough hangs up.
+    // The client may close the connection once it has read enough.
     let _gone = stream.write_all(answer.as_bytes()).await;
     let _gone = stream.shutdown().await;
     String::from_utf8_lossy(&request[..length]).into_owned()

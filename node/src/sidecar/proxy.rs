@@ -30,10 +30,10 @@ use super::state_dir::Received;
 use super::{Sidecar, local};
 use crate::traffic::machine;
 
-/// How long the last access records may take to be written.
+/// Timeout for flushing the access log during shutdown.
 const ACCESS_LOG_LIMIT: Duration = Duration::from_secs(2);
 
-/// How far a shutdown has come.
+/// The phase of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
     Serving,
@@ -41,7 +41,7 @@ pub(super) enum Phase {
     Deregistering,
     /// It refuses handshakes, and ends each HTTP connection with its next response.
     Refusing,
-    /// It only finishes what has started.
+    /// It only finishes the calls in flight.
     Closed,
 }
 
@@ -270,7 +270,7 @@ impl Proxy {
         self.access_log.reopen();
     }
 
-    /// Returns how many connections were cut at the end of `limit`.
+    /// Drains the connections. Returns how many were cut after `limit`.
     pub(super) async fn drain(&self, limit: Duration) -> usize {
         self.plane.drain(limit).await
     }

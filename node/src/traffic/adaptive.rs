@@ -21,7 +21,7 @@ impl Traffic {
     }
 }
 
-/// Lets the adaptive pools learn until `stop`. Without any, it does not wake up.
+/// Runs the learners of the adaptive pools until `stop`. The timer is off while there are none.
 pub(crate) async fn learn(mut pools: watch::Receiver<PoolMap>, stop: CancellationToken) {
     let adaptive = |pools: &PoolMap| {
         pools.values().filter(|pool| pool.learns()).cloned().collect::<Vec<Arc<Pool>>>()

@@ -1,4 +1,4 @@
-//! Virtual servers whose packets the kernel forwards: how that is started, and what is told of it.
+//! Starts the kernel data plane, and reports the status of the virtual servers that it forwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use tokio::sync::{broadcast, mpsc};
 use super::Traffic;
 use crate::config::KernelConfig;
 
-/// How long other nodes may take to tell of their flows after a start, before floating addresses come all the same.
+/// How long to wait for other nodes to sync their flows after a start. Then floating addresses are taken anyway.
 pub(super) const FLOWS_LIMIT: Duration = Duration::from_secs(20);
 
-/// Starts the plane; nothing is loaded before a virtual server needs it.
+/// Starts the kernel data plane. By default, the XDP program is not loaded until a virtual server needs it.
 pub(super) fn start(
     config: &KernelConfig,
     identity: &Identity,
@@ -45,7 +45,7 @@ pub(super) fn start(
     (plane, flows)
 }
 
-/// Has the kernel know of each member that came up or went down, until nobody probes them any more.
+/// Notifies the kernel data plane whenever a member goes up or down, until the health checks stop.
 pub(super) fn follow_members(plane: KernelPlane, mut events: broadcast::Receiver<EventBody>) {
     tokio::spawn(async move {
         while !matches!(events.recv().await, Err(broadcast::error::RecvError::Closed)) {
@@ -54,15 +54,15 @@ pub(super) fn follow_members(plane: KernelPlane, mut events: broadcast::Receiver
     });
 }
 
-/// The key of SYN cookies. It changes with the cluster's keys, in the moment in which a new process takes them up: a client
-/// that is just connecting sends its SYN once more.
+/// The SYN cookie key. It changes when a new process starts with rotated cluster keys. A client that is connecting at
+/// that moment has to send its SYN again.
 fn cookie_key(derived: &[u8; 32]) -> [u64; 2] {
     let half = |at: usize| u64::from_be_bytes(std::array::from_fn(|byte| derived[at + byte]));
     [half(0), half(8)]
 }
 
-/// The node whose flows are waited for: one that answers, or has not been asked, and has not told everything. One of an
-/// older version tells of none.
+/// A peer whose flows are still awaited: it is reachable or has not been contacted yet, and has not finished syncing.
+/// Nodes of older versions do not sync flows, and are not awaited.
 pub(super) fn awaited(
     peers: &[PeerCounts],
     has_all_of: impl Fn(u64) -> bool,
@@ -74,7 +74,7 @@ pub(super) fn awaited(
 }
 
 impl Traffic {
-    /// What the kernel forwards; none if no virtual server needs it and no program is loaded.
+    /// The status of kernel forwarding, or `None` if no virtual server needs it and no XDP program is loaded.
     pub(crate) fn kernel_status(&self) -> Option<KernelStatus> {
         let is_used = self.flows.is_used();
         (is_used || self.kernel.is_loaded()).then(|| {
@@ -84,7 +84,7 @@ impl Traffic {
         })
     }
 
-    /// The persistence tables of workers and kernel.
+    /// The persistence tables of the workers and the kernel.
     pub(crate) fn persistence_tables(&self) -> Vec<PersistenceTableStatus> {
         crate::share::tables(&self.plane.pools().borrow(), &self.kernel)
     }
@@ -100,8 +100,8 @@ impl Traffic {
         status.collect()
     }
 
-    /// Adds the virtual servers that the kernel does not serve, nor anybody else here: all of them to `refused`, and why,
-    /// in a sentence, to `errors` for those that were changed since `index`.
+    /// Reports the virtual servers that neither the kernel nor the workers serve. All are added to `refused`. Those
+    /// that changed at or after `index` also get a message in `errors`.
     pub(crate) fn tell_unserved(
         &self,
         snapshot: &Snapshot,
@@ -121,21 +121,21 @@ impl Traffic {
     /// What the kernel would do with a packet. Blocks.
     ///
     /// # Errors
-    /// Why that can't be told.
+    /// Why the verdict cannot be determined.
     pub(crate) fn explain_packet(&self, packet: &FiveTuple) -> Result<PacketVerdict, String> {
         self.kernel.explain(packet)
     }
 
-    /// Copies of some of a virtual server's packets.
+    /// Samples one in `one_of` packets of a virtual server.
     ///
     /// # Errors
-    /// Why there are none.
+    /// Why sampling is unavailable.
     pub(crate) fn sample_packets(
         &self,
         uid: &str,
         one_of: u32,
     ) -> Result<mpsc::Receiver<PacketSample>, String> {
-        // The plane's thread may be busy for a while. The control runtime has several threads.
+        // The plane's thread may be busy for a while. Blocking is safe, because the control runtime is multi-threaded.
         tokio::task::block_in_place(|| self.kernel.sample(uid, one_of))
     }
 }

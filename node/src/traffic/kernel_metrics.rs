@@ -1,4 +1,4 @@
-//! Metrics of what the kernel forwards. They are there without such virtual servers, too, so that alerts can name them.
+//! Metrics for kernel forwarding. They are exported even if it is unused, so that alerts can refer to them.
 
 use ballast_l4_kernel::flows::{FlowExchange, FlowPeerCounts};
 use ballast_model::packets::DropReason;
@@ -9,13 +9,13 @@ use ballast_share::PeerCounts;
 use ballast_telemetry::prometheus::families::{self, FamilyDescription};
 use ballast_telemetry::prometheus::{MEMBER_SERIES_MAX_COUNT, Metrics};
 
-/// Virtual servers and members with series of their own.
+/// The maximum number of virtual servers, and of members, that get their own series.
 const SERIES_MAX_COUNT: usize = MEMBER_SERIES_MAX_COUNT;
 
-/// A metric, and its value of something that is counted.
+/// A metric family, and the function that reads its value.
 type Column<T> = (&'static FamilyDescription, fn(T) -> u64);
 
-/// Writes all of them.
+/// Writes all kernel forwarding metrics.
 pub(super) fn write(
     metrics: &mut Metrics,
     status: &KernelStatus,

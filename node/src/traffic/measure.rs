@@ -1,4 +1,4 @@
-//! What the timeline takes of the counters that are there anyway.
+//! Samples the existing traffic counters for the metrics history.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use ballast_timeline::{Field, Reading, Series, names};
 
 use super::Traffic;
 
-// The place of each value in `field_names`. What pools have of their members comes first.
+// The index of each value in `field_names`. The values that pools aggregate from their members come first.
 const CONNECTIONS: Field = 0;
 const MEMBERS_DOWN: Field = 1;
 const WENT_DOWN: Field = 2;
@@ -29,10 +29,10 @@ const CONNECT: Field = LATENCY + TIME_FIELD_COUNT;
 const QUEUE: Field = CONNECT + TIME_FIELD_COUNT;
 const CACHE: Field = QUEUE + TIME_FIELD_COUNT;
 const FAILURES: Field = CACHE + CacheResult::ALL.len() as Field;
-/// The buckets of a time, and their sum.
+/// The fields of a duration histogram: its buckets and its sum.
 const TIME_FIELD_COUNT: Field = BUCKET_COUNT as Field + 1;
 
-/// The names of all values, by their fields.
+/// The names of all values, indexed by field.
 pub(crate) fn field_names() -> Vec<String> {
     let single = [
         names::CONNECTIONS,
@@ -64,7 +64,7 @@ pub(crate) fn field_names() -> Vec<String> {
 }
 
 impl Traffic {
-    /// Gives `take` how everything stands that is measured.
+    /// Calls `take` with the current reading of each series.
     pub(crate) fn measure(&self, take: &mut dyn FnMut(Reading<'_>)) {
         let mut totals = Totals::default();
         let all = Series::all();
@@ -93,7 +93,7 @@ impl Traffic {
     }
 }
 
-/// Adds what the kernel forwards of a virtual server to what workers do.
+/// Adds a virtual server's kernel-forwarded traffic to the totals of the workers.
 fn add_forwarded(counted: &mut VirtualServerTotals, forwarded: &KernelVirtualServer) {
     counted.connections += forwarded.open_flows;
     counted.connections_total += forwarded.flows;
@@ -101,7 +101,7 @@ fn add_forwarded(counted: &mut VirtualServerTotals, forwarded: &KernelVirtualSer
     counted.sent_bytes_total += forwarded.bytes_out;
 }
 
-/// Measures a pool and its members. `totals` holds nothing that is still wanted.
+/// Samples a pool and its members. `totals` is scratch space.
 fn measure_pool(
     pool: &Pool,
     counters: Option<&PoolCounters>,
@@ -117,7 +117,7 @@ fn measure_pool(
         levels: &[(QUEUED, queued), (MEMBERS, pool.members().len() as u64)],
         totals: &totals.0,
     });
-    // By name, and only where the pool wants them.
+    // Sorted by name, and present only if the pool has per-member metrics.
     let own = counters.map(PoolCounters::members).unwrap_or_default();
     for member in pool.members() {
         let state = &member.state;
@@ -138,18 +138,18 @@ fn measure_pool(
     }
 }
 
-/// Counters that are not at 0, in the order of their fields.
+/// The nonzero counters, in field order.
 #[derive(Default)]
 struct Totals(Vec<(Field, u64)>);
 
 impl Totals {
-    /// Forgets those of another series.
+    /// Clears the counters of the previous series.
     fn begin(&mut self) -> &mut Self {
         self.0.clear();
         self
     }
 
-    /// Adds values of fields that follow one another.
+    /// Adds the values of consecutive fields, starting at `first`.
     fn add(&mut self, first: Field, values: impl IntoIterator<Item = u64>) {
         self.0.extend((first..).zip(values).filter(|(_, value)| *value > 0));
     }
@@ -168,7 +168,7 @@ impl Totals {
         self.add(FAILURES, counted.failures);
     }
 
-    /// Of a pool, or of a member that has counters of its own.
+    /// Adds the counters of a pool, or of a member that has its own.
     fn add_counted(&mut self, counters: Option<&PoolCounters>) {
         let Some(counted) = counters.map(PoolCounters::totals) else { return };
         self.add(RESPONSES, counted.responses.into_iter().chain([counted.unanswered_total]));

@@ -1,4 +1,4 @@
-//! What `packaging/monitoring` gives to Prometheus and Grafana, as Prometheus itself reads it.
+//! Validates the Prometheus alerts and the Grafana dashboard in `packaging/monitoring` with `promtool`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +11,7 @@ fn repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }
 
-/// Has `promtool` read a file; fails with what it says where it is not content.
+/// Runs `promtool` on a rules file, and fails with its output if it reports an error.
 fn promtool(what: &str, file: &Path) {
     let run = Command::new("promtool").args([what, "rules"]).arg(file).output();
     let output = run.expect("promtool runs; the Debian package prometheus has it");
@@ -52,7 +52,7 @@ fn the_dashboard_is_bound_to_no_data_source_and_its_queries_are_understood() {
                 let name = rest.split('"').next().unwrap();
                 assert!(variables.contains(name), "no variable is called {name}: {query}");
             }
-            // JSON's texts are YAML's. No two rules may have the same name.
+            // A JSON string is also valid YAML. Rule names must be unique.
             let number = rules.len();
             rules += &format!("  - record: a:b{number}\n    expr: {}\n", Value::from(query));
         }

@@ -1,17 +1,18 @@
-//! Blocks: some steps of all series, so that one series can be read without the others.
+//! Blocks. A block holds a range of steps for all series, laid out so that one series can be read without the others.
 //!
 //! ```text
 //! file    block │ block │ …                                       all integers are little-endian
 //! block   header │ chunks, one for each series that has values │ index
 //! header  "BTL1" │ start_s u64 │ step_s u32 │ step count u32 │ series count u32 │ bytes of chunks u32
 //!                │ bytes of index u32 │ CRC32C u32
-//! chunk   columns: number of the name, column … │ CRC32C u32
+//! chunk   columns: name index, column … │ CRC32C u32
 //! index   names of columns │ column `known_s` of all series │ series u64, end of its chunk u32 … │ CRC32C u32
 //! ```
-//! A series without a chunk was there, and nothing happened. A chunk has a column `known_s` of its own where the series
-//! was there for a part of the time only.
+//! A series without a chunk existed but was idle. A chunk has its own `known_s` column if the series existed for only
+//! part of the time.
 //!
-//! Invariant: what a checksum does not confirm is not used. It costs its chunk; in an index or a header its block.
+//! Invariant: data with a bad checksum is never used. A corrupt chunk is skipped; a corrupt index or header invalidates
+//! its block.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
@@ -30,18 +31,18 @@ use crate::series::Series;
 
 const MAGIC: [u8; 4] = *b"BTL1";
 const HEADER_BYTES: usize = 36;
-/// A series, and where its chunk ends.
+/// The size of an index entry: a series, and the end offset of its chunk.
 const ENTRY_BYTES: usize = 12;
-/// Most names of columns in a block.
+/// The maximum number of column names in a block.
 const NAME_MAX_COUNT: u64 = 4_096;
-/// Most entries that are read at once where all are gone through.
+/// The maximum number of entries that are read at once when iterating over all of them.
 const ENTRY_MAX_COUNT: usize = 4_096;
-/// What is read at once where the next block is looked for.
+/// The read size when scanning for the next block.
 const WINDOW_BYTES: usize = 64 * 1024;
 
 /// Where blocks are read from.
 pub(crate) trait Source {
-    /// Reads as many bytes as `into` has.
+    /// Fills `into` with the bytes at offset `at`.
     fn fill(&self, at: u64, into: &mut [u8]) -> io::Result<()>;
 }
 
@@ -86,7 +87,7 @@ impl Header {
         grid.is_sound().then_some(header)
     }
 
-    /// That of the block at `at`, if it is one that ends before `end`.
+    /// Reads the header at `at`. Returns `None` unless it is valid and its block fits before `end`.
     fn read(source: &dyn Source, at: u64, end: u64) -> io::Result<Option<Self>> {
         let mut bytes = [0; HEADER_BYTES];
         if end.saturating_sub(at) < HEADER_BYTES as u64 {
@@ -101,30 +102,30 @@ impl Header {
     }
 }
 
-/// What stands before a checksum that is right.
+/// Verifies the trailing checksum, and returns the bytes before it.
 fn checked(bytes: &[u8]) -> Option<&[u8]> {
     let (told, checksum) = bytes.split_last_chunk::<4>()?;
     (crc32c(told).to_le_bytes() == *checksum).then_some(told)
 }
 
-/// What a block holds. The values of a series are read when they are wanted.
+/// The metadata of a block. The values of a series are read on demand.
 #[derive(Clone, Debug)]
 pub(crate) struct Block {
     pub(crate) grid: Grid,
     names: Vec<Arc<str>>,
     known: Vec<u64>,
-    /// Where its chunks begin.
+    /// The file offset of its chunks.
     chunks_at: u64,
-    /// Where its entries begin, and how many there are.
+    /// The file offset of its index entries, and their number.
     entries_at: u64,
     entry_count: usize,
 }
 
-/// Which series a block has, and where their chunks are: all of them, or some that follow one another.
+/// A block's index entries, which map series to chunks: either all of them, or a consecutive range.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Entries {
     bytes: Vec<u8>,
-    /// Where the first chunk begins; each of the others begins where the one before ends.
+    /// The offset of the first chunk. Each further chunk starts where the previous one ends.
     start: u32,
 }
 
@@ -133,7 +134,7 @@ impl Entries {
         self.bytes.len() / ENTRY_BYTES
     }
 
-    /// The series at a place, and where its chunk is.
+    /// The series at an index, and the byte range of its chunk.
     pub(crate) fn get(&self, place: usize) -> Option<(Series, Range<u32>)> {
         let (series, end) = self.entry(place)?;
         let start = match place.checked_sub(1) {
@@ -143,7 +144,7 @@ impl Entries {
         Some((series, start..end))
     }
 
-    /// Where the chunk of a series is.
+    /// The byte range of a series' chunk.
     pub(crate) fn find(&self, series: Series) -> Option<Range<u32>> {
         let (mut from, mut to) = (0, self.count());
         while from < to {
@@ -158,7 +159,7 @@ impl Entries {
         None
     }
 
-    /// Where the last chunk ends.
+    /// The end offset of the last chunk.
     pub(crate) fn end(&self) -> u32 {
         let last = self.count().checked_sub(1).and_then(|last| self.entry(last));
         last.map_or(self.start, |(_, end)| end)
@@ -177,7 +178,7 @@ impl Entries {
 }
 
 impl Block {
-    /// The block at `at`, its entries, and where it ends; none where there is none that can be used.
+    /// Reads the block at `at`. Returns it with its entries and end offset, or `None` if it is invalid.
     fn read(source: &dyn Source, at: u64, end: u64) -> io::Result<Option<(Self, Entries, u64)>> {
         let Some(header) = Header::read(source, at, end)? else { return Ok(None) };
         let next = at + header.block_bytes();
@@ -211,13 +212,13 @@ impl Block {
         is_sound.then_some((block, entries))
     }
 
-    /// For how long was measured at each step.
+    /// The sampled time in each step (`known_s`).
     pub(crate) fn known(&self) -> Columns {
         let values = BTreeMap::from([(Arc::clone(&KNOWN), self.known.clone())]);
         Columns { grid: self.grid, values }
     }
 
-    /// Some entries from that place on, of which the first chunk begins at `start`; none at the end.
+    /// Reads a batch of entries from index `place`, whose chunk starts at `start`. Empty after the last entry.
     pub(crate) fn entries_from(
         &self,
         source: &dyn Source,
@@ -230,10 +231,10 @@ impl Block {
         Ok(Entries { bytes, start })
     }
 
-    /// What a chunk says of its series.
+    /// Reads the columns of a series from its chunk.
     ///
     /// # Errors
-    /// How many bytes can't be used.
+    /// The size of the chunk in bytes, if it is corrupt or unreadable.
     pub(crate) fn columns(&self, source: &dyn Source, chunk: Range<u32>) -> Result<Columns, u64> {
         let mut columns = self.known();
         let length = chunk.end.saturating_sub(chunk.start);
@@ -258,7 +259,7 @@ impl Block {
     }
 }
 
-/// Goes over the blocks before `end`, with the entries of each. Returns how many bytes are none.
+/// Visits each block before `end` with its entries. Returns how many bytes belong to no valid block.
 pub(crate) fn each_block(
     source: &dyn Source,
     end: u64,
@@ -282,12 +283,12 @@ pub(crate) fn each_block(
     Ok(lost_bytes)
 }
 
-/// Whether there is one block and nothing else before `end`. Its content is not looked at.
+/// Whether the data before `end` is exactly one block. Only the header is checked.
 pub(crate) fn is_one_block(source: &dyn Source, end: u64) -> io::Result<bool> {
     Ok(Header::read(source, 0, end)?.is_some_and(|header| header.block_bytes() == end))
 }
 
-/// Where a block may begin again; `end` where none does.
+/// The offset of the next magic number, where a block may start. Returns `end` if there is none.
 fn next_magic(source: &dyn Source, mut from: u64, end: u64) -> io::Result<u64> {
     let mut window = vec![0; WINDOW_BYTES];
     while end.saturating_sub(from) >= MAGIC.len() as u64 {
@@ -297,13 +298,13 @@ fn next_magic(source: &dyn Source, mut from: u64, end: u64) -> io::Result<u64> {
         if let Some(place) = seen.windows(MAGIC.len()).position(|bytes| *bytes == MAGIC) {
             return Ok(from + place as u64);
         }
-        // It may stand across the end of the window.
+        // Overlap the windows, because the magic number may straddle two of them.
         from += (length - (MAGIC.len() - 1)) as u64;
     }
     Ok(end)
 }
 
-/// Writes one block from its beginning on. Memory is taken by its index alone.
+/// Writes one block sequentially. Only its index is kept in memory.
 pub(crate) struct BlockWriter<W> {
     out: W,
     grid: Grid,
@@ -316,7 +317,7 @@ pub(crate) struct BlockWriter<W> {
 }
 
 impl<W: Write + Seek> BlockWriter<W> {
-    /// `known` says for how long was measured.
+    /// `known` holds the sampled time in each step.
     pub(crate) fn new(mut out: W, grid: Grid, known: &Columns) -> io::Result<Self> {
         out.write_all(&[0; HEADER_BYTES])?;
         let known =
@@ -333,7 +334,7 @@ impl<W: Write + Seek> BlockWriter<W> {
         })
     }
 
-    /// Adds a series. They come in their order.
+    /// Adds a series. Series must be added in ascending order.
     pub(crate) fn put(&mut self, series: Series, columns: &Columns) -> io::Result<()> {
         let mut chunk = Vec::new();
         for (name, values) in &columns.values {
@@ -370,7 +371,7 @@ impl<W: Write + Seek> BlockWriter<W> {
         number
     }
 
-    /// Writes what stands at its end and its beginning.
+    /// Appends the index, and fills in the header.
     pub(crate) fn finish(mut self) -> io::Result<W> {
         let mut index = Vec::new();
         put_number(self.names.len() as u64, &mut index);

@@ -1,14 +1,14 @@
-//! Columns in few bytes: what changes little from step to step takes one byte a step, what does not change takes one
-//! for all.
+//! Delta and run-length encoding for columns. A small change between steps takes one byte, and a run of equal values
+//! takes one token.
 //!
 //! ```text
-//! number   7 bits a byte, the lowest first; the highest bit says that another byte follows (LEB128)
-//! column   tokens:  n × 2      the next n steps are as the one before
-//!                   z × 2 + 1  the next step differs by z, folded: 0, -1, 1, -2, 2 …
+//! number   7 bits per byte, least significant first; the high bit is set if another byte follows (LEB128)
+//! column   tokens:  n × 2      the next n steps repeat the previous value
+//!                   z × 2 + 1  the next step differs by z, in zigzag encoding: 0, -1, 1, -2, 2 …
 //! ```
-//! Before the first step stands 0.
+//! The value before the first step is 0.
 
-/// Greatest value; what is more is written as this.
+/// The largest value that can be encoded. Larger values are clamped to it.
 pub(crate) const VALUE_MAX: u64 = (1 << 60) - 1;
 
 pub(crate) fn put_number(mut number: u64, into: &mut Vec<u8>) {
@@ -19,7 +19,7 @@ pub(crate) fn put_number(mut number: u64, into: &mut Vec<u8>) {
     into.push(number as u8);
 }
 
-/// The number that `from` begins with, which is taken away from it.
+/// Decodes a number from the start of `from`, and advances past it.
 pub(crate) fn take_number(from: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..u64::BITS).step_by(7) {
@@ -56,7 +56,7 @@ fn put_unchanged(count: u64, into: &mut Vec<u8>) {
     }
 }
 
-/// The column of `count` steps that `from` begins with, which is taken away from it.
+/// Decodes a column of `count` steps from the start of `from`, and advances past it.
 pub(crate) fn take_column(from: &mut &[u8], count: usize) -> Option<Vec<u64>> {
     let mut values = Vec::with_capacity(count);
     let mut value = 0_u64;
@@ -77,7 +77,7 @@ pub(crate) fn take_column(from: &mut &[u8], count: usize) -> Option<Vec<u64>> {
     Some(values)
 }
 
-/// The first bytes of `from`, which are taken away from it.
+/// Returns the first `N` bytes of `from`, and advances past them.
 pub(crate) fn take_bytes<const N: usize>(from: &mut &[u8]) -> Option<[u8; N]> {
     let (first, rest) = from.split_first_chunk()?;
     *from = rest;

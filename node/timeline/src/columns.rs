@@ -1,4 +1,4 @@
-//! Steps in time, and the values of a series at each of them.
+//! Time steps, and the values of a series at each step.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -7,25 +7,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::names;
 
-/// Most steps of a block or an answer.
+/// The maximum number of steps in a block or a query result.
 pub const STEP_MAX_COUNT: u32 = 4_096;
 
 /// The name of the column that every series has.
 pub(crate) static KNOWN: LazyLock<Arc<str>> = LazyLock::new(|| Arc::from(names::KNOWN_S));
 
-/// Steps of equal length, one after the other.
+/// Consecutive time steps of equal length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grid {
-    /// When the first one begins, in s since the Unix epoch.
+    /// The start of the first step, in s since the Unix epoch.
     pub start_s: u64,
-    /// How long each is, in s.
+    /// The length of a step, in s.
     pub step_s: u32,
-    /// How many there are.
+    /// The number of steps.
     pub count: u32,
 }
 
 impl Grid {
-    /// The steps that hold all moments from `since_s` to `until_s`. They begin at multiples of their length.
+    /// The steps that cover `since_s` to `until_s`, aligned to multiples of the step length.
     pub fn covering(since_s: u64, until_s: u64, step_s: u32) -> Self {
         let step_s = step_s.max(1);
         let length_s = u64::from(step_s);
@@ -34,50 +34,50 @@ impl Grid {
         Self { start_s, step_s, count: u32::try_from(count).unwrap_or(u32::MAX) }
     }
 
-    /// When the last one ends, in s since the Unix epoch.
+    /// The end of the last step, in s since the Unix epoch.
     pub fn end_s(&self) -> u64 {
         self.start_s.saturating_add(u64::from(self.step_s) * u64::from(self.count))
     }
 
-    /// When each begins, in s since the Unix epoch.
+    /// The start of each step, in s since the Unix epoch.
     pub fn starts(&self) -> impl Iterator<Item = u64> + use<> {
         let Self { start_s, step_s, count } = *self;
         (0..u64::from(count)).map(move |place| start_s.saturating_add(place * u64::from(step_s)))
     }
 
-    /// The step in which a moment lies, counted from 0.
+    /// The zero-based index of the step that contains `at_s`.
     pub fn place(&self, at_s: u64) -> Option<usize> {
         let place = at_s.checked_sub(self.start_s)?.checked_div(u64::from(self.step_s))?;
         (place < u64::from(self.count)).then_some(place as usize)
     }
 
-    /// Whether it is one that files and answers may have.
+    /// Whether the grid is valid for files and query results.
     pub(crate) fn is_sound(&self) -> bool {
         self.step_s > 0 && self.count <= STEP_MAX_COUNT
     }
 }
 
-/// The values of a series. All are such that they add up, over time, and over whoever measured them.
+/// The values of a series. All are additive, both over time and across the nodes and processes that sampled them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Columns {
     /// The steps.
     pub grid: Grid,
-    /// By name, a value for each step. What is not there is 0 throughout.
+    /// One value per step, by column name. A missing column is all zeros.
     pub values: BTreeMap<Arc<str>, Vec<u64>>,
 }
 
 impl Columns {
-    /// Nothing yet.
+    /// Creates an empty set of columns.
     pub fn new(grid: Grid) -> Self {
         Self { grid, values: BTreeMap::new() }
     }
 
-    /// Adds the values of `other` that lie in these steps. Its steps must not be longer.
+    /// Adds the values of `other` that fall within this grid. The steps of `other` must not be longer than ours.
     pub fn add(&mut self, other: &Self) {
         self.add_some(other, |_| true);
     }
 
-    /// As [`Columns::add`], but only those whose name is wanted.
+    /// Like [`Columns::add`], but only for the columns whose names satisfy `is_wanted`.
     pub fn add_some(&mut self, other: &Self, is_wanted: impl Fn(&str) -> bool) {
         let Self { grid, values } = self;
         for (name, theirs) in &other.values {
@@ -101,12 +101,12 @@ impl Columns {
         }
     }
 
-    /// A column, if it is not 0 throughout.
+    /// The column with this name. A missing column is all zeros.
     pub fn get(&self, name: &str) -> Option<&[u64]> {
         self.values.get(name).map(Vec::as_slice)
     }
 
-    /// The columns whose names begin so, with the rest of their names.
+    /// The columns whose names start with `prefix`, with the prefix removed.
     pub fn starting_with<'a>(
         &'a self,
         prefix: &'a str,
@@ -115,13 +115,13 @@ impl Columns {
         columns.filter_map(move |(name, values)| Some((name.strip_prefix(prefix)?, &**values)))
     }
 
-    /// Forgets what is 0 throughout.
+    /// Removes the columns that are all zeros.
     pub(crate) fn tidy(&mut self) {
         self.values.retain(|_, values| values.iter().any(|value| *value > 0));
     }
 }
 
-/// The column of that name; a new one the first time.
+/// The column with this name, created on first use.
 fn column<'a>(
     values: &'a mut BTreeMap<Arc<str>, Vec<u64>>,
     grid: Grid,

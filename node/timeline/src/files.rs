@@ -1,7 +1,7 @@
-//! Files of one length of step, each for a span of time: `START.blocks`, where START is in s since the Unix epoch.
+//! The files of one resolution. Each covers a time span and is named `START.blocks`, with START in Unix seconds.
 //!
-//! Invariant: the newest are kept, by their number and their size. None is deleted for its age: the clock may be wrong
-//! for a while.
+//! Invariant: retention keeps the newest files, up to a count and a total size. It never deletes by age, because the
+//! clock may be temporarily wrong.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -14,22 +14,22 @@ use crate::columns::Grid;
 
 const SUFFIX: &str = ".blocks";
 const UNFINISHED_SUFFIX: &str = ".new";
-/// Nothing is written where the disk has less room than this left, in bytes: the store needs it.
+/// Nothing is written if the disk has less free space than this, in bytes. The Raft store needs it.
 const FREE_MIN_BYTES: u64 = 64 * 1024 * 1024;
 
-/// See the module.
+/// The directory of files for one resolution, and its retention limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Files {
     pub(crate) folder: PathBuf,
     /// Length of a step.
     pub(crate) step_s: u32,
-    /// What a file holds.
+    /// The time span that one file covers.
     pub(crate) span_s: u64,
     pub(crate) kept_count: usize,
     pub(crate) max_bytes: u64,
 }
 
-/// A file as it was when it was opened: what is appended later is not looked at, and what replaces it neither.
+/// A snapshot of a file at the time it was opened. Later appends and replacements are not visible.
 #[derive(Clone, Debug)]
 pub(crate) struct Opened {
     pub(crate) start_s: u64,
@@ -42,7 +42,7 @@ impl Files {
         self.folder.join(format!("{start_s}{SUFFIX}"))
     }
 
-    /// Where a file is written that is to stand under [`Files::path`] once it is whole.
+    /// The temporary path for a file that is renamed to [`Files::path`] once it is complete.
     pub(crate) fn unfinished_path(&self, start_s: u64) -> PathBuf {
         self.folder.join(format!("{start_s}{UNFINISHED_SUFFIX}"))
     }
@@ -52,12 +52,12 @@ impl Files {
         Grid::covering(start_s, start_s.saturating_add(self.span_s), self.step_s)
     }
 
-    /// When the file begins that has a moment.
+    /// The start of the file that covers `at_s`.
     pub(crate) fn start_of(&self, at_s: u64) -> u64 {
         at_s - at_s % self.span_s
     }
 
-    /// When each file begins, the oldest first.
+    /// The start time of each file, oldest first.
     pub(crate) fn starts(&self) -> io::Result<Vec<u64>> {
         starts(&self.folder, SUFFIX)
     }
@@ -73,7 +73,7 @@ impl Files {
         }
     }
 
-    /// Those that have some of these steps, the oldest first.
+    /// Opens the files that overlap `grid`, oldest first.
     pub(crate) fn open_within(&self, grid: &Grid) -> io::Result<Vec<Opened>> {
         let starts = self.starts()?.into_iter();
         let wanted = starts.filter(|start_s| {
@@ -82,7 +82,7 @@ impl Files {
         wanted.filter_map(|start_s| self.open(start_s).transpose()).collect()
     }
 
-    /// Whether a file is one block, as it is once its span is over and it was written anew.
+    /// Whether a file consists of one block, as it does after its span has ended and it has been compacted.
     pub(crate) fn is_merged(&self, start_s: u64) -> io::Result<bool> {
         match self.open(start_s)? {
             Some(Opened { file, bytes, .. }) => is_one_block(&*file, bytes),
@@ -90,7 +90,7 @@ impl Files {
         }
     }
 
-    /// Adds a block to the file that begins then. Another process may do so at the same time.
+    /// Appends a block to the file that starts at `start_s`. Another process may append concurrently.
     pub(crate) fn append(&self, start_s: u64, block: &[u8]) -> io::Result<()> {
         let mut file = open_to_append(&self.path(start_s))?;
         let bytes = file.metadata()?.len().saturating_add(block.len() as u64);
@@ -98,15 +98,15 @@ impl Files {
             return Err(io::Error::other("the metrics history file would exceed its size limit"));
         }
         check_room(&self.folder)?;
-        // In one call, so that blocks of two processes stay apart.
+        // Use a single write, so that the blocks of two processes are not interleaved.
         file.write_all(block)
     }
 
-    /// Deletes the oldest files, where there are too many or they take too much, and what was left unfinished.
+    /// Deletes the oldest files beyond the count and size limits, and any unfinished files.
     pub(crate) fn trim(&self, now_s: u64) -> io::Result<()> {
         let starts = self.starts()?;
-        // Where some lie ahead, the clock is or was wrong. They are counted apart, so that neither side displaces the
-        // other.
+        // Files in the future mean that the clock is or was wrong. They are counted separately, so that neither group
+        // evicts the other.
         let (past, ahead) = starts.split_at(starts.partition_point(|start_s| *start_s <= now_s));
         let newest_first = |starts: &[u64]| starts.iter().rev().copied().enumerate().collect();
         let (past, ahead): (Vec<_>, Vec<_>) = (newest_first(past), newest_first(ahead));
@@ -130,17 +130,17 @@ impl Files {
     }
 }
 
-/// Makes a folder that the node alone reads, where it is missing.
+/// Creates a directory that only the node can read, unless it exists.
 pub(crate) fn make_folder(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Opens a file to write at its end, and makes it where it is missing.
+/// Opens a file for appending, and creates it if necessary.
 pub(crate) fn open_to_append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
-/// When each file of a folder begins that is called `START` and `suffix`, the oldest first.
+/// The start times of the files in `folder` that are named `START` plus `suffix`, oldest first.
 pub(crate) fn starts(folder: &Path, suffix: &str) -> io::Result<Vec<u64>> {
     let mut starts = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -152,7 +152,7 @@ pub(crate) fn starts(folder: &Path, suffix: &str) -> io::Result<Vec<u64>> {
     Ok(starts)
 }
 
-/// Fails where the disk is nearly full.
+/// Fails if the disk is nearly full.
 pub(crate) fn check_room(folder: &Path) -> io::Result<()> {
     let room = rustix::fs::statvfs(folder)?;
     if room.f_bavail.saturating_mul(room.f_frsize) < FREE_MIN_BYTES {

@@ -1,6 +1,6 @@
-//! How long things took, from the buckets in which they were counted.
+//! Computes duration statistics from histogram buckets.
 //!
-//! Buckets add up and quantiles don't: this is why files hold the former, and the latter are worked out last.
+//! Buckets are additive and quantiles are not, so files store buckets and quantiles are computed at query time.
 
 use crate::columns::Columns;
 use crate::names::{ABOVE, SUM};
@@ -8,22 +8,22 @@ use crate::names::{ABOVE, SUM};
 /// The buckets of a series.
 #[derive(Clone, Debug)]
 pub struct Histogram<'a> {
-    /// The shortest first.
+    /// In ascending order.
     buckets: Vec<Bucket<'a>>,
     sum_us: Option<&'a [u64]>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Bucket<'a> {
-    /// What it counts took longer.
+    /// The exclusive lower bound.
     above_us: u64,
-    /// And no longer; none for the last.
+    /// The inclusive upper bound, or `None` for the overflow bucket.
     up_to_us: Option<u64>,
     counts: &'a [u64],
 }
 
 impl<'a> Histogram<'a> {
-    /// That of times whose name begins so, such as [`LATENCY`](crate::names::LATENCY).
+    /// The histogram whose column names start with `name`, such as [`LATENCY`](crate::names::LATENCY).
     pub fn of(columns: &'a Columns, name: &'a str) -> Self {
         let bucket = |(bound, counts): (&str, &'a [u64])| {
             Some(match bound.strip_prefix(ABOVE) {
@@ -40,19 +40,19 @@ impl<'a> Histogram<'a> {
         Self { buckets, sum_us: sums.next().map(|(_, sums)| sums) }
     }
 
-    /// How many there are at a step.
+    /// The number of observations in a step.
     pub fn count(&self, place: usize) -> u64 {
         self.buckets.iter().map(|bucket| bucket.count(place)).fold(0, u64::saturating_add)
     }
 
-    /// What each took at a step, in µs; none where there was none.
+    /// The mean in a step, in µs, or `None` if there are no observations.
     pub fn mean_us(&self, place: usize) -> Option<u64> {
         let sum_us = self.sum_us.and_then(|sums| sums.get(place)).copied().unwrap_or_default();
         sum_us.checked_div(self.count(place))
     }
 
-    /// What this part of them took no longer than at a step, in µs: an estimate within its bucket, whose ends are a
-    /// factor of 2 apart. None where there was none; above all bounds the greatest one.
+    /// The `part` quantile in a step, in µs, or `None` if there are no observations. It is interpolated within its
+    /// bucket, whose bounds differ by a factor of 2. In the overflow bucket, it is the largest bound.
     pub fn quantile_us(&self, place: usize, part: f64) -> Option<u64> {
         let rank = self.count(place) as f64 * part;
         let mut before = 0.0;
@@ -73,8 +73,7 @@ impl Bucket<'_> {
         self.counts.get(place).copied().unwrap_or_default()
     }
 
-    /// The time that this part of what it counts took no longer than, if they are spread as times are: evenly over
-    /// their logarithm.
+    /// The `part` quantile within this bucket, assuming a log-uniform distribution, which is typical of durations.
     fn at(&self, part: f64) -> u64 {
         match self.up_to_us {
             Some(up_to_us) => (up_to_us as f64 * (part - 1.0).exp2()).round() as u64,

@@ -1,8 +1,8 @@
-//! Keeps the files small and few: what an hour was written in becomes one block, and with longer steps a block of its
-//! day; so does a day. The oldest files go.
+//! Compaction and retention. The blocks of a finished hour are merged into one, which is also downsampled and appended
+//! to its day's file. The blocks of a finished day are merged too, and the oldest files are deleted.
 //!
-//! Invariant: a process that is killed in between loses nothing and counts nothing twice: what replaces a file is whole
-//! before it does, and an hour joins its day once.
+//! Invariant: a crash loses nothing and counts nothing twice. A replacement file is complete before it is renamed into
+//! place, and an hour is appended to its day only once.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -21,11 +21,11 @@ use crate::series::Series;
 /// How long after its end a span may still be written to, in s.
 const GRACE_S: u64 = 120;
 
-/// See the module. Of all processes of a node one at a time has it.
+/// Compacts and deletes files. Only one process of a node may use it at a time.
 #[derive(Debug)]
 pub struct Keeper {
     timeline: Arc<Timeline>,
-    /// Hours that their days are known to have.
+    /// The hours that are known to be included in their day's file.
     joined: BTreeSet<u64>,
 }
 
@@ -34,10 +34,10 @@ impl Keeper {
         Self { timeline, joined: BTreeSet::new() }
     }
 
-    /// What is to be merged next, if anything is.
+    /// Starts the next merge that is due, if any.
     ///
     /// # Errors
-    /// Files can't be read or made.
+    /// Files cannot be read or created.
     pub fn next_merge(&mut self, now_s: u64) -> io::Result<Option<Merge>> {
         let Timeline { hours, days, .. } = &*self.timeline;
         let is_over =
@@ -69,10 +69,10 @@ impl Keeper {
         Ok(None)
     }
 
-    /// Deletes what is too old or too much, and what a [`Merge`] has left unfinished: not while one is under way.
+    /// Applies the retention limits, and deletes unfinished files. Do not call it while a [`Merge`] is in progress.
     ///
     /// # Errors
-    /// Files can't be deleted.
+    /// Files cannot be deleted.
     pub fn trim(&self, now_s: u64) -> io::Result<()> {
         self.timeline.hours.trim(now_s)?;
         self.timeline.days.trim(now_s)?;
@@ -80,7 +80,7 @@ impl Keeper {
     }
 }
 
-/// Whether a file has a block with the step of that moment.
+/// Whether a file has a block that covers `at_s`.
 fn has_steps_at(files: &Files, start_s: u64, at_s: u64) -> io::Result<bool> {
     let Some(Opened { file, bytes, .. }) = files.open(start_s)? else { return Ok(false) };
     let mut is_there = false;
@@ -88,39 +88,39 @@ fn has_steps_at(files: &Files, start_s: u64, at_s: u64) -> io::Result<bool> {
     Ok(is_there)
 }
 
-/// Blocks on their way to be one. Goes on in pieces, so that nobody waits long for the processor, and in little memory,
-/// however many series there are.
+/// A merge of several blocks into one. It runs in batches, so that it never occupies the CPU for long, and streams the
+/// series to use little memory.
 pub struct Merge {
     file: Arc<File>,
     start_s: u64,
     parts: Vec<Part>,
     grid: Grid,
-    /// None once it is done.
+    /// `None` once the merge is complete.
     writer: Option<BlockWriter<BufWriter<File>>>,
     unfinished: PathBuf,
     end: End,
     lost_bytes: u64,
 }
 
-/// A block of which the series are taken one after the other.
+/// A cursor over the series of one input block.
 struct Part {
     block: Block,
-    /// Some of its entries, how many came before them, and the place of the next among them.
+    /// The current batch of entries, the number of entries before it, and the index of the next entry within it.
     entries: Entries,
     passed_count: usize,
     place: usize,
 }
 
-/// What becomes of the new block.
+/// The destination of the merged block.
 enum End {
-    /// It replaces the file that it was made of, unless that has grown meanwhile.
+    /// It replaces its source file, unless that has grown in the meantime.
     Replaces { path: PathBuf, bytes: u64 },
-    /// It joins others.
+    /// It is appended to another file.
     Joins { path: PathBuf },
 }
 
 impl Part {
-    /// The series that comes next, and where its values are; none at the end.
+    /// The next series and the byte range of its chunk, or `None` at the end.
     fn peek(&mut self, file: &File) -> io::Result<Option<(Series, Range<u32>)>> {
         if self.place == self.entries.count() {
             self.passed_count += self.place;
@@ -164,10 +164,10 @@ impl Merge {
         })
     }
 
-    /// Goes on with that many series. Returns whether it is done.
+    /// Merges up to `series_count` more series. Returns whether the merge is complete.
     ///
     /// # Errors
-    /// Files can't be read or written. It can't go on then; what was there before still is.
+    /// Files cannot be read or written. The merge cannot continue, but the existing data is intact.
     pub fn go_on(&mut self, series_count: usize) -> io::Result<bool> {
         for _ in 0..series_count {
             let mut next: Option<Series> = None;
@@ -181,7 +181,7 @@ impl Merge {
                 return Ok(true);
             };
             let sum = self.sum_of(series)?;
-            // Where all of it is damaged, nothing is known; an empty column would say that nothing happened.
+            // Omit a series whose chunks are all corrupt. An entry without values would mean idle instead of unknown.
             if let Some(writer) = self.writer.as_mut().filter(|_| !sum.values.is_empty()) {
                 writer.put(series, &sum)?;
             }
@@ -189,7 +189,7 @@ impl Merge {
         Ok(false)
     }
 
-    /// What all parts have of the series that comes next.
+    /// Sums the values of `series` over all input blocks, and advances past it.
     fn sum_of(&mut self, series: Series) -> io::Result<Columns> {
         let mut sum = Columns::new(self.grid);
         for part in &mut self.parts {
@@ -204,13 +204,13 @@ impl Merge {
         Ok(sum)
     }
 
-    /// Puts the new block where it belongs.
+    /// Writes the merged block to its destination.
     fn finish(&mut self) -> io::Result<()> {
         let Some(writer) = self.writer.take() else { return Ok(()) };
         writer.finish()?.into_inner()?.sync_all()?;
         match &self.end {
             End::Replaces { path, bytes } => {
-                // Otherwise the next merge takes in what came.
+                // If the file has grown, the next merge includes the new blocks.
                 if fs::metadata(path)?.len() == *bytes {
                     fs::rename(&self.unfinished, path)?;
                 }
@@ -225,12 +225,12 @@ impl Merge {
         }
     }
 
-    /// When the span begins that is merged, in s since the Unix epoch.
+    /// The start of the span that is being merged, in s since the Unix epoch.
     pub fn start_s(&self) -> u64 {
         self.start_s
     }
 
-    /// How many bytes were damaged and are lost.
+    /// The number of corrupt bytes that were discarded.
     pub fn lost_bytes(&self) -> u64 {
         self.lost_bytes
     }

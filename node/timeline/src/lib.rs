@@ -1,16 +1,16 @@
-//! What a node has measured, over time: every 10 s for a day, every 5 min for a month.
+//! A node's metrics history: a day at a resolution of 10 s, and a month at 5 min.
 //!
 //! ```text
-//!  readings ─ 10 s ─► recorder ─ 50 s ─► 10s/HOUR ─ once over ─► 5m/DAY       files of blocks
+//!  readings ─ 10 s ─► recorder ─ 50 s ─► 10s/HOUR ─ compacted ─► 5m/DAY       files of blocks
 //!                         │                 │                      │
-//!                         └─────────────────┴──────────────────────┴─────────► columns ─► answer
+//!                         └─────────────────┴──────────────────────┴─────────► columns ─► result
 //! ```
-//! Blocks add up, whoever wrote them and in whatever order. So a process appends what it has, also while one that it
-//! took over from still does; and many blocks become one, with longer steps if wanted, by adding. For that, nothing is
-//! kept that does not add up: buckets of times instead of quantiles, and connections multiplied by the time for which
-//! they were open. For how long was measured is a value like others, by which a gap differs from silence.
+//! Blocks are additive, whichever process wrote them and in whatever order. A process can therefore append while its
+//! predecessor still does, and merging and downsampling are just sums. For this, only additive values are stored:
+//! histogram buckets instead of quantiles, and connection counts multiplied by their duration. The sampled time is
+//! stored like any other value, and distinguishes a gap in the data from an idle period.
 //!
-//! Invariant: time comes in as an argument, and a damaged file costs what it has damaged.
+//! Invariant: the current time is always an argument, and corruption in a file loses only the affected data.
 
 #![forbid(unsafe_code)]
 
@@ -45,19 +45,19 @@ use marks::{MARKS_MAX_BYTES, Marks};
 use recorder::Recorder;
 
 const HOUR_S: u64 = 60 * 60;
-/// Step of what is kept for a month, in s.
+/// The step length of the data that is kept for a month, in s.
 pub const LONG_STEP_S: u32 = 5 * 60;
-/// Hours and days that are kept: one more than was promised, because the newest is not over.
+/// The numbers of hours and days that are kept: one more than documented, because the newest is incomplete.
 const HOURS_KEPT_COUNT: usize = 25;
 const DAYS_KEPT_COUNT: usize = 31;
-/// Least room that it can be given, in bytes.
+/// The minimum disk budget, in bytes.
 pub const ROOM_MIN_BYTES: u64 = 2 * MARKS_MAX_BYTES;
-/// Samples after which they are written: a process that is killed loses less than a minute.
+/// Samples are written in blocks of this many, so a crash loses less than a minute.
 const SAMPLES_PER_BLOCK: usize = 5;
-/// Most pools whose health is told with a virtual server.
+/// The maximum number of pools whose health is included in a virtual server's result.
 const HEALTH_MAX_COUNT: usize = 32;
 
-/// See the module. All that it does may wait for the disk.
+/// A node's metrics history. Any method may block on disk I/O.
 #[derive(Debug)]
 pub struct Timeline {
     pub(crate) hours: Files,
@@ -66,44 +66,44 @@ pub struct Timeline {
     recorder: Mutex<Recorder>,
 }
 
-/// What is to be read.
+/// A query for the metrics history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ask {
-    /// Of what.
+    /// The subject whose series is read.
     pub of: Subject,
-    /// Pools of which the members' health is to be told, too, as if it were that of the subject.
+    /// Pools whose member health columns are added to the result, as if they belonged to the subject.
     #[serde(default)]
     pub health_of: Vec<String>,
-    /// When. Steps are multiples of [`SAMPLE_INTERVAL_S`]; what is kept with [`LONG_STEP_S`] is seen by multiples of
-    /// that.
+    /// The time range. The step must be a multiple of [`SAMPLE_INTERVAL_S`]. Downsampled data is included only if it is
+    /// also a multiple of [`LONG_STEP_S`].
     pub grid: Grid,
 }
 
-/// What was measured.
+/// The result of a query.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Measured {
     /// The values.
     pub columns: Columns,
-    /// What happened meanwhile, of whatever.
+    /// The chart markers in the time range, for all subjects.
     #[serde(default)]
     pub marks: Vec<Mark>,
-    /// How much was damaged and is not in the values, in bytes.
+    /// The number of corrupt bytes that are missing from the values.
     #[serde(default)]
     pub lost_bytes: u64,
 }
 
-/// A series that is read, and which of its values.
+/// A series to read, and whether only its health columns are needed.
 struct Wanted {
     series: Series,
     is_health_alone: bool,
 }
 
 impl Timeline {
-    /// Uses `folder`, making it where it is missing, and up to `max_bytes` of the disk. `names` are those of values, by
-    /// the fields of readings.
+    /// Opens the history in `folder`, which is created if necessary, and limits it to `max_bytes` of disk space.
+    /// `names` holds the column name for each [`Field`].
     ///
     /// # Errors
-    /// The folder can't be made.
+    /// The directory cannot be created.
     pub fn open(folder: &Path, max_bytes: u64, names: &[String]) -> io::Result<Self> {
         let max_bytes = max_bytes.saturating_sub(MARKS_MAX_BYTES) / 2;
         let timeline = Self {
@@ -130,11 +130,11 @@ impl Timeline {
         Ok(timeline)
     }
 
-    /// Takes in what was counted until `at_ms`, for the first time after `took`: `read` is called once, and gives a
-    /// reading of each series. Writes it when enough has come.
+    /// Records a sample that covers the duration `took` up to `at_ms`. `read` is called once, and supplies a reading
+    /// for each series. Writes a block once enough samples are pending.
     ///
     /// # Errors
-    /// It can't be written. It is kept for a while, and written with what comes next.
+    /// The block cannot be written. Its samples are kept for a while, and written with the next ones.
     pub fn record(
         &self,
         at_ms: u64,
@@ -149,21 +149,21 @@ impl Timeline {
         Ok(())
     }
 
-    /// Notes that something happened.
+    /// Records a chart marker.
     pub fn mark(&self, mark: Mark) {
         self.recorder().mark(mark);
     }
 
-    /// Another process has taken over: this one goes on counting what is left to it, and no longer says that
-    /// there was measured.
+    /// Call this when another process has taken over. This one still counts its remaining traffic, but no longer
+    /// records the sampled time.
     pub fn depart(&self) {
         self.recorder().depart();
     }
 
-    /// Writes all that waits.
+    /// Writes all pending samples and markers.
     ///
     /// # Errors
-    /// It can't be written.
+    /// They cannot be written.
     pub fn flush(&self) -> io::Result<()> {
         self.write(&mut self.recorder())
     }
@@ -171,7 +171,7 @@ impl Timeline {
     fn write(&self, recorder: &mut Recorder) -> io::Result<()> {
         let span_s = self.hours.span_s;
         while let Some((start_s, block)) = recorder.block(span_s)? {
-            // Not synced: the kernel writes it within half a minute, and the store's log does not have to wait.
+            // No fsync: the kernel writes it back within half a minute, and a sync could delay the Raft log.
             self.hours.append(start_s, &block)?;
             recorder.forget(start_s, span_s);
         }
@@ -182,15 +182,15 @@ impl Timeline {
         Ok(())
     }
 
-    /// What merges and deletes files. One process of a node at a time may use it.
+    /// Creates the handle for compaction and retention. Only one process of a node may use it at a time.
     pub fn keeper(self: &Arc<Self>) -> Keeper {
         Keeper::new(Arc::clone(self))
     }
 
-    /// What was measured, by all processes of the node.
+    /// Queries the data that all processes of the node have recorded.
     ///
     /// # Errors
-    /// The steps are too many, or folders can't be read. Files that can't be read count as damaged.
+    /// The query has too many steps, or a directory cannot be read. Unreadable files count as corrupt.
     pub fn read(&self, ask: &Ask) -> io::Result<Measured> {
         let grid = ask.grid;
         if !grid.is_sound() {
@@ -205,7 +205,8 @@ impl Timeline {
             columns: Columns::new(grid),
             lost_bytes: 0,
         };
-        // At one moment, because what is written then no longer waits.
+        // Read the pending samples and open the files under one lock, so that a concurrent write cannot move samples
+        // between the two.
         let (hours, mut marks) = {
             let recorder = self.recorder();
             sum.add(|series| Some(recorder.columns(series, grid)));
@@ -235,7 +236,7 @@ impl Timeline {
     }
 }
 
-/// An answer that is being added up.
+/// Accumulates a query result.
 struct Sum {
     wanted: Vec<Wanted>,
     columns: Columns,
@@ -243,7 +244,7 @@ struct Sum {
 }
 
 impl Sum {
-    /// Adds what is wanted of each series.
+    /// Adds the requested columns of each series.
     fn add(&mut self, mut columns_of: impl FnMut(Series) -> Option<Columns>) {
         for Wanted { series, is_health_alone } in &self.wanted {
             if let Some(columns) = columns_of(*series) {
@@ -253,7 +254,7 @@ impl Sum {
         }
     }
 
-    /// Adds a file; returns the steps of its blocks.
+    /// Adds the values in a file. Returns the grids of its blocks.
     fn add_file(&mut self, opened: &Opened) -> Vec<Grid> {
         let Opened { file, bytes, .. } = opened;
         let (mut grids, mut lost_bytes) = (Vec::new(), 0);

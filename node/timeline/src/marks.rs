@@ -1,9 +1,9 @@
-//! What happened that may explain a chart: a file for each day, `START.marks`, with a line for each mark.
+//! Chart markers: events that may explain a chart. Each day has a file, `START.marks`, with one line per marker.
 //!
 //! ```text
 //! CRC32C in 8 hexadecimal digits, space, JSON
 //! ```
-//! Invariant: a line that is damaged costs itself alone.
+//! Invariant: a corrupt line does not affect other lines.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,11 +17,11 @@ use crate::files::{open_to_append, starts};
 
 const SUFFIX: &str = ".marks";
 const DAY_S: u64 = 24 * 60 * 60;
-/// Days that are kept.
+/// The number of days that are kept.
 const KEPT_COUNT: usize = 31;
-/// Most that a day takes, in bytes. What comes later that day is left out.
+/// The maximum size of a day's file, in bytes. Further markers on that day are dropped.
 const DAY_MAX_BYTES: u64 = 256 * 1024;
-/// What all days take at most.
+/// The maximum size of all files together.
 pub(crate) const MARKS_MAX_BYTES: u64 = DAY_MAX_BYTES * (KEPT_COUNT as u64 + 1);
 
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl Marks {
             let text = serde_json::to_string(mark)?;
             let at_s = mark.at_ms / 1_000;
             let line = format!("{:08x} {text}\n", crc32c(text.as_bytes()));
-            // The line before may have been cut off.
+            // Start with a newline, because the previous line may be truncated.
             let new = || "\n".to_owned();
             lines.entry(at_s - at_s % DAY_S).or_insert_with(new).push_str(&line);
         }
@@ -49,7 +49,7 @@ impl Marks {
         Ok(())
     }
 
-    /// Those of that time, in the order in which they came.
+    /// The markers in a time range, in the order in which they were recorded.
     pub(crate) fn read(&self, since_s: u64, until_s: u64) -> io::Result<Vec<Mark>> {
         let mut marks = Vec::new();
         for day_s in self.days()? {
@@ -79,13 +79,13 @@ impl Marks {
         self.folder.join(format!("{day_s}{SUFFIX}"))
     }
 
-    /// When each begins, the oldest first.
+    /// The start time of each day's file, oldest first.
     fn days(&self) -> io::Result<Vec<u64>> {
         starts(&self.folder, SUFFIX)
     }
 }
 
-/// The mark of a line that is whole.
+/// Parses a line. Returns `None` if it is corrupt.
 fn parse(line: &[u8]) -> Option<Mark> {
     let (checksum, text) = line.split_at_checked(9)?;
     let checksum = std::str::from_utf8(checksum).ok()?.strip_suffix(' ')?;

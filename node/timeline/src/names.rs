@@ -1,16 +1,16 @@
-//! What values are called in files, and between nodes. None may be given another meaning.
+//! The column names in files and between nodes. The meaning of a name must never change.
 //!
-//! A name that ends in `_s` stands for seconds: what is a number at any moment, such as connections, is kept
-//! multiplied by the time for which it was so. Divided by [`KNOWN_S`] it is the mean.
+//! A name that ends in `_s` is in seconds: a gauge, such as open connections, is stored multiplied by its duration.
+//! Dividing it by [`KNOWN_S`] gives the mean.
 
-/// For how long was measured, in s.
+/// The time that was sampled, in s.
 pub const KNOWN_S: &str = "known_s";
 
-/// Open connections of clients; of pools and members requests and connections in flight.
+/// Open client connections. For pools and members, the requests and connections in flight.
 pub const CONNECTIONS: &str = "connections_s";
-/// Connections of clients that were accepted.
+/// Accepted client connections.
 pub const CONNECTIONS_OPENED: &str = "connections_opened";
-/// Requests that waited for a member with room.
+/// Requests that are queued for a member.
 pub const QUEUED: &str = "queued_s";
 /// Bytes from clients.
 pub const RECEIVED_BYTES: &str = "received_bytes";
@@ -18,19 +18,19 @@ pub const RECEIVED_BYTES: &str = "received_bytes";
 pub const SENT_BYTES: &str = "sent_bytes";
 /// Requests and connections sent to a member.
 pub const REQUESTS: &str = "requests";
-/// Those of them that failed on its side.
+/// The requests and connections that failed because of the member.
 pub const FAILED: &str = "failed";
 
 /// Members.
 pub const MEMBERS: &str = "members_s";
-/// Those of them that monitors don't let take requests. Of a member alone: whether it is one.
+/// Members that monitors have marked down. For a single member, whether it is down.
 pub const MEMBERS_DOWN: &str = "members_down_s";
-/// How often one was found to have gone down.
+/// How often a member went down.
 pub const WENT_DOWN: &str = "went_down";
 
-/// Requests by class of their status: `responses.2xx`; `responses.none` without one.
+/// Requests by status class, such as `responses.2xx`. `responses.none` counts those without a response.
 pub const RESPONSES: &str = "responses.";
-/// What failed, by reason: `failures.no_member`.
+/// Failures by reason, such as `failures.no_member`.
 pub const FAILURES: &str = "failures.";
 /// Requests by cache result: `cache.hit`.
 pub const CACHE: &str = "cache.";
@@ -39,20 +39,20 @@ pub const CACHE: &str = "cache.";
 pub const LATENCY: &str = "latency_us.";
 /// How long connecting to members took.
 pub const CONNECT: &str = "connect_us.";
-/// How long requests waited for a member with room.
+/// How long requests were queued for a member.
 pub const QUEUE: &str = "queue_us.";
-/// What follows the name of a time for the sum of all.
+/// The suffix of a histogram's sum.
 pub const SUM: &str = "sum";
-/// Begins what follows the name of a time for those above all bounds.
+/// The start of the suffix of a histogram's overflow bucket.
 pub(crate) const ABOVE: &str = "above.";
 
-/// Whether it tells of the health of members.
+/// Whether the column describes member health.
 pub(crate) fn is_health(name: &str) -> bool {
     matches!(name, MEMBERS | MEMBERS_DOWN | WENT_DOWN)
 }
 
-/// The name of a bucket of times: `latency_us.128` counts what took up to 128 µs and more than half of that.
-/// Without an upper bound, `longest_us` is the greatest bound that there is.
+/// The name of a histogram bucket: `latency_us.128` counts durations above 64 µs and up to 128 µs. The overflow bucket
+/// has no upper bound, and is named after the largest bound, `longest_us`.
 pub fn bucket(of: &str, upper_bound_us: Option<u64>, longest_us: u64) -> String {
     match upper_bound_us {
         Some(bound_us) => format!("{of}{bound_us}"),

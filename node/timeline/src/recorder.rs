@@ -1,9 +1,9 @@
-//! What was counted since the last time, and waits to be written.
+//! Turns counter readings into samples, and buffers them until they are written.
 //!
-//! Counters grow from the start of the process, or of what they count. One that is smaller than before has begun anew,
-//! and counts from 0.
+//! Counters increase from the start of the process or of the resource that they count. A counter that has decreased was
+//! reset, and counts from 0.
 //!
-//! Invariant: what is idle takes 8 bytes in each sample, and nothing besides.
+//! Invariant: an idle series uses only 8 bytes per sample.
 
 use std::collections::HashMap;
 use std::io::{self, Cursor};
@@ -18,51 +18,51 @@ use crate::coding::{put_number, take_number};
 use crate::columns::{Columns, Grid, KNOWN};
 use crate::series::Series;
 
-/// Time between two samples, in s.
+/// The interval between samples, in s.
 pub const SAMPLE_INTERVAL_S: u32 = 10;
-/// Most samples that wait for a disk that takes none.
+/// The maximum number of samples that are buffered while writes fail.
 const SAMPLE_MAX_COUNT: usize = 60;
-/// Most marks that do.
+/// The maximum number of buffered markers.
 const MARK_MAX_COUNT: usize = 1_000;
-/// Most series of a sample.
+/// The maximum number of series in a sample.
 const SERIES_MAX_COUNT: usize = 500_000;
 
-/// A value's name, as its place among those that [`Timeline::open`](crate::Timeline::open) was given.
+/// Identifies a value by its index in the names that were passed to [`Timeline::open`](crate::Timeline::open).
 pub type Field = u16;
 
-/// What was counted of a series until now, and how things stand.
+/// The current counters and gauges of a series.
 #[derive(Clone, Copy, Debug)]
 pub struct Reading<'a> {
-    /// What it is of.
+    /// The series.
     pub series: Series,
-    /// What it is also counted in, with the fields before that one. That has a reading of its own, too.
+    /// A parent series that also accumulates the fields below the given one. The parent has its own reading too.
     pub part_of: Option<(Series, Field)>,
-    /// What is a number at any moment, such as open connections, in the order of their fields.
+    /// Gauges, such as open connections, in field order.
     pub levels: &'a [(Field, u64)],
-    /// Counters that are not at 0, in the order of their fields, which come after those of `levels`.
+    /// The nonzero counters, in field order. Their fields come after those of `levels`.
     pub totals: &'a [(Field, u64)],
 }
 
 #[derive(Debug)]
 pub(crate) struct Recorder {
     names: Vec<Arc<str>>,
-    /// The counters at the last sample, of series that have any.
+    /// The counter values at the last sample, for the series that have any.
     before: HashMap<Series, Vec<(Field, u64)>>,
     samples: Vec<Sample>,
     marks: Vec<Mark>,
     has_departed: bool,
 }
 
-/// What happened within one step.
+/// The values of one step.
 #[derive(Debug)]
 struct Sample {
     at_s: u64,
     known_s: u64,
-    /// Series to which nothing happened.
+    /// The series without activity.
     idle: Vec<Series>,
-    /// The others, and where their values are. One may be there several times: then they add up.
+    /// The active series, and their ranges in `values`. If a series occurs several times, its values add up.
     busy: Vec<(Series, Range<usize>)>,
-    /// Fields and values in turns.
+    /// Encoded fields and values, alternating.
     values: Vec<u8>,
 }
 
@@ -77,12 +77,12 @@ impl Recorder {
         }
     }
 
-    /// From now on another process says for how long was measured.
+    /// From now on, another process records the sampled time.
     pub(crate) fn depart(&mut self) {
         self.has_departed = true;
     }
 
-    /// Takes in what was counted until `at_ms`, for the first time after `took`. `read` gives all readings.
+    /// Records a sample that covers the duration `took` up to `at_ms`. `read` supplies all readings.
     pub(crate) fn record(
         &mut self,
         at_ms: u64,
@@ -91,7 +91,7 @@ impl Recorder {
     ) {
         let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         let length_s = (took_ms.saturating_add(500) / 1_000).max(1);
-        // A sample that comes a little early or late belongs to the step that it covers.
+        // Use the midpoint, so that a slightly early or late sample is assigned to the step that it covers.
         let middle_s = at_ms.saturating_sub(took_ms / 2) / 1_000;
         let at_s = middle_s - middle_s % u64::from(SAMPLE_INTERVAL_S);
         let known_s = if self.has_departed { 0 } else { length_s };
@@ -119,7 +119,7 @@ impl Recorder {
         });
         wholes.iter().for_each(|(series, counted)| sample.put(*series, counted));
         if self.has_departed {
-            // That a series was there is for the other process to say.
+            // The other process records which series exist.
             sample.idle.clear();
         }
         sample.sort();
@@ -144,12 +144,12 @@ impl Recorder {
         self.marks.clear();
     }
 
-    /// How many samples wait.
+    /// The number of pending samples.
     pub(crate) fn sample_count(&self) -> usize {
         self.samples.len()
     }
 
-    /// What waits of a series.
+    /// The pending values of a series.
     pub(crate) fn columns(&self, series: Series, grid: Grid) -> Columns {
         let mut columns = Columns::new(grid);
         for sample in &self.samples {
@@ -167,7 +167,7 @@ impl Recorder {
         columns
     }
 
-    /// A block of the first sample and of those in the same span of time, and when that begins.
+    /// Encodes the pending samples in the span of the first one as a block. Returns the span's start and the block.
     pub(crate) fn block(&self, span_s: u64) -> io::Result<Option<(u64, Vec<u8>)>> {
         let Some(first) = self.samples.first() else { return Ok(None) };
         let start_s = first.at_s - first.at_s % span_s;
@@ -191,7 +191,7 @@ impl Recorder {
         Ok(Some((start_s, writer.finish()?.into_inner())))
     }
 
-    /// Forgets the samples of a span, which are written.
+    /// Discards the samples of a span after they have been written.
     pub(crate) fn forget(&mut self, start_s: u64, span_s: u64) {
         self.samples.retain(|sample| !sample.is_within(start_s, span_s));
     }
@@ -218,7 +218,7 @@ impl Sample {
         self.busy.push((series, start..self.values.len()));
     }
 
-    /// So that series are found.
+    /// Sorts the series for binary search.
     fn sort(&mut self) {
         self.idle.sort_unstable();
         self.idle.shrink_to_fit();
@@ -229,7 +229,7 @@ impl Sample {
         self.idle.iter().copied().chain(self.busy.iter().map(|(series, _)| *series))
     }
 
-    /// Gives `take` the fields and values of a series. Returns whether it was there.
+    /// Calls `take` with each field and value of a series. Returns whether the series is in this sample.
     fn visit(&self, series: Series, mut take: impl FnMut(u64, u64)) -> bool {
         let first = self.busy.partition_point(|(it, _)| *it < series);
         let busy = self.busy[first..].iter().take_while(|(it, _)| *it == series);
@@ -249,7 +249,7 @@ impl Sample {
     }
 }
 
-/// How much counters have grown. Both are in the order of their fields.
+/// The increase of each counter. Both slices are in field order.
 fn since<'a>(
     totals: &'a [(Field, u64)],
     before: &'a [(Field, u64)],
@@ -264,7 +264,7 @@ fn since<'a>(
     grown.filter(|(_, value)| *value > 0)
 }
 
-/// Adds values to others. Both are in the order of their fields.
+/// Adds `more` to `into`. Both are in field order.
 fn add(into: &mut Vec<(Field, u64)>, more: &[(Field, u64)]) {
     for (field, value) in more {
         match into.binary_search_by_key(field, |(known, _)| *known) {

@@ -1,9 +1,9 @@
-//! What values belong to.
+//! The subjects and series that values belong to.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-/// What can be asked for.
+/// What a query can be about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Subject {
@@ -28,12 +28,12 @@ pub enum Subject {
     },
 }
 
-/// A subject as files name it: by the beginning of a hash, so that names take no room, however long they are.
+/// Identifies a subject in files by a truncated hash, so that long names use no extra space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Series(pub(crate) u64);
 
 impl Series {
-    /// That of a subject.
+    /// The series of a subject.
     pub fn of(subject: &Subject) -> Self {
         match subject {
             Subject::All => Self::all(),
@@ -43,22 +43,22 @@ impl Series {
         }
     }
 
-    /// That of all virtual servers together.
+    /// The series of all virtual servers together.
     pub fn all() -> Self {
         Self::named("all")
     }
 
-    /// That of a member.
+    /// The series of a member.
     pub fn member(pool: &str, member: &str) -> Self {
         Self::named(&format!("member/{pool}/{member}"))
     }
 
-    /// That of a pool.
+    /// The series of a pool.
     pub fn pool(pool: &str) -> Self {
         Self::named(&format!("pool/{pool}"))
     }
 
-    /// That of a virtual server.
+    /// The series of a virtual server.
     pub fn virtual_server(name: &str) -> Self {
         Self::named(&format!("virtual-server/{name}"))
     }

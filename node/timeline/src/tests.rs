@@ -26,20 +26,20 @@ impl Node {
         Self { place, timeline, now_s: START_S, total: 0 }
     }
 
-    /// Serves so many requests in the next step.
+    /// Serves this many requests in the next step.
     fn serve(&mut self, requests: u64) {
         self.now_s += u64::from(SAMPLE_INTERVAL_S);
         self.total += requests;
         record(&self.timeline, self.now_s, self.total);
     }
 
-    /// Another process begins; what the one before has not written is lost.
+    /// Simulates a crash and restart, which loses the unwritten samples.
     fn restart(&mut self) {
         self.timeline = open(&self.place);
         self.total = 0;
     }
 
-    /// Merges all that is due; how much of it was damaged.
+    /// Runs all merges that are due. Returns the number of corrupt bytes.
     fn merge_all(&self, keeper: &mut Keeper) -> u64 {
         let mut lost_bytes = 0;
         while let Some(mut merge) = keeper.next_merge(self.now_s).unwrap() {
@@ -56,7 +56,7 @@ impl Node {
         Ask { of, health_of: Vec::new(), grid }
     }
 
-    /// Requests, and for how long was measured, in each step.
+    /// The requests and the sampled time in each step.
     fn read(&self, since_s: u64, step_s: u32) -> Vec<(u64, u64)> {
         let measured = self.timeline.read(&self.ask(since_s, step_s)).unwrap();
         assert_eq!(measured.lost_bytes, 0);
@@ -110,7 +110,7 @@ fn a_merge_that_is_killed_counts_nothing_twice() {
     let mut node = Node::new();
     (0..STEPS_PER_HOUR + 20).for_each(|requests| node.serve(requests));
     let (short, long) = (node.read(START_S, 10), node.read(START_S, 300));
-    // Of the hour itself, then of its part in the day.
+    // First the merge of the hour itself, then the one that appends it to its day.
     for _ in 0..2 {
         let mut merge = node.timeline.keeper().next_merge(node.now_s).unwrap().unwrap();
         assert!(!merge.go_on(1).unwrap());
@@ -157,7 +157,7 @@ fn a_damaged_file_costs_what_it_has_damaged_and_says_so() {
     assert!((5..=10).contains(&gaps), "{gaps} of the steps are lost");
     assert!(node.merge_all(&mut node.timeline.keeper()) > 0, "the log does not say it");
     assert_eq!(node.read(START_S, 10), steps(&measured));
-    // Not even a file of anything keeps it from going on.
+    // Even a file full of garbage does not stop compaction.
     fs::write(&path, [7_u8; 1_000]).unwrap();
     node.serve(1);
     assert_eq!(node.merge_all(&mut node.timeline.keeper()), 1_000);

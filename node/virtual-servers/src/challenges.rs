@@ -1,10 +1,10 @@
-//! What the node answers authorities that look whose a name is, while certificates are on their way (ACME, RFC 8555).
+//! The responses to ACME challenges (RFC 8555), with which CAs validate names while certificate orders are open.
 //!
 //! ```text
-//!  orders of the snapshot ──► Challenges ──► virtual servers: of HTTP by token, of TLS by server name
+//!  orders in the snapshot ──► Challenges ──► virtual servers: http-01 by token, tls-alpn-01 by server name
 //! ```
 //!
-//! Invariant: without an order a virtual server has no answers at all, so that requests pay nothing for them.
+//! Invariant: without an open order, a virtual server has no challenges at all, so requests incur no overhead.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -21,21 +21,21 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::server::{ClientHello, NoServerSessionStorage};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
-/// Where authorities ask by HTTP; the token follows (RFC 8555 §8.3).
+/// The path prefix of http-01 requests. The token follows it (RFC 8555 §8.3).
 const HTTP_PATH: &[u8] = b"/.well-known/acme-challenge/";
-/// What authorities speak that ask by TLS (RFC 8737 §4).
+/// The ALPN protocol of tls-alpn-01 (RFC 8737 §4).
 const ALPN_PROTOCOL: &[u8] = b"acme-tls/1";
 
-/// The answers to all that authorities may ask now.
+/// The responses to all pending challenges.
 #[derive(Debug, Default)]
 pub struct Challenges {
-    /// By token.
+    /// The http-01 responses, by token.
     responses: HashMap<Box<str>, Respond>,
-    /// By the server name that the authority asks for, in lower case.
+    /// The tls-alpn-01 responses, by the lowercase server name that the CA sends.
     validations: HashMap<Box<str>, Validation>,
 }
 
-/// A handshake that is an answer.
+/// The TLS configuration that answers a tls-alpn-01 challenge.
 #[derive(Clone, Debug)]
 struct Validation {
     key_authorization: Box<str>,
@@ -43,14 +43,14 @@ struct Validation {
 }
 
 impl Challenges {
-    /// The answer to a request for that target, if an authority asks for it.
+    /// The http-01 response, if `target` is the path of a pending challenge.
     #[cold]
     pub fn response(&self, target: &[u8]) -> Option<&Respond> {
         let token = target.strip_prefix(HTTP_PATH)?;
         self.responses.get(str::from_utf8(token).ok()?)
     }
 
-    /// What the client gets that says `hello`, if it is an authority that asks for a name (RFC 8737 §3).
+    /// The TLS configuration to use, if `hello` starts the validation of a pending tls-alpn-01 challenge (RFC 8737 §3).
     #[cold]
     pub fn validation(&self, hello: &ClientHello<'_>) -> Option<Arc<ServerConfig>> {
         let mut protocols = hello.alpn()?;
@@ -61,7 +61,7 @@ impl Challenges {
         Some(Arc::clone(&validation.config))
     }
 
-    /// Answers to the orders of `state`; handshakes are taken from `known`, where they are the same.
+    /// Builds the responses for the orders in `state`. Unchanged TLS configurations are reused from `known`.
     fn new(state: &State, known: &Self) -> Self {
         let mut challenges = Self::default();
         for (certificate, order) in state.orders() {
@@ -110,14 +110,14 @@ impl Challenges {
         Ok(())
     }
 
-    /// Whether a virtual server of that protocol may be asked any of it.
+    /// Whether any challenge applies to virtual servers with this protocol.
     fn concern(&self, protocol: Protocol) -> bool {
         protocol.is_http() && !self.responses.is_empty()
             || protocol.ends_tls() && !self.validations.is_empty()
     }
 }
 
-/// The name that an authority asks for: addresses are written as reverse lookups have them (RFC 8738 §6).
+/// The server name that a CA sends. IP addresses use their reverse DNS name (RFC 8738 §6).
 fn server_name(name: &str) -> Box<str> {
     match name.parse() {
         Ok(IpAddr::V4(address)) => {
@@ -133,7 +133,7 @@ fn server_name(name: &str) -> Box<str> {
     }
 }
 
-/// TLS with the certificate that shows who has ordered one for the name (RFC 8737 §3).
+/// A TLS configuration with the self-signed certificate that proves control of the name (RFC 8737 §3).
 fn validating_config(challenge: &Challenge) -> Result<ServerConfig, String> {
     let proof = digest(&SHA256, challenge.key_authorization.as_bytes());
     let text = |error: rcgen::Error| error.to_string();
@@ -144,7 +144,7 @@ fn validating_config(challenge: &Challenge) -> Result<ServerConfig, String> {
     let provider = Arc::new(default_provider());
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
     let key = provider.key_provider.load_private_key(key).map_err(|error| error.to_string())?;
-    // Not `from_der`: that refuses the extension, which is critical.
+    // `from_der` would reject the critical `acmeIdentifier` extension.
     let certified = CertifiedKey::new(vec![certificate.der().clone()], key);
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -157,18 +157,18 @@ fn validating_config(challenge: &Challenge) -> Result<ServerConfig, String> {
     Ok(config)
 }
 
-/// The present answers, made anew only where orders have changed.
+/// The current challenge responses, which are rebuilt only when orders change.
 #[derive(Debug, Default)]
 pub(crate) struct ChallengeStore {
-    /// What they were made of.
+    /// The issuances that they were built from.
     issuances: Issuances,
     current: Arc<Challenges>,
-    /// Rises with each change; 0 before the first.
+    /// Incremented on each change, starting from 0.
     version: u64,
 }
 
 impl ChallengeStore {
-    /// Takes up the orders of `state`; whether other answers follow from them than before.
+    /// Applies the orders in `state`. Returns whether the responses have changed.
     pub(crate) fn take_up(&mut self, state: &State) -> bool {
         if Arc::ptr_eq(&self.issuances, &state.issuances) {
             return false;
@@ -183,12 +183,12 @@ impl ChallengeStore {
         is_new
     }
 
-    /// Differs wherever a virtual server of that protocol needs other answers than before; 0 where it needs none.
+    /// Changes whenever virtual servers with this protocol need different responses. It is 0 if they need none.
     pub(crate) fn version(&self, protocol: Protocol) -> u64 {
         if self.current.concern(protocol) { self.version } else { 0 }
     }
 
-    /// The answers for virtual servers of that protocol; none where nobody may ask them.
+    /// The responses for virtual servers with this protocol, or `None` if no challenge applies to them.
     pub(crate) fn of(&self, protocol: Protocol) -> Option<Arc<Challenges>> {
         self.current.concern(protocol).then(|| Arc::clone(&self.current))
     }

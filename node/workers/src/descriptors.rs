@@ -1,5 +1,5 @@
-//! File descriptors that traffic leaves to everything else: the store, the API, health checks. Without any a node could
-//! neither take changes nor say what is wrong.
+//! Reserves file descriptors for the store, the API and health checks, so that traffic cannot use them all. Otherwise a
+//! node could neither accept changes nor report the problem.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
@@ -7,23 +7,23 @@ use std::sync::LazyLock;
 
 use rustix::process::{Resource, getrlimit};
 
-/// Most that are left, and the share of the limit that is left where that is less.
+/// The reserve is `KEPT_MAX_COUNT` descriptors, or the limit divided by `KEPT_SHARE` if that is less.
 const KEPT_MAX_COUNT: u64 = 512;
 const KEPT_SHARE: u64 = 8;
 
-/// The first number that traffic does not get.
+/// The lowest descriptor number that traffic may not use.
 static END: LazyLock<RawFd> = LazyLock::new(|| {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let end = limit - (limit / KEPT_SHARE).min(KEPT_MAX_COUNT);
     RawFd::try_from(end).unwrap_or(RawFd::MAX)
 });
 
-/// Hands back what was opened for traffic.
+/// Returns `opened`, a descriptor for traffic, unless it is part of the reserve.
 ///
 /// # Errors
-/// Too few would be left (`EMFILE`): it is closed again.
+/// `EMFILE` if too few descriptors would remain. `opened` is closed.
 pub fn within_limit<T: AsFd>(opened: T) -> io::Result<T> {
-    // The kernel gives the lowest number that is free: it tells how many there are.
+    // The kernel assigns the lowest free number, so the number shows how many descriptors are in use.
     if opened.as_fd().as_raw_fd() < *END {
         return Ok(opened);
     }

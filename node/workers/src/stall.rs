@@ -1,20 +1,20 @@
-//! Why a worker shows no sign of life: it hangs, or it waits for its turn on a machine that has too much to do. One that
-//! waits goes on by itself, and its clients with it.
+//! Determines why a worker has missed its heartbeats: it is hung, or it is waiting for a CPU on an overloaded machine.
+//! A waiting worker recovers on its own, and then continues to serve its clients.
 //!
-//! Invariant: a thread of which the kernel says nothing counts as one that hangs.
+//! Invariant: a thread whose state cannot be read from the kernel counts as hung.
 
 use std::fmt;
 use std::fs;
 use std::time::Duration;
 
-/// A worker that has shown no sign of life for a while.
+/// A worker that has missed its heartbeats for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// Its number.
+    /// The worker's index.
     pub worker: usize,
-    /// For how long.
+    /// The time since its last heartbeat.
     pub silence: Duration,
-    /// Whether it only waits for a CPU, or for its program to be read from the disk.
+    /// Whether it is only waiting for a CPU, or for its code to be paged in from disk.
     pub is_waiting: bool,
 }
 
@@ -26,25 +26,25 @@ impl fmt::Display for Stall {
     }
 }
 
-/// What the kernel says of a thread.
+/// The scheduler state of a thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ThreadState {
-    /// Whether it would go on if it could.
+    /// Whether it is runnable or waiting for disk I/O.
     pub(crate) is_ready: bool,
-    /// The CPU time that it has had.
+    /// The CPU time that it has used.
     pub(crate) used: Duration,
 }
 
 impl ThreadState {
-    /// Asks for a thread of this process.
+    /// Reads the state of a thread of this process.
     pub(crate) fn of(thread: i32) -> Option<Self> {
         let read = |file| fs::read_to_string(format!("/proc/self/task/{thread}/{file}")).ok();
         Self::parse(&read("stat")?, &read("schedstat")?)
     }
 
-    /// Of `stat` and `schedstat` (proc(5)).
+    /// Parses the contents of `stat` and `schedstat` (proc(5)).
     fn parse(stat: &str, schedstat: &str) -> Option<Self> {
-        // The thread's name stands in brackets, and may hold some itself.
+        // The thread's name is in parentheses, and may itself contain parentheses.
         let (_, after_name) = stat.rsplit_once(") ")?;
         let used_ns = schedstat.split(' ').next()?.parse().ok()?;
         let is_ready = after_name.starts_with(['R', 'D']);
@@ -52,7 +52,7 @@ impl ThreadState {
     }
 }
 
-/// How often the calling thread has slept, as one does that waits for work; 0 where the kernel does not say.
+/// The calling thread's voluntary context switches, such as sleeps while waiting for work. Returns 0 on error.
 #[expect(unsafe_code, reason = "rustix has no getrusage")]
 pub(crate) fn sleep_count() -> u64 {
     // SAFETY: all fields are integers, and the pointer is to a live value. A failed call leaves it zeroed.

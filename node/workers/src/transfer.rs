@@ -1,10 +1,10 @@
-//! Reads and writes a TCP connection that the reactor knows, by system calls without the C library.
+//! Reads and writes a TCP socket that is registered with the reactor, using raw system calls instead of the C library.
 //!
-//! The C library makes each call a point at which a thread may be cancelled. That costs two atomic operations, and no
-//! thread here is ever cancelled.
+//! The C library makes each call a cancellation point. That costs two atomic operations, although no thread here is
+//! ever canceled.
 //!
-//! Invariant: a transfer that moves less than it could tells the reactor that the socket is not ready, which saves the
-//! call that would find that out. epoll(7) allows this for streams.
+//! Invariant: a short read or write tells the reactor that the socket is not ready, which saves the system call that
+//! would return `EAGAIN`. epoll(7) allows this for streams.
 
 use std::io::{self, ErrorKind::WouldBlock};
 use std::pin::Pin;
@@ -14,19 +14,19 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use tokio::io::{AsyncRead, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Reads what has come, like [`AsyncRead::poll_read`].
+/// Reads the available data, like [`AsyncRead::poll_read`].
 pub fn poll_receive(
     stream: &mut TcpStream,
     cx: &mut Context<'_>,
     buffer: &mut ReadBuf<'_>,
 ) -> Poll<io::Result<()>> {
     if buffer.initialized().len() < buffer.capacity() {
-        // To fill the buffer with zeros first would cost more than the C library.
+        // Zeroing the buffer first would cost more than the C library's overhead.
         return Pin::new(stream).poll_read(cx, buffer);
     }
     let stream = &*stream;
     loop {
-        // This also makes a task that always finds work let others have their turn.
+        // This also makes a task that always has work yield to other tasks.
         ready!(stream.poll_read_ready(cx))?;
         let space = buffer.initialize_unfilled();
         let wanted_bytes = space.len();
@@ -38,14 +38,14 @@ pub fn poll_receive(
     }
 }
 
-/// Writes what the socket takes, like [`AsyncWrite::poll_write`](tokio::io::AsyncWrite::poll_write).
+/// Writes as much as the socket accepts, like [`AsyncWrite::poll_write`](tokio::io::AsyncWrite::poll_write).
 pub fn poll_send(
     stream: &TcpStream,
     cx: &mut Context<'_>,
     bytes: &[u8],
 ) -> Poll<io::Result<usize>> {
     loop {
-        // Nearly always there is room, so the reactor is asked only afterwards.
+        // The socket is almost always writable, so try the write before polling the reactor.
         let send = || send(stream, bytes, SendFlags::NOSIGNAL);
         if let Some(count) = transfer(stream, Interest::WRITABLE, bytes.len(), send)? {
             return Poll::Ready(Ok(count));
@@ -54,7 +54,7 @@ pub fn poll_send(
     }
 }
 
-/// The bytes that `call` has moved; none if the socket is not ready.
+/// The number of bytes that `call` transferred, or `None` if the socket is not ready.
 #[inline]
 fn transfer(
     stream: &TcpStream,

@@ -1,13 +1,13 @@
-//! The keyed identities of a pool's members, made when they are asked for: most pools have no persistence, and a large
-//! configuration has many members.
+//! The keyed identities of a pool's members. They are computed lazily, because most pools have no persistence and a
+//! large configuration has many members.
 //!
-//! Invariant: nobody waits for another thread that makes one; both make the same.
+//! Invariant: no thread waits while another computes an identity. Both compute the same value.
 
 use std::sync::{Arc, OnceLock};
 
 use super::{CookieTag, MemberKey, PersistenceKey};
 
-/// Makes the identities of one pool and its members.
+/// The key and UID from which the identities of a pool and its members are derived.
 #[derive(Debug)]
 pub(crate) struct PoolIdentity {
     key: Arc<PersistenceKey>,
@@ -44,7 +44,7 @@ impl MemberIdentity {
     }
 }
 
-/// What is held, or what `make` makes, which is held from then on. It is made outside the lock.
+/// Returns the cached value, or computes it with `make` and caches it. `make` runs outside the lock.
 fn made_once<T: Copy>(held: &OnceLock<T>, make: impl FnOnce() -> T) -> T {
     match held.get() {
         Some(value) => *value,

@@ -1,7 +1,7 @@
-//! Who takes new clients now, for planes that choose by a table and not for each connection.
+//! Each member's share of new clients, for data planes that use a lookup table instead of picking per connection.
 //!
-//! Invariant: a member has a share where [`Pool::pick`] could choose it, but for one that comes back from an ejection:
-//! it takes clients again at once, as nobody sees whether a single one is served well.
+//! Invariant: a member has a share if [`Pool::pick`] could choose it. The exception is a member that returns from
+//! ejection: it gets its share at once, because these data planes cannot observe the outcome of a trial request.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -10,21 +10,21 @@ use ballast_model::AdaptiveMode;
 use super::{Candidates, Ramp};
 use crate::pool::Pool;
 
-/// The part of a member that has its whole share, in sixteenths.
+/// A member's full share, in sixteenths.
 pub const WHOLE_SHARE: u8 = 16;
 
-/// Who takes new clients.
+/// Each member's share of new clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shares {
-    /// What each member gets of its share, in sixteenths, in the order of the pool: 0 for one that takes nobody,
-    /// [`WHOLE_SHARE`] for all of it.
+    /// The fraction of its share that each member gets, in sixteenths and in pool order. 0 means no new clients, and
+    /// [`WHOLE_SHARE`] means the full share.
     pub parts: Box<[u8]>,
-    /// When time alone changes something, in ms since the Unix epoch.
+    /// When the shares next change just because time passes, in ms since the Unix epoch.
     pub until_ms: Option<u64>,
 }
 
 impl Shares {
-    /// Whether anybody takes new clients.
+    /// Whether any member accepts new clients.
     pub fn is_any(&self) -> bool {
         self.parts.iter().any(|part| *part > 0)
     }
@@ -38,8 +38,8 @@ impl Pool {
         (0..self.members().len() as u32).map(|index| candidates.would_hold(index)).collect()
     }
 
-    /// Who takes new clients at `now_ms`, where those members are left out of which `is_out` says so: that have as many
-    /// connections as they may, or can't be reached. Looks at all members.
+    /// The shares at `now_ms`. Members for which `is_out` returns true get none; callers use this for members that are
+    /// unreachable or at their connection limit. Scans all members.
     pub fn shares(&self, now_ms: u64, is_out: impl Fn(u32) -> bool) -> Shares {
         let count = self.members().len() as u32;
         let mut candidates = Candidates { has_trials: false, ..self.candidates(&[], now_ms) };

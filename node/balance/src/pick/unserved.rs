@@ -6,8 +6,8 @@ use super::{NoMember, Standard};
 use crate::pool::Pool;
 
 impl Pool {
-    /// Why no client finds a member at `now_ms`; none where one could serve now or once it has a free slot. Looks at
-    /// all members, so it is for reports.
+    /// Why no member can serve clients at `now_ms`. Returns `None` if one could serve now or once it has a free slot.
+    /// Scans all members, so use it only for reports.
     pub fn why_unserved(&self, now_ms: u64) -> Option<NoMember> {
         let could_serve = self.candidates(&[], now_ms).is_any_busy();
         let is_known = !could_serve && !self.observed().is_resolving(self.spec());
@@ -19,7 +19,7 @@ impl Pool {
         matches!(self.standard(now_ms), Standard::Any | Standard::Panic)
     }
 
-    /// Why no member can be chosen. Called only where none can.
+    /// Why no member can be chosen. Call it only after a pick has failed.
     pub(super) fn why_none(&self, exclude: &[u32]) -> NoMember {
         if self.members().is_empty() {
             return NoMember::NoMembers;
@@ -32,7 +32,7 @@ impl Pool {
             if exclude.contains(&index) {
                 return NoMember::AllTried;
             }
-            // Its checks may have passed since the caller looked at it.
+            // Its health checks may have passed since the caller examined it.
             let is_up_by_now = member.state.admin.takes_new() && member.state.health.is_up();
             if exclude.is_empty() && (member.state.is_rechecking() || is_up_by_now) {
                 return NoMember::Rechecking;

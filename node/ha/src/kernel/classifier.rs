@@ -1,7 +1,6 @@
-//! Programs in the kernel that look at the frames that come to a device (classifiers at its ingress, bpf(2)): how they are
-//! written, and how they get there.
+//! Assembles eBPF ingress classifiers (bpf(2)), which inspect the frames that a device receives, and attaches them.
 //!
-//! Invariant: a program ends with the process that attached it, or does nothing any more when its time is over.
+//! Invariant: a program is detached when the process that attached it exits, or becomes a no-op at its deadline.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,35 +12,35 @@ use rustix::time::{ClockId, clock_gettime};
 use super::Netlink;
 use super::raw::{self, Instruction};
 
-/// The answer that leaves a frame to whoever else looks at it (`TCX_NEXT`, linux/bpf.h).
+/// The verdict that passes a frame on to the next classifier (`TCX_NEXT`, linux/bpf.h).
 const NEXT: i32 = -1;
 /// An interface index that is never in use.
 const NO_DEVICE: u32 = 0;
-/// Functions of the kernel that a program may call.
+/// IDs of the BPF helper functions that the programs call.
 const KTIME_GET_NS: i32 = 5;
 const SKB_LOAD_BYTES: i32 = 26;
 
-/// Offsets in a frame: Ethernet, then what it carries.
+/// Offsets in a frame: the EtherType, and the payload after the Ethernet header.
 pub(super) const ETHERTYPE: i16 = 12;
 pub(super) const IP: i16 = 14;
-/// Length of the header of IPv6, without extensions.
+/// Length of the IPv6 header, without extension headers.
 pub(super) const V6_BYTES: i16 = 40;
 
-/// Where the frame's beginning is copied to, from the end of the stack: the words of its IP header are aligned.
+/// Stack offset to which the start of the frame is copied. It is chosen so that the IP header is word-aligned.
 const FRAME: i16 = -78;
 
-/// What has a program look at frames; it ends with this.
+/// An attached program. Dropping it detaches the program.
 #[derive(Debug)]
 pub(super) enum Attachment {
-    /// The kernel takes the program away when it is closed.
+    /// A tcx link. The kernel detaches the program when the descriptor is closed.
     Link { _descriptor: OwnedFd },
-    /// Of a process that is killed the filter stays, and lets everything pass.
+    /// A tc filter. If the process is killed, the filter remains, and passes all frames after its deadline.
     Filter { netlink: Netlink, device: u32, number: u32 },
 }
 
 impl Attachment {
-    /// Makes a device ready for programs, long before: where the kernel only knows filters, the first one's place costs
-    /// what waits to be sent.
+    /// Prepares a device for programs. Call it well in advance: on kernels without tcx links, adding the `clsact` qdisc
+    /// drops the packets in the device's transmit queue.
     pub(super) fn prepare(device: u32, netlink: &mut Netlink) -> io::Result<()> {
         let mut code = Writer::default();
         code.pass();
@@ -54,7 +53,7 @@ impl Attachment {
         }
     }
 
-    /// Has a program look at what comes to a device.
+    /// Attaches a program to the ingress of a device.
     pub(super) fn new(device: u32, instructions: &[Instruction]) -> io::Result<Self> {
         let program = raw::load_classifier(instructions)?;
         match raw::attach_classifier(program.as_fd(), device) {
@@ -63,7 +62,7 @@ impl Attachment {
         }
     }
 
-    /// The same by the means of kernels before Linux 6.6, which those after have as well.
+    /// Like [`new`](Self::new), but always uses a tc filter, as kernels before Linux 6.6 require. Newer ones allow it.
     pub(super) fn new_filter(device: u32, instructions: &[Instruction]) -> io::Result<Self> {
         Self::filter(device, raw::load_classifier(instructions)?.as_fd())
     }
@@ -78,56 +77,54 @@ impl Attachment {
 impl Drop for Attachment {
     fn drop(&mut self) {
         if let Self::Filter { netlink, device, number } = self {
-            // One that stays lets everything pass when its time is over.
+            // A filter that cannot be removed passes all frames after its deadline.
             let _ = netlink.remove_filter(*device, *number);
         }
     }
 }
 
-/// Whether the kernel is one from before Linux 6.6.
+/// Whether the error means that the kernel lacks tcx links, which were added in Linux 6.6.
 fn knows_no_links(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::EINVAL)
 }
 
-/// The time of the kernel's clock at which `time` is over.
+/// The value of the kernel's monotonic clock after `time` has elapsed.
 pub(super) fn end_of(time: Duration) -> io::Result<Duration> {
     let now = clock_gettime(ClockId::Monotonic);
     Ok(Duration::try_from(now).map_err(io::Error::other)? + time)
 }
 
-/// Places in a program that are jumped to.
+/// Jump targets in a program.
 #[derive(Clone, Copy)]
 pub(super) enum Label {
-    /// What looks at IPv6.
+    /// Handles IPv6.
     V6,
-    /// What goes on with an address that is meant.
+    /// Continues after an IPv4 address has matched.
     OursV4,
-    /// The same of IPv6.
+    /// Continues after an IPv6 address has matched.
     OursV6,
-    /// What goes on with a socket that was looked for.
+    /// Continues after a socket lookup.
     Found,
-    /// What does with a frame what the program is for.
+    /// Applies the program's action to the frame.
     Act,
-    /// What leaves a frame alone.
+    /// Passes the frame on unchanged.
     Pass,
 }
 
-/// A program that is being written. Registers: 6 the context, 7 the copy of the frame, 0 to 5 whatever
-/// comes.
+/// Assembles a program. Register 6 holds the context, 7 points to the copy of the frame, and 0 to 5 are scratch.
 #[derive(Default)]
 pub(super) struct Writer {
     instructions: Vec<Instruction>,
     jumps: Vec<(usize, Label)>,
-    /// Where each label is.
+    /// The instruction index of each label.
     places: [usize; Label::Pass as usize + 1],
 }
 
-/// Sizes of what is loaded (`BPF_W`, `BPF_H`, `BPF_B`).
+/// Load sizes (`BPF_W`, `BPF_H`, `BPF_B`).
 pub(super) const WORD: u8 = 0x00;
 pub(super) const HALF: u8 = 0x08;
 pub(super) const BYTE: u8 = 0x10;
-/// Instructions, as linux/bpf.h puts them together: their class, what they do, and whether with a value or with
-/// another register.
+/// Opcodes, composed as in linux/bpf.h from the class, the operation and the source (immediate value or register).
 const LOAD: u8 = 0x61;
 /// Takes two instructions: the value's lower half is in this one, the upper half in the next.
 const LOAD_WIDE_VALUE: u8 = 0x18;
@@ -147,15 +144,16 @@ pub(super) const CALL: u8 = 0x85;
 pub(super) const EXIT: u8 = 0x95;
 
 impl Writer {
-    /// Begins a program that does nothing from that time of the kernel's clock on, whatever has become of this process.
+    /// Starts a program that becomes a no-op at the monotonic time `until`, even if this process has died.
     pub(super) fn until(until: Duration) -> Self {
         let mut code = Self::default();
         code.put(MOVE, 6, 1, 0, 0);
         code.put(MOVE, 7, 10, 0, 0);
         code.put(ADD_VALUE, 7, 0, 0, FRAME.into());
         code.expect_before(until);
-        // Without `CAP_PERFMON`, Linux 7.3 lets nobody read a place that only a function of the kernel has filled.
-        // Values, not registers: older kernels let nobody write half of a place that holds a register.
+        // Zero the stack: without `CAP_PERFMON`, Linux 7.3 rejects reads of a stack slot that only a helper has
+        // written. Store immediate values, because older kernels reject partial writes to a slot that holds a spilled
+        // register.
         for offset in (FRAME & !7..0).step_by(8) {
             code.put(STORE_WIDE_VALUE, 10, 0, offset, 0);
         }
@@ -175,13 +173,13 @@ impl Writer {
         self.put(0, 0, 0, 0, (value >> 32) as i32);
     }
 
-    /// Jumps where `register` is, or is not, that value.
+    /// Jumps to `label` if `register` and `value` satisfy the comparison in `code`.
     pub(super) fn jump(&mut self, code: u8, register: u8, value: i32, label: Label) {
         self.jumps.push((self.instructions.len(), label));
         self.put(code, register, 0, 0, value);
     }
 
-    /// Like [`jump`](Self::jump), to where the result is given to [`land`](Self::land).
+    /// Like [`jump`](Self::jump), but without a label. Pass the result to [`land`](Self::land) at the target.
     pub(super) fn jump_ahead(&mut self, code: u8, register: u8, value: i32) -> usize {
         self.put(code, register, 0, 0, value);
         self.instructions.len() - 1
@@ -195,7 +193,7 @@ impl Writer {
         self.places[label as usize] = self.instructions.len();
     }
 
-    /// Leaves everything alone from that time of the kernel's clock on.
+    /// Passes all frames once the monotonic clock is past `until`.
     fn expect_before(&mut self, until: Duration) {
         let until_ns = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
         self.put(CALL, 0, 0, 0, KTIME_GET_NS);
@@ -204,7 +202,7 @@ impl Writer {
         self.put(JUMP_GREATER, 0, 1, 0, 0);
     }
 
-    /// Has this much of a frame in reach; leaves those alone that are shorter.
+    /// Copies the first `count` bytes of the frame to the stack. Shorter frames are passed on.
     pub(super) fn expect_bytes(&mut self, count: i16) {
         self.put(MOVE, 1, 6, 0, 0);
         self.put(MOVE_VALUE, 2, 0, 0, 0);
@@ -214,14 +212,14 @@ impl Writer {
         self.jump(JUMP_UNEQUAL, 0, 0, Label::Pass);
     }
 
-    /// Jumps where the IPv6 address at that place is one of these.
+    /// Jumps to `label` if the IPv6 address at `offset` is one of `addresses`.
     pub(super) fn jump_for_v6(&mut self, offset: i16, addresses: &[IpAddr], label: Label) {
         for (register, part) in (1..5).zip([0, 4, 8, 12]) {
             self.load(WORD, register, 7, offset + part);
         }
         for address in addresses {
             if let IpAddr::V6(address) = address {
-                // A part that differs leads behind the last jump, to the next address.
+                // If a word differs, skip the remaining jumps and try the next address.
                 let octets = address.octets();
                 for ((register, left), part) in (1..5).zip([4, 3, 2, 1]).zip(octets.chunks(4)) {
                     self.put(JUMP_UNEQUAL, register, 0, left, word(part));
@@ -231,7 +229,7 @@ impl Writer {
         }
     }
 
-    /// Leaves the frame to whoever else looks at it.
+    /// Passes the frame on to the next classifier.
     pub(super) fn pass(&mut self) {
         self.put(MOVE_VALUE, 0, 0, 0, NEXT);
         self.put(EXIT, 0, 0, 0, 0);
@@ -245,7 +243,7 @@ impl Writer {
     }
 }
 
-/// Four bytes as the machine reads them.
+/// Reads four bytes in native byte order.
 pub(super) fn word(bytes: &[u8]) -> i32 {
     bytes.first_chunk().copied().map(i32::from_ne_bytes).unwrap_or_default()
 }

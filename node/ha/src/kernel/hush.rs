@@ -1,8 +1,8 @@
-//! Keeps the kernel from telling neighbours that addresses are here, which it still has for the clients that are being
-//! served: they belong to another node by now, and who asks where they are is to hear of that one.
+//! Suppresses ARP and neighbor discovery replies for addresses that this node keeps only to drain its clients. The
+//! addresses already belong to another node, and neighbors must resolve them to that node.
 //!
-//! Invariant: what neighbours ask about other addresses is never touched, and nothing is when the time is over, whatever
-//! has become of this process.
+//! Invariant: requests for other addresses are never dropped. After the deadline nothing is dropped, even if this
+//! process has died.
 
 use std::io;
 use std::net::IpAddr;
@@ -14,36 +14,36 @@ use super::classifier::{
 };
 use super::raw::Instruction;
 
-/// The answer that drops a frame (`TC_ACT_SHOT`, linux/pkt_cls.h).
+/// The verdict that drops a frame (`TC_ACT_SHOT`, linux/pkt_cls.h).
 const DROP: i32 = 2;
-/// Length of an ARP message of IPv4 over Ethernet (RFC 826), and where it says what it is and whom it asks for.
+/// Length of an ARP packet for IPv4 over Ethernet (RFC 826), and the offsets of its operation and target address.
 const ARP_BYTES: i16 = 28;
 const ARP_OPERATION: i16 = 6;
 const ARP_TARGET: i16 = 24;
 const ARP_REQUEST: u16 = 1;
-/// The same of a neighbour solicitation (RFC 4861 §4.3).
+/// Length of a neighbor solicitation (RFC 4861 §4.3), and the offset of its target address.
 const SOLICITATION_BYTES: i16 = 24;
 const SOLICITATION_TARGET: i16 = 8;
 const SOLICITATION: i32 = 135;
 const PROTOCOL_ICMPV6: i32 = 58;
 
-/// Nobody is told of the addresses for as long as it lives.
+/// Drops ARP requests and neighbor solicitations for a set of addresses while it exists.
 #[derive(Debug)]
 pub struct Hush {
     _attachment: Attachment,
 }
 
 impl Hush {
-    /// Begins to leave questions for `addresses` that come to `device` without an answer, for `time` at the most.
+    /// Starts dropping the requests for `addresses` that arrive on `device`, for at most `time`.
     ///
     /// # Errors
-    /// As of [`Relay::start`](super::Relay::start).
+    /// See [`Relay::start`](super::Relay::start).
     pub fn start(device: u32, addresses: &[IpAddr], time: Duration) -> io::Result<Self> {
         Ok(Self { _attachment: Attachment::new(device, &program(addresses, end_of(time)?))? })
     }
 }
 
-/// The program. Families without an address have no part in it: the kernel takes no code that is never reached.
+/// Assembles the program. Families without an address are omitted, because the verifier rejects unreachable code.
 fn program(addresses: &[IpAddr], until: Duration) -> Vec<Instruction> {
     let mut code = Writer::until(until);
     code.expect_bytes(IP + ARP_BYTES);

@@ -7,12 +7,12 @@ use regex::bytes::{Regex, RegexBuilder};
 
 use super::{Fault, unusable};
 
-/// Largest compiled expression.
+/// Size limit for a compiled expression.
 const REGEX_MAX_BYTES: usize = 1024 * 1024;
-/// Expressions that a thread keeps compiled.
+/// The maximum number of compiled expressions that a thread caches.
 const REGEX_MAX_COUNT: usize = 64;
 
-/// Where the first match of `pattern` in `bytes` ends.
+/// The end offset of the first match of `pattern` in `bytes`.
 pub(super) fn match_end(pattern: &str, bytes: &[u8]) -> Result<Option<usize>, Fault> {
     thread_local! {
         static COMPILED: RefCell<HashMap<String, Regex>> = RefCell::default();

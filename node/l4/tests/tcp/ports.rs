@@ -1,4 +1,4 @@
-//! Virtual servers on ranges of ports.
+//! Virtual servers with port ranges.
 
 use ballast_model::PortRange;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -6,11 +6,11 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::site::{Site, member, within};
 
-/// Servers of passive FTP and of media tell their clients a port: it must be the same in front.
+/// Passive FTP and media servers send their clients a port number, so the virtual server must preserve the port.
 #[tokio::test]
 async fn each_port_of_a_range_leads_to_the_same_port_of_the_member() {
     let mut site = Site::new();
-    // The port is the client's, whatever is declared.
+    // The member's configured port is ignored in favor of the port that the client connected to.
     site.put_pool(|pool| pool.members = vec![member("127.0.56.1:9".parse().unwrap())]).await;
     let first = |port: u16| port.min(65_000);
     let listen = site

@@ -1,52 +1,52 @@
-//! The attempts of one request to have a member answer: who was tried, and what may be tried yet.
+//! Tracks the attempts of one request: which members were tried, and whether another attempt is allowed.
 //!
 //! ```text
-//! what happened                            another attempt
-//! a kept connection was closed         ──► always, over a new connection
-//! the member did not look at it        ──► at most three times, within the pool's retry budget
-//! no connection; a new one died; late  ──► as the pool's retry policy says, or by default as below
+//! failure                                           retried
+//! a reused connection was closed                ──► always, on a new connection
+//! the member did not process the request        ──► at most three attempts, within the pool's retry budget
+//! connect failure, new connection died, timeout ──► by the pool's retry policy, or by the default below
 //! ```
 //!
-//! Invariant: without a retry policy no more than three members are tried, and only one after a new connection died.
+//! Invariant: without a retry policy, at most three members are tried, and only one more after a new connection died.
 
 use crate::session::failure::Failure;
 
-/// Members tried for one request.
+/// The maximum number of members that one request tries by default.
 const MEMBER_TRY_MAX_COUNT: usize = 3;
 
-/// How an attempt came to nothing, as far as that decides what comes next.
+/// How an attempt failed, in as much detail as the retry decision needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AttemptFailure {
-    /// There was no connection, or no TLS over it.
+    /// The connection or its TLS handshake failed.
     Unreached,
-    /// The member said that it has not looked at the request (RFC 9113 §8.7).
+    /// The member reported that it has not processed the request (RFC 9113 §8.7).
     Unprocessed,
     /// A new connection died before the first byte of a response.
     Died,
-    /// A kept connection had been closed by the member.
+    /// The member had closed a reused connection.
     Stale,
-    /// The member took too long.
+    /// The response timed out.
     Late,
-    /// The member answered with a status for which the pool's policy has another one asked.
+    /// The member responded with a status that the pool's policy retries.
     Status,
     /// The member failed, and the request must not be sent twice.
     Final,
 }
 
 impl AttemptFailure {
-    /// Whether the member has failed: one that closes idle connections, or has enough to do, has not.
+    /// Whether the failure counts against the member. Closing idle connections or refusing work when busy does not.
     pub(super) fn is_members_failure(self) -> bool {
         !matches!(self, Self::Unprocessed | Self::Stale)
     }
 }
 
-/// See the module. `M` is a member.
+/// The attempts of one request. `M` is the member type.
 #[derive(Debug)]
 pub(super) struct Attempts<M> {
     /// Allocates only once a member has failed.
     tried: Vec<M>,
     last_failure: Option<Failure>,
-    /// Whether a kept connection may be used.
+    /// Whether an idle connection may be reused.
     allows_kept: bool,
     has_died: bool,
     unprocessed_count: usize,
@@ -70,31 +70,30 @@ impl<M> Attempts<M> {
         &self.tried
     }
 
-    /// Why the last member that was tried did not serve.
+    /// Why the last attempt failed.
     pub(super) fn last_failure(&self) -> Option<Failure> {
         self.last_failure
     }
 
-    /// Whether a connection that was kept from another request may be used. Where one was closed, others are likely to
-    /// be closed too.
+    /// Whether an idle connection may be reused. If one turned out to be closed, the others are probably closed too.
     pub(super) fn allows_kept(&self) -> bool {
         self.allows_kept
     }
 
-    /// Whether another attempt follows where no retry policy decides.
+    /// Whether another attempt is allowed by default, when no retry policy applies.
     pub(super) fn may_go_on(&self, setback: AttemptFailure) -> bool {
         let has_members_left = self.tried.len() + 1 < MEMBER_TRY_MAX_COUNT;
         match setback {
             AttemptFailure::Stale | AttemptFailure::Status => true,
             AttemptFailure::Unreached => has_members_left,
             AttemptFailure::Died => has_members_left && !self.has_died,
-            // Not by who was tried: that is forgotten with each round.
+            // Counted separately, because `tried` is cleared for each round.
             AttemptFailure::Unprocessed => self.unprocessed_count + 1 < MEMBER_TRY_MAX_COUNT,
             AttemptFailure::Late | AttemptFailure::Final => false,
         }
     }
 
-    /// Notes that `member` did not serve the request.
+    /// Records a failed attempt on `member`.
     pub(super) fn note(&mut self, member: M, setback: AttemptFailure, failure: Failure) {
         self.allows_kept &= !matches!(setback, AttemptFailure::Stale | AttemptFailure::Died);
         self.has_died |= setback == AttemptFailure::Died;
@@ -105,13 +104,13 @@ impl<M> Attempts<M> {
         }
     }
 
-    /// Whether members are tried again once all were: the pool has a retry policy, or one was only not ready.
+    /// Whether to start over once all members were tried: with a retry policy, or after an `Unprocessed` failure.
     pub(super) fn may_begin_round(&self, has_policy: bool, attempt_count: u32) -> bool {
         let is_anybody_ready = (attempt_count as usize) < MEMBER_TRY_MAX_COUNT;
         has_policy || (self.unprocessed_count > 0 && is_anybody_ready)
     }
 
-    /// Has every member be tried again.
+    /// Makes all members eligible again.
     pub(super) fn begin_round(&mut self) {
         self.tried.clear();
     }
@@ -123,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    /// How many attempts there are where each ends so, and no policy decides.
+    /// The number of attempts if each one fails in this way and there is no retry policy.
     fn attempt_count(setback: AttemptFailure) -> usize {
         let mut attempts = Attempts::default();
         let has_ended = |attempts: &mut Attempts<usize>, number| {

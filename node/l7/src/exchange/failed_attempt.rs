@@ -15,13 +15,13 @@ use crate::session::failure::Failure;
 use crate::upstream::Chosen;
 use crate::upstream::Connected;
 
-/// A member that was tried.
+/// The member and timing of one attempt.
 pub(super) struct Tried {
     pub(super) chosen: Chosen,
     pub(super) in_flight: InFlight,
     /// When the attempt began, by the worker's clock.
     pub(super) begin_us: u64,
-    /// When the member last got part of the request.
+    /// When part of the request was last sent to the member.
     pub(super) asked_us: u64,
     /// Whether the connection had carried earlier requests.
     pub(super) is_reused: bool,
@@ -58,7 +58,7 @@ impl Exchange<'_> {
         chosen.take_idle(now_us / 1_000, request.purpose(), is_repeatable)
     }
 
-    /// Whether members that have failed are tried again.
+    /// Whether members that have already failed may be tried again.
     pub(super) fn may_begin_round(&self, attempts: &Attempts<Chosen>) -> bool {
         let has_policy = retry::goes_round(attempts.tried());
         attempts.may_begin_round(has_policy, self.record.attempt_count)
@@ -113,7 +113,7 @@ impl Exchange<'_> {
     /// Counts a failed attempt, and decides whether another follows.
     ///
     /// # Errors
-    /// There is no other attempt.
+    /// No further attempt is allowed.
     pub(super) fn note_failure(
         &mut self,
         attempts: &mut Attempts<Chosen>,

@@ -1,4 +1,4 @@
-//! Answers that a policy has us give.
+//! Local responses that a policy generates.
 
 use ballast_http::{Headers, Response};
 use ballast_model::spec::policy::{RequireJwt, Respond};
@@ -12,16 +12,16 @@ use crate::codec::request::Method;
 use crate::session::failure::Failure;
 use crate::session::worker::HttpWorker;
 
-/// An answer of ours.
+/// A response that Ballast generates itself.
 #[derive(Debug)]
 pub(crate) enum Answer<'a> {
-    /// The client is sent elsewhere.
+    /// A redirect.
     Redirect { status: u16, location: Vec<u8> },
-    /// What the policy says.
+    /// The fixed response of a policy.
     Respond(&'a Respond),
-    /// That we are there: `OPTIONS` that goes no further.
+    /// An empty 200 response to an `OPTIONS` request that may not be forwarded.
     Here,
-    /// No.
+    /// An error response.
     Refused(Refusal<'a>),
     /// No response: the connection or stream is closed.
     Close,
@@ -35,7 +35,7 @@ pub(crate) struct Refusal<'a> {
     pub(super) challenge: Option<Challenge<'a>>,
 }
 
-/// What is wrong with the token.
+/// The token error to report in `WWW-Authenticate`.
 #[derive(Debug)]
 pub(crate) struct Challenge<'a> {
     pub(super) error: JwtError,
@@ -49,7 +49,7 @@ impl From<Failure> for Refusal<'_> {
 }
 
 impl<'a> Refusal<'a> {
-    /// What a client is told whose request does not pass `policies`.
+    /// The refusal for a request that `policies` have denied.
     pub(super) fn of(denied: &Denied<'a>, policies: &PolicySet) -> Self {
         let refusal = Self::from(Failure::from(denied));
         match *denied {
@@ -58,7 +58,7 @@ impl<'a> Refusal<'a> {
                 Self { retry_after_s: Some(retry_after_s), ..refusal }
             }
             Denied::Token { required, error, .. } => {
-                // Issuers that give their keys no names, or the same one, change them nevertheless.
+                // Some issuers rotate keys without changing the key ID, so a bad signature may mean a new key.
                 if matches!(error, JwtError::UnknownKey | JwtError::BadSignature)
                     && let Some(provider) = policies.provider(&required.provider)
                 {
@@ -71,7 +71,7 @@ impl<'a> Refusal<'a> {
 }
 
 impl<'a> Answer<'a> {
-    /// The answer that a verdict is, if it is one.
+    /// The local response for the verdict, or `None` if the verdict calls for none.
     pub(super) fn of<R: RequestView>(
         worker: &HttpWorker,
         decision: &Decision<'a, '_, R>,
@@ -90,8 +90,8 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// The answer of whoever a request must not go beyond. What it looked like here is not shown to
-    /// clients: `TRACE` is answered as not being there.
+    /// The response to a request whose `Max-Forwards` is 0. `TRACE` gets 501, so that clients cannot see the request as
+    /// it arrived here.
     pub(crate) fn of_last_hop(method: Method) -> Self {
         let failure = Failure::with_status(FailureReason::MethodNotAllowed, 501);
         match method {
@@ -100,7 +100,7 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// Why the request has failed, if this says that it has.
+    /// The failure, if this is an error response or a close.
     pub(crate) fn failure(&self) -> Option<Failure> {
         match self {
             Self::Redirect { .. } | Self::Respond(_) | Self::Here => None,
@@ -133,7 +133,7 @@ impl<'a> Answer<'a> {
         }))
     }
 
-    /// Gives lent texts back.
+    /// Returns its buffers to the worker.
     pub(super) fn release(self, worker: &HttpWorker) {
         if let Self::Redirect { location, .. } = self {
             worker.give_text(location);

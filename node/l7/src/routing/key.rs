@@ -1,7 +1,7 @@
-//! Finds in a request what its pool's algorithm goes by.
+//! Extracts the hash key for a pool's algorithm from a request.
 //!
-//! Invariant: what is not there is none, and never an empty key: requests without it must not all go
-//! to one member.
+//! Invariant: a missing or empty value yields `None`, never an empty key. Otherwise all requests without the value
+//! would go to the same member.
 
 use ballast_balance::{KeyHash, key};
 use ballast_http::HeadersRef;

@@ -26,7 +26,7 @@ pub(crate) use client::{Client, variable};
 use cookie::SplitCookie;
 pub(crate) use cookie::{add_cookie, strip_cookies};
 
-/// What persistence needs to know of the rules' decision.
+/// The parts of the rules' decision that persistence needs.
 #[derive(Debug, Default)]
 pub(crate) struct Affinity {
     /// The ID of the split that chose the pool.
@@ -35,14 +35,14 @@ pub(crate) struct Affinity {
     variable: Option<Box<[u8]>>,
 }
 
-/// What is known of a client.
+/// The persistence state of a client.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Belonging {
     /// Its member.
     pub(crate) member: Option<MemberKey>,
     /// Its entry in the pool's table, if the persistence uses one.
     pub(crate) known: Option<Known>,
-    /// Whether the member comes from another cookie than the pool's own, which must be set.
+    /// Whether the member was not found in the pool's own cookie, so that this cookie must be set.
     pub(crate) needs_cookie: bool,
 }
 
@@ -57,7 +57,7 @@ fn needs_tag(session: &Session, routing: Option<&Routing<'_>>) -> bool {
     routing.and_then(|routing| routing.pool.as_ref()).is_some_and(|pool| !is_own(pool))
 }
 
-/// Keeps a persistent client in its pool of a split, and notes what the later steps need of `ruling`.
+/// Keeps a persistent client in its pool of a split, and saves the parts of `ruling` that later steps need.
 #[inline]
 pub(super) fn follow_ruling<'a>(
     session: &'a Session,
@@ -182,8 +182,8 @@ pub(crate) fn note_split(
     }
 }
 
-/// Keeps a client in its pool of a split although no member has served it, because the cache has. The response consists
-/// of `fields` of `raw`, and `added`.
+/// Keeps a client in its pool of a split when the response came from the cache instead of a member. The response
+/// consists of `fields` of `raw`, and `added`.
 pub(crate) fn keep_in_split<'a>(
     response: (&[u8], &mut Vec<Field>, &mut Headers),
     session: &'a Session,
@@ -211,7 +211,7 @@ fn mark_split(table: &PersistenceTable, routing: Option<&Routing<'_>>, known: Kn
     }
 }
 
-/// Chooses a member and, where the pool is to remember the client, notes where it went.
+/// Chooses a member, and records it in the persistence table if the pool tracks this client.
 pub(crate) fn choose(
     session: &Session,
     pool: &WorkerPool,
@@ -243,7 +243,7 @@ pub(crate) fn choose(
     Ok((chosen, in_flight))
 }
 
-/// Remembers the member of a client; returns false if another one was remembered meanwhile, which `wanted` then names.
+/// Records a client's member. Returns false, and stores the winner in `wanted`, if another one was recorded first.
 pub(crate) fn remember(
     session: &Session,
     pool: &WorkerPool,
@@ -258,7 +258,7 @@ pub(crate) fn remember(
     theirs.is_none()
 }
 
-/// Learns which client a member has given the application's cookie to; `raw` is its response's head.
+/// Maps the application cookie that a response sets to the member that sent it. `raw` is the response head.
 pub(crate) fn learn(
     session: &Session,
     routing: Option<&Routing<'_>>,
@@ -284,8 +284,8 @@ pub(crate) fn learn(
     }
 }
 
-/// The value that a `Set-Cookie` field gives the cookie called `name` (RFC 6265 §5.2); none where it
-/// deletes it.
+/// The value that a `Set-Cookie` field assigns to the cookie `name` (RFC 6265 §5.2). Returns `None` if the field sets
+/// another cookie or deletes this one.
 fn given_value<'a>(field: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let mut parts = field.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
     let value = parts.next()?.strip_prefix(name)?.strip_prefix(b"=")?;

@@ -1,14 +1,14 @@
-//! The stages that a request passes between its head and a member, in their order.
+//! The stages that a request passes through, in order, between parsing its head and choosing a member.
 //!
 //! ```text
 //! read ─► admit ─────────────────────► rule ──────────────────────────────► persistence ─► choice of a member
-//!         load, host, ambiguous path   authorities (ACME), HTTPS, policies,
+//!         load, host, ambiguous path   ACME challenge, HTTPS, policies,
 //!                                      token, rate limits, body size, last hop
 //! ```
 //! Live traffic runs them in `exchange/accept.rs`, and `explain` with a [`Runner`] that changes nothing. Stages are
 //! synchronous and see only the head. Anything that waits or reads a body is a filter, and runs after them.
 //!
-//! Invariant: a stage decides by its arguments, and whatever it changes it changes through its [`Runner`].
+//! Invariant: a stage depends only on its arguments, and all its side effects go through its [`Runner`].
 
 use std::cell::RefCell;
 
@@ -35,21 +35,21 @@ mod inbound;
 
 pub(crate) use inbound::{HeadView, Inbound};
 
-/// Whoever runs the stages: what they ask of it besides the request, and what they change.
+/// The environment of the stages. It supplies all inputs besides the request, and performs their side effects.
 pub(crate) trait Runner {
-    /// How short the node runs.
+    /// The node's overload level.
     fn pressure(&self) -> &PressureLevel;
 
-    /// Whether the client may ask for that host, port and all, over its connection.
+    /// Whether the client may request `host`, which includes any port, on its connection.
     fn may_ask_for(&self, host: &[u8]) -> bool;
 
     /// Unix time.
     fn now_ms(&self) -> u64;
 
-    /// The request's identifier. One that is made up is kept in `own`.
+    /// The request ID. A generated ID is stored in `own`.
     fn request_id<'i>(&'i self, own: &'i OwnId) -> &'i [u8];
 
-    /// Asks a rate limit. `text` is used on the way.
+    /// Checks a rate limit. `text` is scratch space.
     fn ask(
         &self,
         decision: &Decision<'_, '_, HeadView<'_>>,
@@ -74,23 +74,23 @@ impl<R: Runner> inbound::Lazy for LazyFacts<'_, R> {
     }
 }
 
-/// What rules make of a request.
+/// The outcome of evaluating the rules for a request.
 pub(crate) enum Ruling<'a, 'd> {
-    /// It comes from an authority that looks whose a name is (RFC 8555 §8.3), and this is the answer.
+    /// The request is a CA's http-01 validation (RFC 8555 §8.3), and this is the response.
     AcmeChallenge(&'a Respond),
-    /// It has to come with TLS (`http.force_https`).
+    /// The client is redirected to HTTPS (`http.force_https`).
     ToHttps(&'a ForceHttps),
-    /// What policies say.
+    /// The policies decide.
     ByPolicies(PolicyRuling<'a, 'd>),
 }
 
-/// What policies say of a request.
+/// The policies' decision for a request.
 pub(crate) struct PolicyRuling<'a, 'd> {
     pub(crate) policies: &'a PolicySet,
     pub(crate) request: &'d HeadView<'d>,
-    /// Knows what the request's token says.
+    /// Includes the claims of the request's token.
     pub(crate) decision: Decision<'a, 'd, HeadView<'d>>,
-    /// Why the request goes no further, if it doesn't.
+    /// Why the request is denied, if it is.
     pub(crate) denied: Option<&'d Denied<'a>>,
 }
 
@@ -109,7 +109,7 @@ impl<'a> PolicyRuling<'a, '_> {
     }
 }
 
-/// Refuses what is not served now, or not at all, whatever rules say.
+/// Admission checks that apply regardless of the rules: bans, load shedding, the host and ambiguous requests.
 #[inline]
 pub(crate) fn admit(inbound: &Inbound<'_, '_>, runner: &impl Runner) -> Result<(), Failure> {
     let Inbound { server, raw, head, .. } = inbound;
@@ -126,7 +126,7 @@ pub(crate) fn admit(inbound: &Inbound<'_, '_>, runner: &impl Runner) -> Result<(
     }
 }
 
-/// Refuses what a member may take for something else than the rules did.
+/// Rejects requests that a member might interpret differently than the rules do.
 fn check_for_rules(
     inbound: &Inbound<'_, '_>,
     runner: &impl Runner,
@@ -159,7 +159,7 @@ fn check_for_rules(
     Ok(())
 }
 
-/// Has `carry_out` act on what rules make of the request; none where the virtual server has none.
+/// Evaluates the rules and passes the ruling to `carry_out`. Returns `None` if the virtual server has no rules.
 #[inline]
 pub(crate) fn rule<'a, T>(
     inbound: &Inbound<'a, '_>,
@@ -216,7 +216,7 @@ fn is_answered_preflight(
         && FilterSet::enables(sets, FilterName::Cors)
 }
 
-/// The answer to an authority that asks for one of the certificates that are on their way.
+/// The response to an http-01 validation request for a pending certificate order.
 fn acme_response<'a>(inbound: &Inbound<'a, '_>) -> Option<&'a Respond> {
     let challenges = inbound.server.challenges.as_deref()?;
     let Inbound { raw, head, .. } = inbound;
@@ -224,7 +224,7 @@ fn acme_response<'a>(inbound: &Inbound<'a, '_>) -> Option<&'a Respond> {
     challenges.response(head.target.of_head(raw)).filter(|_| is_read)
 }
 
-/// Where the client has to come with TLS. What counts is how it came to the first trusted proxy.
+/// The redirect settings, if the client must use HTTPS. Behind trusted proxies, the client's original scheme counts.
 fn to_https<'a>(inbound: &Inbound<'a, '_>) -> Option<&'a ForceHttps> {
     let force = inbound.server.http.force_https.as_ref()?;
     (inbound.client.scheme != "https").then_some(force)
@@ -241,7 +241,7 @@ pub(crate) fn check_body(
     if length > max_bytes { Err(RequestError::BodyTooLarge { max_bytes }.into()) } else { Ok(()) }
 }
 
-/// The answer to a request that may go no further (RFC 9110 §7.6.2), where rules have no other.
+/// The response to a request whose `Max-Forwards` is 0 (RFC 9110 §7.6.2). A response from the rules takes precedence.
 pub(crate) fn last_hop<'a>(head: &ParsedRequest) -> Option<Answer<'a>> {
     (head.max_forwards == Some(0)).then(|| Answer::of_last_hop(head.method))
 }

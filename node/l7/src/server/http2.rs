@@ -33,18 +33,18 @@ use crate::io::peer::Stream;
 use crate::session::record::Record;
 use crate::session::{Session, Version};
 
-/// Most bytes of a response that wait for the client besides one buffer.
+/// The most bytes of a response that are queued for the client, in addition to one buffer.
 const SEND_BUFFER_MAX_BYTES: usize = 64 * 1024;
-/// What RFC 9113 §6.5.2 counts for each field besides its name and value.
+/// The per-field overhead in the size of a header list (RFC 9113 §6.5.2).
 const FIELD_OVERHEAD_BYTES: u32 = 32;
-/// How long a client may take to close after it was asked to, in ms.
+/// How long a client may take to close the connection after a GOAWAY, in ms.
 const LEAVE_MS: u64 = 2_000;
 
-/// Serves a connection of HTTP/2 to its end. `input` is what came of it already.
+/// Serves an HTTP/2 connection until it ends. `input` holds the bytes that were already read.
 pub(crate) async fn serve<S: Stream>(session: &mut Session, stream: S, input: Buffer) {
     session.version = Version::Http2;
     session.counters.http2_connection();
-    // Calls of gRPC may be silent for a long time, so the kernel checks whether the client is still there.
+    // gRPC calls can be idle for a long time, so use TCP keepalive to detect dead clients.
     stream.keep_alive();
     let clock = &session.worker.context.clock;
     let windows = Windows::new(&session.worker.lent_windows, clock.now_us());
@@ -69,7 +69,7 @@ pub(crate) async fn serve<S: Stream>(session: &mut Session, stream: S, input: Bu
         Err(reason) => return Record::connection_failed(session, reason, ""),
     };
     drop(handshake);
-    // Boxed, because `FuturesUnordered` would move futures of some KiB.
+    // Boxed, because `FuturesUnordered` would otherwise move futures of several KiB.
     let mut driver = Driver::new(session, wire, h2, windows, |start| Box::pin(run_stream(start)));
     let ended = poll_fn(|cx| driver.poll(cx)).await;
     driver.conclude(ended).await;
@@ -88,7 +88,7 @@ fn builder(http: &HttpSettings) -> h2::server::Builder {
         )
         .max_send_buffer_size(SEND_BUFFER_MAX_BYTES)
         .data_frame_budget(SHORT_FRAME_BUDGET)
-        // How many may be broken off at all is for `FrameWatch` to say.
+        // `FrameWatch` enforces the overall limit on reset streams.
         .max_pending_accept_reset_streams(stream_max_count.into())
         .max_concurrent_reset_streams(RESET_REMEMBERED_COUNT)
         .enable_connect_protocol();

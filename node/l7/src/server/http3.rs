@@ -39,7 +39,7 @@ impl Service for HttpWorker {
                     return Record::handshake_failed(&session, start_us, "", failure);
                 }
             };
-            // Boxed, because `FuturesUnordered` would move futures of some KiB.
+            // Boxed, because `FuturesUnordered` would otherwise move futures of several KiB.
             let run = |start| Box::pin(stream::run(start));
             let mut driver = Driver::new(&mut session, quic, start_us, run);
             poll_fn(|cx| driver.poll(cx)).await;
@@ -48,7 +48,7 @@ impl Service for HttpWorker {
     }
 
     fn refused(&self, refused: &Refused) {
-        // The clock stands still while no connection is open.
+        // The clock does not advance while no connection is open.
         self.context.clock.tick();
         refusal::words(self, refused, false);
     }

@@ -62,7 +62,7 @@ pub(super) fn nonce(worker: &HttpWorker) -> [u8; 16] {
     (u128::from(context.random()) << 64 | u128::from(context.random())).to_ne_bytes()
 }
 
-/// Counts a request of which nothing is known but that it failed.
+/// Counts a failed request for which no details are known.
 pub(super) fn count_failed(session: &Session, status: u16, failure: impl Into<Failure>) {
     let now_us = session.worker.context.clock.coarse_us();
     let mut record = Record::new(now_us, now_us);

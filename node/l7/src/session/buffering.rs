@@ -1,4 +1,4 @@
-//! The memory in which a worker buffers, compresses and inspects bodies, and who may use how much of it.
+//! The memory in which a worker buffers, compresses and inspects bodies, and the limits on its use.
 //!
 //! Work that has a fallback gets at most half, so the other half is there for work that would otherwise fail. Within
 //! each kind, a virtual server gets at most three times what it leaves free: alone it can use three quarters, and the
@@ -17,13 +17,13 @@ use ballast_telemetry::CounterShard;
 use super::worker::HttpWorker;
 use super::{Session, Shared};
 
-/// What all connections of a worker may hold together unless told otherwise, in bytes.
+/// The default limit for all connections of a worker together, in bytes.
 pub(crate) const WORKER_MAX_BYTES: usize = 64 * 1024 * 1024;
 
-/// How many times the remaining memory one virtual server may hold.
+/// A virtual server may hold at most this multiple of the free memory.
 const SHARE_FACTOR: usize = 3;
 
-/// What is held on all workers, and what became of messages that were.
+/// Buffering counters, summed over all workers.
 #[derive(Debug, Default)]
 pub struct BufferingTotals {
     held_bytes: AtomicU64,
@@ -34,34 +34,33 @@ pub struct BufferingTotals {
 }
 
 impl BufferingTotals {
-    /// What is held now, in bytes.
+    /// The bytes that are currently buffered.
     pub fn held_bytes(&self) -> u64 {
         self.held_bytes.load(Relaxed)
     }
 
-    /// Requests that were taken whole before a member was chosen.
+    /// Requests that were fully buffered before a member was chosen.
     pub fn whole_requests(&self) -> u64 {
         self.whole_requests.load(Relaxed)
     }
 
-    /// Requests that turned out to be larger than may be held, and were passed on as they came.
+    /// Requests that exceeded the buffering limit, and were streamed instead.
     pub fn large_requests(&self) -> u64 {
         self.large_requests.load(Relaxed)
     }
 
-    /// Responses whose member was free before their client had them.
+    /// Responses whose member was released before the client had received them.
     pub fn early_releases(&self) -> u64 {
         self.early_releases.load(Relaxed)
     }
 
-    /// Messages that were passed on as they came because their connection, or their worker, held as much
-    /// as it may.
+    /// Messages that were streamed because their connection or worker had reached its memory limit.
     pub fn refused(&self) -> u64 {
         self.refused.load(Relaxed)
     }
 }
 
-/// What the connections of one worker hold together.
+/// The buffering memory that the connections of one worker share.
 #[derive(Debug)]
 pub(crate) struct Budget {
     held_bytes: Cell<usize>,
@@ -162,7 +161,7 @@ impl Lease {
         self.was_refused
     }
 
-    /// Returns `bytes` of the lease.
+    /// Releases `bytes` of the lease.
     pub(crate) fn shrink(&mut self, bytes: usize) {
         let bytes = bytes.min(self.held_bytes);
         self.worker.budget.totals.held_bytes.fetch_sub(bytes as u64, Relaxed);

@@ -1,6 +1,6 @@
-//! What members are told of a client connection; made once per connection.
+//! The client information that is forwarded to members. It is computed once per connection.
 //!
-//! Invariant: nothing here changes what a request asks for; it says who asks.
+//! Invariant: this only identifies the client, and never changes the meaning of a request.
 
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -32,21 +32,21 @@ pub(crate) struct ClientFacts {
     pub(crate) fingerprint: Option<Rc<str>>,
     /// The address and port it connected to.
     pub(crate) local: SocketAddr,
-    /// Whether members are told who it is.
+    /// Whether the client's identity is forwarded to members.
     pub(crate) identity: ClientIdentity,
-    /// What its certificate says; none where it has shown none.
+    /// Header lines that describe its certificate, or `None` if it presented none.
     pub(crate) identity_lines: Option<Rc<[u8]>>,
     /// The mesh caller, at a sidecar's inbound port.
     pub(crate) caller: Option<Arc<ballast_mesh::Caller>>,
 }
 
 impl ClientFacts {
-    /// Of a client with that address, which reached `local`.
+    /// For a client at `address` that connected to `local`.
     pub(crate) fn new(address: IpAddr, local: SocketAddr, scheme: &'static str) -> Self {
         Self::announced(address, local, scheme, &Announced::default())
     }
 
-    /// The same of one that a trusted proxy speaks for, where `scheme` is what the proxy has asked by.
+    /// Like [`new`](Self::new), for a client behind a trusted proxy. `scheme` is the one that the proxy used.
     pub(crate) fn announced(
         address: IpAddr,
         local: SocketAddr,
@@ -114,7 +114,7 @@ impl ClientFacts {
         &self.text[..self.address_bytes]
     }
 
-    /// What is known of it by its certificate, in lines; nothing where clients are not asked for one.
+    /// Header lines that describe its certificate. Empty if clients are not asked for one.
     pub(crate) fn identity(&self) -> &[u8] {
         match self.identity {
             ClientIdentity::Unasked => b"",
@@ -122,7 +122,7 @@ impl ClientFacts {
         }
     }
 
-    /// The port that it connected to, as members are told.
+    /// The port that it connected to, formatted for members.
     pub(crate) fn port_text(&self) -> &[u8] {
         &self.text[self.address_bytes..]
     }

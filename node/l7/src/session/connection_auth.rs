@@ -1,7 +1,7 @@
 //! Connections to members that are authenticated for one client.
 //!
-//! NTLM and Negotiate authenticate a connection, not a request (RFC 4559 §6): the member takes every request over it
-//! for the same user's. So it is reserved for one client's connection, and ends with that.
+//! NTLM and Negotiate authenticate a connection, not a request (RFC 4559 §6): the member attributes every request on it
+//! to the same user. Such a connection is therefore reserved for one client connection, and is closed with it.
 //!
 //! Invariant: no other client's request ever goes over such a connection.
 
@@ -11,10 +11,10 @@ use crate::session::Session;
 use crate::upstream::Chosen;
 use crate::upstream::MemberStream;
 
-/// Most such connections of a client. It needs several only for parallel requests (HTTP/2) or several members.
+/// The limit per client. A client needs several only for parallel requests (HTTP/2) or several members.
 const AUTHENTICATED_MAX_COUNT: usize = 8;
 
-/// A member's connection that waits for the next request of its client.
+/// An idle member connection that is reserved for its client's next request.
 #[derive(Debug)]
 pub(crate) struct AuthenticatedConnection {
     member: Chosen,
@@ -31,7 +31,7 @@ impl Session {
         authenticated.push(AuthenticatedConnection { member, stream });
     }
 
-    /// The member that authenticated a connection of this client last.
+    /// The member that most recently authenticated a connection for this client.
     pub(crate) fn authenticated_member(&self) -> Option<MemberKey> {
         self.authenticated().borrow().last().map(|connection| connection.member.member.key())
     }

@@ -1,4 +1,4 @@
-//! What the client is told when a request fails.
+//! The error responses for failed requests.
 //!
 //! Invariant: a failed request has exactly one [`FailureReason`].
 
@@ -18,14 +18,14 @@ use crate::codec::response::reason_phrase;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) reason: FailureReason,
-    /// The status code of our answer.
+    /// The status code of the error response.
     pub(crate) status: u16,
-    /// The rule that was broken, where the reason alone does not tell.
+    /// The protocol rule that was violated, if the reason alone is not specific enough.
     pub(crate) rule: Option<Rule>,
 }
 
 impl Failure {
-    /// One that has another status than others of that reason.
+    /// A failure with a status other than the default for its reason.
     pub(crate) fn with_status(reason: FailureReason, status: u16) -> Self {
         Self { reason, status, rule: None }
     }
@@ -35,7 +35,7 @@ impl Failure {
         Self::with_status(FailureReason::NoRoute, http.no_route_status.unwrap_or(404))
     }
 
-    /// One that is for having broken that rule.
+    /// A failure caused by a violation of `rule`.
     pub(crate) fn of_rule(reason: FailureReason, rule: Rule) -> Self {
         Self { rule: Some(rule), ..reason.into() }
     }
@@ -47,7 +47,7 @@ impl From<FailureReason> for Failure {
         let status = match reason {
             R::HeaderTimeout | R::BodyTimeout | R::BodyTooSlow => 408,
             R::BodyTooLarge => 413,
-            // RFC 9110 §15.5.20: the client may ask again over another connection.
+            // RFC 9110 §15.5.20: the client may retry on another connection.
             R::ClientCertificate | R::MisdirectedHost => 421,
             R::NoMember | R::MemberOffline | R::Overload | R::Shed | R::Shutdown => 503,
             R::ConnectionLimit | R::SourceConnectionLimit | R::SourceRateLimit => 503,
@@ -56,7 +56,7 @@ impl From<FailureReason> for Failure {
             R::CircuitOpen | R::ConcurrencyLimit => 503,
             R::DeadlineExceeded | R::FilterFailed | R::ConnectTimeout | R::ResponseTimeout => 504,
             R::UpstreamNoExtendedConnect => 502,
-            // Of calls that were silent for too long: whoever wants to hear more asks again.
+            // A call was idle for too long. A client that wants to continue can retry.
             R::IdleTimeout => 503,
             R::Internal => 500,
             // RFC 5842 §7.2.
@@ -143,7 +143,7 @@ impl Failure {
 }
 
 impl Failure {
-    /// What the status code is in gRPC, for answers of our own (doc/statuscodes.md of gRPC).
+    /// The gRPC status code for a local error response (gRPC's doc/statuscodes.md).
     pub(crate) fn grpc_status(self) -> u8 {
         match self.status {
             408 | 504 => 4,

@@ -40,7 +40,7 @@ pub(crate) struct HttpWorker {
     pub(crate) context: Rc<WorkerContext>,
     pub(crate) buffers: Rc<BufferPool>,
     pub(crate) pools: WorkerPools,
-    /// The fields of the head that is being looked at.
+    /// The fields of the head that is being processed.
     pub(crate) fields: RefCell<Vec<Field>>,
     /// The fields that are being added to a response.
     pub(crate) added: RefCell<Headers>,
@@ -50,12 +50,12 @@ pub(crate) struct HttpWorker {
     pub(crate) tail: Tail,
     pub(crate) spans: SpanSink,
     pub(crate) quic_node: Arc<QuicNode>,
-    /// Made with the first HTTP/3 listener.
+    /// Created with the first HTTP/3 listener.
     pub(crate) quic: OnceCell<Rc<Endpoint>>,
-    /// For messages that are held.
+    /// The memory for buffered messages.
     pub(crate) budget: Budget,
     date: DateCache,
-    /// For clients of HTTP/2 that are far away.
+    /// The budget for enlarged flow-control windows, which HTTP/2 clients with high latency get.
     pub(crate) lent_windows: Rc<Lent>,
     pub(crate) heads: Spares<Box<RequestHead>>,
     /// For the copy of the client's head that filters get.
@@ -94,12 +94,12 @@ impl HttpWorker {
         }
     }
 
-    /// Whether anything is written down at all.
+    /// Whether the access log is enabled.
     pub(crate) fn keeps_log(&self) -> bool {
         self.access_log.borrow().is_on()
     }
 
-    /// Writes a record down.
+    /// Writes a record to the access log.
     pub(crate) fn log(&self, record: &AccessRecord<'_>) {
         self.access_log.borrow_mut().record(record);
     }
@@ -124,12 +124,12 @@ impl HttpWorker {
         has_room
     }
 
-    /// An empty buffer for a short text.
+    /// An empty buffer for a short string.
     pub(crate) fn take_text(&self) -> Vec<u8> {
         self.texts.take()
     }
 
-    /// Keeps a text's buffer for reuse.
+    /// Returns a string buffer for reuse.
     pub(crate) fn give_text(&self, text: Vec<u8>) {
         self.texts.give(text);
     }

@@ -21,24 +21,24 @@ use super::by_name::{ByName, Named};
 use super::idle::IdleConnections;
 use super::{Connected, Http2Connections, MemberStream};
 
-/// What one worker keeps of one member. Requests hold it by `Rc`: a count that workers share would
-/// send its cache line from one to the next with every request.
+/// One worker's state for a member. Requests hold it by `Rc`, because a reference count shared between workers would
+/// bounce its cache line between cores on every request.
 #[derive(Debug)]
 pub(crate) struct WorkerMember {
     pub(crate) pool: Arc<Pool>,
     pub(crate) member: Arc<Member>,
     pub(crate) index: u32,
     idle: RefCell<IdleConnections>,
-    /// Made with the first connection that needs it; holds the sessions to resume.
+    /// Created for the first connection that needs it. Holds the TLS sessions for resumption.
     client_config: RefCell<Option<Arc<ClientConfig>>>,
-    /// For pools that speak it.
+    /// Used if the pool speaks HTTP/2.
     http2: Rc<Http2Connections>,
     /// Present if the TLS server name follows the host. `idle` and `http2` then serve requests without a DNS name.
     by_name: Option<Rc<ByName>>,
     pub(crate) counters: Counters,
 }
 
-/// What this worker counts of a member: with its pool, and by itself where that is wanted.
+/// This worker's counters for a member: those of its pool, and its own if per-member metrics are enabled.
 #[derive(Clone, Debug)]
 pub(crate) struct Counters {
     pool: Arc<PoolShard>,
@@ -46,7 +46,7 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    /// Counts something for both.
+    /// Updates both sets of counters.
     pub(crate) fn count(&self, what: impl Fn(&PoolShard)) {
         what(&self.pool);
         if let Some(member) = &self.member {
@@ -55,14 +55,14 @@ impl Counters {
     }
 }
 
-/// What a member is to be spoken to for.
+/// What a member connection is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A request.
+    /// An ordinary request.
     Request,
-    /// A request that asks for a WebSocket.
+    /// A WebSocket upgrade.
     WebSocket,
-    /// One that asks for another protocol (RFC 9110 §7.8).
+    /// An upgrade to another protocol (RFC 9110 §7.8).
     Upgrade,
 }
 
@@ -81,7 +81,7 @@ impl Chosen {
         Self { at, named: None, is_persistent }
     }
 
-    /// Whether a connection to this one is as good as one to `other`: the same member, spoken to alike.
+    /// Whether connections to this member and to `other` are interchangeable: same member and connection settings.
     pub(crate) fn is_reached_like(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.member.state, &other.member.state)
             && self.member.address == other.member.address
@@ -108,8 +108,7 @@ impl Chosen {
         self.named.is_some() && member_tls::depends_on_name(reason)
     }
 
-    /// An idle connection, and for how long nothing was asked on it, in ms, where that matters; see
-    /// [`IdleConnections::take`].
+    /// Takes an idle connection. For HTTP/1, also returns its idle time in ms; see [`IdleConnections::take`].
     pub(crate) fn take_idle(
         &self,
         now_ms: u64,
@@ -147,8 +146,7 @@ impl Chosen {
         idle.borrow_mut().put(stream, now_ms);
     }
 
-    /// Notes that the member has closed a connection with a request on its way, after it had been idle for so
-    /// long.
+    /// Records that the member closed a connection while a request was in flight, after `idle_ms` of idle time.
     pub(crate) fn was_closed(&self, idle_ms: u64) {
         self.idle().borrow_mut().was_closed(idle_ms);
     }
@@ -200,8 +198,8 @@ impl WorkerMember {
             && self.member.uses(PoolSetting::Tls) == member.uses(PoolSetting::Tls)
     }
 
-    /// Takes in that an attempt, begun at `begin_us`, has come to a response of that status, or to
-    /// none, where the pool wants to know.
+    /// Reports the outcome of an attempt that began at `begin_us`, if the pool tracks outcomes. `status` is `None` if
+    /// there was no response.
     pub(crate) fn observe(&self, worker: &WorkerContext, begin_us: u64, status: Option<u16>) {
         if !self.pool.observes() {
             return;
@@ -209,7 +207,7 @@ impl WorkerMember {
         let attempt = Attempt {
             worker: worker.index,
             took_us: worker.clock.now_us().saturating_sub(begin_us),
-            // Somebody else's failure, passed on, is one too.
+            // A gateway error that the member passes on also counts as a failure.
             failed: status.is_none_or(|status| matches!(status, 502..=504)),
             now_ms: worker.clock.coarse_unix_ms(),
         };
@@ -218,10 +216,10 @@ impl WorkerMember {
         }
     }
 
-    /// Whether a request goes to it by HTTP/2.
+    /// Whether a request for this purpose is sent over HTTP/2.
     pub(crate) fn is_http2(&self, purpose: Purpose) -> bool {
         let spec = self.pool.spec();
-        // Streams of several clients share a connection, and a header names one of them.
+        // Streams of several clients share a connection, but a PROXY protocol header names only one client.
         let is_shared = spec.send_proxy_protocol.is_none();
         spec.protocol == MemberProtocol::Http2
             && is_shared
@@ -232,10 +230,10 @@ impl WorkerMember {
             }
     }
 
-    /// What connections to it are secured with.
+    /// The TLS configuration for connections to this member.
     pub(crate) fn client_config(&self, tls: &MemberTls, alpn: Alpn) -> Arc<ClientConfig> {
         if alpn == Alpn::Http1 && self.is_http2(Purpose::Request) {
-            // For a WebSocket in spite of the pool's protocol: too rare to keep sessions for.
+            // A WebSocket over HTTP/1 in an HTTP/2 pool. This is too rare to cache sessions for.
             return tls.client_config(alpn);
         }
         let mut config = self.client_config.borrow_mut();
@@ -274,7 +272,7 @@ pub(super) fn fit_members(
         })
     });
     let fitted = fitted.collect();
-    // What was not taken over above.
+    // Close the connections that were not carried over above.
     previous_members.iter().for_each(|at| at.idle.borrow_mut().close());
     fitted
 }

@@ -1,7 +1,7 @@
-//! Copies of requests for a mirror pool: sent beside the request, their answers thrown away.
+//! Request mirroring: sends a copy of a request to a mirror pool, and discards the response.
 //!
-//! Invariant: a copy never makes its request wait or fail. What would need more room, time or
-//! connections than there are is dropped and counted.
+//! Invariant: mirroring never delays or fails the original request. A copy that would exceed the limits on memory, time
+//! or connections is dropped and counted.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -24,16 +24,16 @@ use crate::codec::framing::BodyLength;
 use crate::codec::request::Method;
 use crate::io::buffer::BufferPool;
 
-/// Copies at once on one worker, being taken or being sent.
+/// The maximum number of copies that one worker collects or sends concurrently.
 const MIRROR_MAX_COUNT: usize = 64;
 /// Largest body that is copied, in bytes.
 pub(crate) const MIRROR_BODY_MAX_BYTES: usize = 64 * 1024;
-/// How long a copy may take from its first byte to the end of its answer.
+/// Timeout for a copy, from its first byte to the end of its response.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most of an answer that is read before its connection is dropped, in bytes.
+/// The most bytes of a response that are read before its connection is dropped.
 const ANSWER_MAX_BYTES: usize = 1024 * 1024;
 
-/// What became of copies since the start.
+/// Counts of mirrored requests since the process started.
 #[derive(Debug, Default)]
 pub struct MirrorTotals {
     sent: AtomicU64,
@@ -42,32 +42,32 @@ pub struct MirrorTotals {
 }
 
 impl MirrorTotals {
-    /// Copies that were sent whole.
+    /// Copies that were sent completely.
     pub fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 
-    /// Copies that were not begun: too many at once, or too large a body.
+    /// Copies that were not sent because of the concurrency limit or the body size limit.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    /// Copies that no member of the mirror pool took.
+    /// Copies that could not be delivered to a member of the mirror pool.
     pub fn failed(&self) -> u64 {
         self.failed.load(Ordering::Relaxed)
     }
 }
 
-/// The copies of one worker.
+/// The mirrored requests of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct Mirrors {
     tasks: RefCell<JoinSet<()>>,
-    /// Places taken.
+    /// The number of permits in use.
     count: Rc<Cell<usize>>,
     totals: Arc<MirrorTotals>,
 }
 
-/// One of the copies that there may be at once.
+/// A permit for one concurrent copy.
 #[derive(Debug)]
 struct Place(Rc<Cell<usize>>);
 
@@ -117,7 +117,7 @@ impl Mirrors {
         Some(RequestCopy { place, head: head.clone(), cgi: None, has_body, bytes: Vec::new() })
     }
 
-    /// Sends a copy that is complete; `client` is the client and what it connected to.
+    /// Sends a complete copy. `client` holds the client's address and the address that it connected to.
     pub(crate) fn send(
         &self,
         context: &Rc<WorkerContext>,
@@ -156,7 +156,7 @@ async fn send(
         pool.with_spec(|spec| cgi.encode(spec, &copy.head, 0)).map_err(io::Error::other)?;
     }
     let client_ip = client.0.ip();
-    // It never waits: where members have no room, or others wait for it, there is no copy.
+    // A copy is never queued. It fails if all members are busy or other requests are waiting.
     let priority = Priority::MIN;
     let wanted = Wanted {
         client: client_ip,

@@ -19,14 +19,14 @@ use ballast_workers::WorkerContext;
 use super::member::{fit_members, log_ejection};
 use super::{Chosen, MemberStream, WorkerMember};
 
-/// What one worker keeps of one pool.
+/// One worker's state for a pool.
 #[derive(Debug)]
 pub(crate) struct WorkerPool {
     pub(super) slot: Arc<PoolSlot>,
-    /// Which worker's it is.
+    /// The index of the worker.
     worker: usize,
     name: Arc<str>,
-    /// A number that stands for its name, on all nodes.
+    /// A hash of the name, identical on all nodes.
     pub(crate) name_digest: u64,
     state: RefCell<State>,
 }
@@ -34,14 +34,14 @@ pub(crate) struct WorkerPool {
 #[derive(Debug)]
 struct State {
     pool: Arc<Pool>,
-    /// The slot's, when `pool` was taken from it.
+    /// The slot's version when `pool` was loaded from it.
     version: u64,
     pick: PickState,
     /// In the order of the members of `pool`.
     members: Vec<Rc<WorkerMember>>,
 }
 
-/// What the choice of a member depends on.
+/// The inputs for choosing a member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     pub(crate) client: IpAddr,
@@ -49,19 +49,19 @@ pub(crate) struct Wanted {
     pub(crate) key: Option<KeyHash>,
     /// The member that the client belongs to.
     pub(crate) persistent: Option<MemberKey>,
-    /// How the pool remembers it, if it does.
+    /// The client's entry in the pool's persistence table, if there is one.
     pub(crate) known: Option<Known>,
     /// Whether the client lacks the pool's cookie although it belongs to `persistent`.
     pub(crate) needs_cookie: bool,
-    /// How soon it is served where members have no room.
+    /// The queue priority, which applies when all members are busy.
     pub(crate) priority: Priority,
 }
 
-/// Picks that are made where other workers take the room between pick and begin.
+/// How often to pick if other workers take the member's last slot between `pick` and `begin`.
 const RACE_MAX_COUNT: usize = 4;
 
 impl WorkerPool {
-    /// With the connections of `former`, which had the pool before.
+    /// Takes over the connections of `former`, the state for the pool's previous slot.
     pub(super) fn new(slot: Arc<PoolSlot>, worker: usize, former: Option<&Self>) -> Self {
         let version = slot.version();
         let pool = slot.current().load_full();
@@ -79,8 +79,7 @@ impl WorkerPool {
         }
     }
 
-    /// What `find` finds in a request of the key that the pool's algorithm goes by, if it goes by
-    /// one.
+    /// Calls `find` to extract the pool's hash key from a request. Returns `None` if the algorithm uses no key.
     pub(crate) fn key(&self, find: impl FnOnce(&HashKey) -> Option<KeyHash>) -> Option<KeyHash> {
         let mut state = self.state.borrow_mut();
         self.refresh(&mut state);
@@ -134,7 +133,7 @@ impl WorkerPool {
     ) -> Result<(Chosen, InFlight), NoMember> {
         let mut state = self.state.borrow_mut();
         self.refresh(&mut state);
-        // The pool may have been replaced since: their places in it are looked up each time.
+        // The pool may have been replaced since the earlier attempts, so look up the members' indexes each time.
         let exclude: Vec<u32> =
             tried.iter().filter_map(|chosen| Some(state.present(chosen)?.index)).collect();
         let State { pool, pick, members, .. } = &mut *state;
@@ -200,7 +199,7 @@ impl WorkerPool {
         }
     }
 
-    /// What this worker counts of the pool.
+    /// This worker's counters for the pool.
     pub(crate) fn shard(&self) -> &PoolShard {
         self.slot.counters.shard(self.worker)
     }
@@ -223,13 +222,13 @@ impl WorkerPool {
         }
     }
 
-    /// Where requests wait that find no room.
+    /// The queue in which requests wait while all members are busy, and its settings.
     pub(crate) fn queue(&self) -> (Arc<PoolQueue>, QueueSettings) {
         let pool = &self.state.borrow().pool;
         (Arc::clone(pool.queue()), pool.spec().queue.clone().unwrap_or_default())
     }
 
-    /// Gives room that nobody gave back to those that wait for it.
+    /// Grants queued requests the capacity that no finished request freed, such as that of a new member.
     pub(crate) fn hand_out_room(&self) {
         let pool = {
             let mut state = self.state.borrow_mut();
@@ -239,8 +238,8 @@ impl WorkerPool {
         pool.queue().hand_out(&pool);
     }
 
-    /// Counts a request as in flight at the member whose room it was granted; none where the pool has
-    /// that member no more, or a limit of its own that is reached.
+    /// Counts a request as in flight at the member whose slot it was granted. Returns `None` if that member has left
+    /// the pool, or if a pool-wide limit is reached.
     pub(crate) fn begin_granted(
         &self,
         worker: &WorkerContext,
@@ -264,8 +263,8 @@ impl WorkerPool {
         }
     }
 
-    /// Closes what has been idle for too long, what members have closed, and connections to members
-    /// that are no more or are forced offline. Whether idle connections are left.
+    /// Closes idle connections that have expired, that members have closed, or whose members were removed or forced
+    /// offline. Returns whether any idle connections remain.
     pub(super) fn sweep(&self, now_ms: u64, now_unix_ms: u64) -> bool {
         let mut state = self.state.borrow_mut();
         self.refresh(&mut state);
@@ -288,7 +287,7 @@ impl WorkerPool {
 }
 
 impl State {
-    /// What has become of a member since it was chosen: the pool may have been replaced.
+    /// The current state of a member that was chosen earlier. The pool may have been replaced since.
     fn present(&self, chosen: &Chosen) -> Option<&Rc<WorkerMember>> {
         let same_place = self.members.get(chosen.index as usize);
         let is_same = |at: &&Rc<WorkerMember>| Arc::ptr_eq(&at.member.state, &chosen.member.state);
@@ -296,7 +295,7 @@ impl State {
     }
 }
 
-/// Why a request fails that no member was found for.
+/// The failure reason for a request for which no member was found.
 pub(crate) fn why_none(why: NoMember) -> FailureReason {
     match why {
         NoMember::CircuitOpen => FailureReason::CircuitOpen,
@@ -305,9 +304,9 @@ pub(crate) fn why_none(why: NoMember) -> FailureReason {
     }
 }
 
-/// A number for `bytes`, and what came before them. All nodes must have the same.
+/// Hashes `bytes`, chained to the hash `before`. The result must be the same on all nodes.
 pub(crate) fn digest(before: u64, bytes: &[u8]) -> u64 {
-    // What a multiplication makes of both halves, as wyhash has it: fast, and nobody can know the key.
+    // XORs both halves of a wide multiplication, as wyhash does. This is fast, and does not reveal the key.
     let fold = |hash: u64, word: &[u8; 8]| {
         let wide = u128::from(hash ^ u64::from_le_bytes(*word)) * 0x9e37_79b9_7f4a_7c15;
         (wide as u64) ^ ((wide >> 64) as u64)

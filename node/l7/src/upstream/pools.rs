@@ -20,26 +20,25 @@ pub(crate) struct WorkerPools {
 }
 
 impl WorkerPools {
-    /// Those of that worker: none yet.
+    /// An empty set for that worker.
     pub(crate) fn new(worker: usize) -> Self {
         Self { worker, ..Self::default() }
     }
 
-    /// What this worker keeps of that pool.
+    /// This worker's state for the pool in `slot`.
     pub(crate) fn of(&self, slot: &Arc<PoolSlot>) -> Rc<WorkerPool> {
         let mut pools = self.pools.borrow_mut();
         if let Some(pool) = pools.get(&slot.id) {
             return Rc::clone(pool);
         }
-        // Not to be swept: its connections go on.
+        // Remove the former slot's entry, so that the sweep does not close the connections that are carried over.
         let former = slot.former_id.and_then(|id| pools.remove(&id));
         let pool = Rc::new(WorkerPool::new(Arc::clone(slot), self.worker, former.as_deref()));
         pools.insert(slot.id, Rc::clone(&pool));
         pool
     }
 
-    /// Keeps a connection for the next request. Where the pool was given another slot while the last one was under
-    /// way, the next one comes to that.
+    /// Keeps a connection for reuse. If the pool moved to another slot during the request, the connection goes there.
     pub(crate) fn put_idle(
         &self,
         pool: &WorkerPool,
@@ -58,14 +57,13 @@ impl WorkerPools {
         }
     }
 
-    /// Closes what has been idle for too long; forgets pools that are no more. Whether idle
-    /// connections are left.
+    /// Closes expired idle connections, and forgets retired pools. Returns whether any idle connections remain.
     pub(crate) fn sweep(&self, now_ms: u64, now_unix_ms: u64) -> bool {
         let mut has_idle = false;
         self.siblings.sweep(now_unix_ms);
         self.pools.borrow_mut().retain(|_, pool| {
             if pool.slot.is_retired() {
-                // Connections of clients may still hold it.
+                // Client connections may still hold a reference to it.
                 pool.close_idle();
                 return false;
             }

@@ -1,4 +1,4 @@
-//! Authorities that look whose a name is, by HTTP.
+//! ACME http-01 validation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use ballast_model::{ChallengeType, ForceHttps};
 
 use crate::harness::*;
 
-/// A certificate on its way, for which an authority asks that token.
+/// A pending order with a challenge for `token`.
 fn ordered(token: &str) -> Issuances {
     let names = ["a.test".to_owned()].into();
     let order = Order {

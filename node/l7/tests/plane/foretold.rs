@@ -1,4 +1,4 @@
-//! Whatever is declared and whatever is asked, `explain` says what a real request gets.
+//! For any configuration and request, `explain` predicts the outcome of the real request.
 
 use std::cell::RefCell;
 use std::fmt::Write;
@@ -21,7 +21,7 @@ use crate::harness::*;
 use crate::policy::jwt::{Issuer, declare_provider, good};
 use crate::policy::{declare, declare_pool, named};
 
-/// `INTERVAL` differs in each case, so that no limit is used up by the case before.
+/// `INTERVAL` differs in each case, so that a case does not inherit an exhausted rate limit.
 const RULES: &[&str] = &[
     r#"{"name": "few", "when": {"path": {"prefix": "/few"}},
         "rate_limits": [{"key": [{"header": "X-Key"}], "requests": 2, "interval_s": INTERVAL}]}"#,
@@ -68,7 +68,7 @@ const FIELDS: &[(&str, &str)] = &[
     ("X-Forwarded-Proto", "https"),
 ];
 
-/// What is declared.
+/// A generated configuration.
 #[derive(Clone, Debug)]
 struct Declared {
     rules: Vec<&'static str>,
@@ -79,20 +79,20 @@ struct Declared {
     escapes_non_ascii: bool,
     persistence: Persistence,
     algorithm: Algorithm,
-    /// Of the pool's three members.
+    /// How many of the pool's three members are disabled.
     disabled_count: usize,
 }
 
-/// What is asked.
+/// A generated request.
 #[derive(Clone, Debug)]
 struct Asked {
     method: &'static str,
     host: &'static str,
     path: &'static str,
     fields: Vec<(&'static str, &'static str)>,
-    /// Whether it comes with the cookies that clients were given so far.
+    /// Whether it carries the cookies that were set so far.
     has_cookies: bool,
-    /// The last part of the client's address.
+    /// The last octet of the client's address.
     source: u8,
 }
 
@@ -143,13 +143,13 @@ fn asked() -> impl Strategy<Value = Asked> {
     )
 }
 
-/// A data plane for all cases.
+/// The data plane that all cases share.
 struct World {
     site: Site,
     tail: Tail,
     issuer: Issuer,
     case_count: u32,
-    /// `name=value`, as given last.
+    /// The name and latest value of each cookie.
     cookies: Vec<(String, String)>,
     _origins: Vec<Origin>,
 }
@@ -172,7 +172,7 @@ impl World {
             let region = RegionSpec::new(vec![network.parse().unwrap()]);
             site.edit(&[Edit::put(AnyDraft::Region(Draft::new(name, region)), name)]);
         }
-        // Rules may only name pools that are there.
+        // Rules can only reference pools that exist.
         site.apply().await;
         Self { site, tail, issuer, case_count: 0, cookies: Vec::new(), _origins: origins }
     }
@@ -222,7 +222,7 @@ impl World {
         request
     }
 
-    /// Sends a request; what the node notes of it.
+    /// Sends a request, and returns its record from the live tail.
     async fn send(&mut self, request: &ExplainRequest, source: u8) -> Value {
         let filter = TailFilter { rate_max_per_s: RATE_MAX_PER_S, ..TailFilter::default() };
         let mut reader = self.tail.watch(filter).unwrap();
@@ -269,7 +269,7 @@ fn written(request: &ExplainRequest) -> String {
 
 fn compare(told: &ExplainReport, record: &Value) -> TestCaseResult {
     let noted = |name: &str| record[name].as_str();
-    // Members answer 200.
+    // Members respond with 200.
     let status = told.status.unwrap_or(200);
     prop_assert_eq!(record["status"].as_u64(), Some(status.into()), "{:?} {}", told, record);
     prop_assert_eq!(noted("reason"), told.reason.as_deref(), "{:?} {}", told, record);

@@ -12,7 +12,7 @@ use super::*;
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
-/// What an authority says whose window is from 04:00 to 05:00 on the first day of 1970.
+/// An ARI response with a window from 04:00 to 05:00 on January 1, 1970.
 const WINDOW: &str = r#"{"suggestedWindow": {"start": "1970-01-01T04:00:00Z", "end": "1970-01-01T05:00:00Z"},
     "explanationURL": "https://ca.test/why"}"#;
 
@@ -25,11 +25,11 @@ fn a_moment_is_chosen_once_for_each_window() {
     assert_eq!(renewal(&told, Some(&chosen), 0), None);
     let moved = Renewal { window_end_ms: 6 * HOUR_MS, ..chosen };
     assert!(renewal(&told, Some(&moved), 0).is_some());
-    // The authority is about to revoke it.
+    // A window in the past: the CA is about to revoke the certificate.
     assert_eq!(renewal(&told, None, 7 * HOUR_MS).unwrap().at_ms, 7 * HOUR_MS);
 }
 
-/// An authority that answers by path, over TLS; its address, who vouches for it, and its own certificate.
+/// Starts a mock CA that responds by path over TLS. Returns its address, its root in PEM and its server certificate.
 async fn authority(answer: fn(&str) -> String) -> (String, String, CertificateDer<'static>) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -30,7 +30,7 @@ fn block(place: usize, requests: &[u64; STEP_COUNT]) -> Vec<u8> {
     writer.finish().unwrap().into_inner()
 }
 
-/// What a file of three blocks has of the series, by step, and how many bytes can't be used.
+/// Reads the series from a file of three blocks. Returns its values by step, and the number of corrupt bytes.
 fn read(bytes: &[u8]) -> (Vec<(u64, u64)>, u64) {
     let source = Memory(bytes.to_vec());
     let mut sum = Columns::new(Grid { start_s: 0, step_s: 10, count: 3 * STEP_COUNT as u32 });

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// As counters and levels are: mostly alike, sometimes far apart.
+/// Values like those of counters and gauges: mostly similar, with occasional large jumps.
 fn values() -> impl Strategy<Value = Vec<u64>> {
     prop::collection::vec(prop_oneof![Just(0_u64), 990..1_010_u64, 0..=VALUE_MAX], 0..400)
 }

@@ -15,7 +15,7 @@ fn steps_cover_what_is_asked_and_begin_at_multiples_of_their_length() {
         [None, Some(0), Some(1), Some(4), None]
     );
     assert_eq!(Grid::covering(120, 120, 60).count, 0);
-    // Another node may ask for anything.
+    // A query from another node may contain any grid.
     assert_eq!(Grid { start_s: 0, step_s: 0, count: 1 }.place(5), None);
 }
 

@@ -33,7 +33,7 @@ fn one_file_can_not_take_more_than_all_may() {
     assert_eq!(files.open(0).unwrap().unwrap().bytes, 1_000);
 }
 
-/// The clock of a machine without a battery begins in 1970.
+/// A machine without a clock battery boots in 1970.
 #[test]
 fn a_wrong_clock_deletes_nothing_but_its_own() {
     let (_place, files) = files(1_000);

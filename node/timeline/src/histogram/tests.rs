@@ -6,7 +6,7 @@ use crate::names::{self, LATENCY};
 
 const LONGEST_US: u64 = 1 << 26;
 
-/// One step with these counts by upper bound.
+/// A single step with these counts, keyed by upper bound.
 fn columns(counts: &[(Option<u64>, u64)], sum_us: u64) -> Columns {
     let name = |bound| Arc::from(names::bucket(LATENCY, bound, LONGEST_US));
     let buckets = counts.iter().map(|(bound, count)| (name(*bound), vec![*count]));

@@ -37,7 +37,7 @@ fn a_damaged_line_costs_itself_alone() {
     marks.append(&all[..2]).unwrap();
     let path = marks.path(0);
     let text = fs::read_to_string(&path).unwrap();
-    // What was changed is valid JSON still, and the end was cut off.
+    // Corrupt the first line so that it is still valid JSON, and remove the final newline.
     fs::write(&path, text.replace("one", "won").trim_end()).unwrap();
     marks.append(&all[2..]).unwrap();
     assert_eq!(marks.read(0, DAY_S).unwrap(), all[1..]);

@@ -9,10 +9,10 @@ fn recorder() -> Recorder {
     Recorder::new(&[names::CONNECTIONS, names::REQUESTS].map(str::to_owned))
 }
 
-/// A series with its connections and its requests until now, and what it is part of.
+/// A series, its open connections, its total requests, and its parent series.
 type PartReading = (Series, u64, u64, Option<(Series, Field)>);
 
-/// Takes a sample of series, of which some are part of others.
+/// Records a sample of several series, some of which have a parent.
 fn record_parts(recorder: &mut Recorder, (at_ms, took_ms): (u64, u64), readings: &[PartReading]) {
     recorder.record(at_ms, Duration::from_millis(took_ms), |take| {
         for (series, connections, requests, part_of) in readings {
@@ -27,12 +27,12 @@ fn record_parts(recorder: &mut Recorder, (at_ms, took_ms): (u64, u64), readings:
     });
 }
 
-/// The same for [`SHOP`] alone.
+/// Records a sample of [`SHOP`] only.
 fn record(recorder: &mut Recorder, at_ms: u64, took_ms: u64, connections: u64, requests: u64) {
     record_parts(recorder, (at_ms, took_ms), &[(SHOP, connections, requests, None)]);
 }
 
-/// The column of that name in the first steps.
+/// The first four steps of a column.
 fn column(recorder: &Recorder, series: Series, name: &str) -> [u64; 4] {
     let columns = recorder.columns(series, Grid { start_s: 0, step_s: 10, count: 4 });
     columns.get(name).map_or([0; 4], |values| values.try_into().unwrap())

@@ -14,7 +14,7 @@ use crate::client_tls::ClientHandshake;
 use crate::tls::TlsSettings;
 use crate::tls::certificate::tests::certificate;
 
-/// A state in which an authority asks that about `name`.
+/// A state with one pending challenge for `name`.
 pub(crate) fn state(challenge: ChallengeType, name: &str, key_authorization: &str) -> State {
     let asked =
         Challenge { name: name.to_owned(), key_authorization: key_authorization.to_owned() };
@@ -49,7 +49,7 @@ fn a_token_is_answered_while_its_order_stands() {
     {
         assert!(challenges.response(other.as_bytes()).is_none(), "{other}");
     }
-    // The same order, further on: virtual servers stay as they are.
+    // A new state with the same challenge does not change the virtual servers.
     assert!(!store.take_up(&state(ChallengeType::Http01, "a.test", "token.thumb")));
     assert!(store.take_up(&State::default()));
     assert!(store.of(Protocol::Http).is_none());
@@ -67,7 +67,7 @@ fn names_are_asked_for_as_the_rfcs_write_them() {
     }
 }
 
-/// Takes every certificate: rustls can't read one with the extension, which is critical.
+/// Accepts every certificate, because rustls cannot parse one with the critical `acmeIdentifier` extension.
 #[derive(Debug)]
 struct Authority;
 
@@ -106,7 +106,7 @@ impl ServerCertVerifier for Authority {
     }
 }
 
-/// The leaf that a client gets which asks for `name` with these protocols, and whether the connection was at its end.
+/// Connects with this server name and ALPN protocols. Returns the leaf certificate, and whether the server closed.
 async fn asked(challenges: &Challenges, name: &str, protocols: &[&str]) -> (Vec<u8>, bool) {
     let tls =
         TlsSettings::new(&Arc::default(), "uid", vec![b"http/1.1".to_vec()], &ServerTls::default());
@@ -146,7 +146,7 @@ async fn an_authority_gets_its_proof_by_tls_and_everybody_else_the_certificate()
     assert!(proves(&leaf) && is_at_end);
     let (leaf, is_at_end) = asked(&challenges, "a.test", &["http/1.1"]).await;
     assert!(!proves(&leaf) && !is_at_end);
-    // RFC 8737 §3: an authority offers nothing else.
+    // RFC 8737 §3: a CA offers no other protocol.
     let (leaf, is_at_end) = asked(&challenges, "a.test", &["acme-tls/1", "http/1.1"]).await;
     assert!(!proves(&leaf) && !is_at_end);
 }

@@ -1,4 +1,4 @@
-//! Compiles the TLS that a virtual server terminates.
+//! Compiles a virtual server's TLS termination settings.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::{Compiled, Compiler};
 use crate::tls::{Certificate, TlsSettings};
 
 impl Compiler {
-    /// Makes the virtual server's TLS from those of its certificates that can be used.
+    /// Builds the virtual server's TLS settings from its usable certificates.
     pub(super) fn compile_tls(
         &mut self,
         config: &Config,
@@ -25,12 +25,12 @@ impl Compiler {
             let Some(resource) = config.certificates.get(name) else { continue };
             match self.certificates.certificate(resource) {
                 Ok(certificate) => usable.push(certificate),
-                // Its authority may have to connect here first, and the status tells of it.
+                // Not an error: the CA may have to connect here first, and the status reports the pending order.
                 Err(_) if resource.spec.is_awaited() => is_awaited = true,
                 Err(error) => compiled.error = Some(error),
             }
         }
-        // Until the first certificate comes, those of before are shown.
+        // Keep serving the previous certificates until the first new one is issued.
         let has_former = compiled.tls.as_ref().is_some_and(TlsSettings::has_certificates);
         if usable.is_empty() && (!is_awaited || has_former || compiled.error.is_some()) {
             let error = compiled.error.take();
@@ -65,7 +65,7 @@ impl Compiler {
     }
 }
 
-/// The default protocols for ALPN (RFC 7301), the preferred one first.
+/// The default ALPN protocols (RFC 7301), in order of preference.
 pub(super) fn alpn_protocols(spec: &VirtualServerSpec) -> Vec<Vec<u8>> {
     let names: &[&str] = match spec.protocol {
         Protocol::Https if spec.http.http2 => &["h2", "http/1.1"],

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Of a worker that never sleeps.
+/// Records the heartbeats of a worker that never sleeps.
 fn beats(heartbeats: &Heartbeats, worker: usize, late_ms: &[u64]) {
     let late = late_ms.iter().map(|late_ms| Duration::from_millis(*late_ms));
     late.for_each(|late| heartbeats.beat(worker, late, false));

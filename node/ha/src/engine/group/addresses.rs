@@ -18,7 +18,7 @@ impl Running {
         &self.homes
     }
 
-    /// Whether a floating address of this group's should not be on that device.
+    /// Whether `address` is a floating address of this group that should not be on `device`.
     pub(crate) fn is_stray(&self, device: u32, address: IpAddr) -> bool {
         let configured = self.plan.prefixes.iter().map(|(floating, _)| *floating);
         let instances = self.machine.config().instances.iter();
@@ -70,7 +70,7 @@ impl Running {
         }
     }
 
-    /// The device that holds an address; none while its interface is missing.
+    /// The device that holds an address, or `None` while its interface is missing.
     pub(super) fn home(&self, address: IpAddr) -> Option<u32> {
         let interface = self.plan.layout.interface_of(address)?.index;
         Some(self.homes.get(&(interface, Family::of(address))).copied().unwrap_or(interface))
@@ -99,7 +99,7 @@ impl Running {
             return self.added.remove(&address).map_or(Ok(()), |old| remove(address, old, shell));
         };
         let mut old = self.added.get(&address).copied().filter(|old| *old != (home, length));
-        // On one device, an IPv6 address keeps the length that it was added with; IPv4 ones are two.
+        // Re-adding an IPv6 address to a device keeps its old prefix length. For IPv4 it creates a second address.
         if let Some(old) = old.take_if(|(device, _)| *device == home && address.is_ipv6()) {
             remove(address, old, shell)?;
         }
@@ -119,15 +119,15 @@ impl Running {
         }))
     }
 
-    /// Removes addresses that were kept for a moment, unless they are owned again.
+    /// Removes addresses that were kept briefly after a move, unless this node owns them again.
     pub(super) fn let_go(&mut self, mut addresses: Vec<IpAddr>, shell: &mut Shell) {
         addresses.retain(|address| !self.machine.held_addresses().contains(address));
         let removed = self.remove_addresses(&addresses, shell);
         self.counters.failures_total += u64::from(removed.is_err());
     }
 
-    /// RFC 9568 §6.4.2: who is not Active takes no frame to the virtual MAC. Done when all else is, as it
-    /// takes the kernel some 10 ms, and without addresses nothing answers from there.
+    /// RFC 9568 §6.4.2: a router that is not Active must discard frames for the virtual MAC. This runs last, because it
+    /// takes the kernel about 10 ms, and a device without addresses does not respond anyway.
     pub(super) fn lower_unused(&mut self, shell: &mut Shell) {
         let used = self.virtual_homes(self.machine.held_addresses());
         for home in std::mem::take(&mut self.raised) {
@@ -139,7 +139,7 @@ impl Running {
         }
     }
 
-    /// The devices with virtual MACs that these addresses are on.
+    /// The virtual MAC devices that hold these addresses.
     fn virtual_homes(&self, addresses: &[IpAddr]) -> BTreeSet<u32> {
         let homes = addresses.iter().filter_map(|address| self.home(*address));
         homes.filter(|home| self.plan.layout.interface(*home).is_none()).collect()
@@ -148,7 +148,7 @@ impl Running {
 
 fn remove(address: IpAddr, (device, length): (u32, u8), shell: &mut Shell) -> io::Result<()> {
     match shell.netlink.remove_address(device, address, length) {
-        // The address went with its device.
+        // The address was removed together with its device.
         Err(error) if error.raw_os_error() == Some(libc::ENODEV) => Ok(()),
         removed => removed,
     }

@@ -3,18 +3,18 @@
 use super::chunked::{ChunkedDecoder, ChunkedError};
 use crate::codec::framing::BodyLength;
 
-/// Reads a body out of the bytes of a connection.
+/// Decodes a body from the bytes of a connection.
 #[derive(Clone, Debug)]
 pub enum BodyDecoder {
-    /// So many bytes are left.
+    /// A body of known length, with this many bytes left.
     Exact(u64),
-    /// Chunks.
+    /// Chunked transfer coding.
     Chunked(ChunkedDecoder),
     /// Everything until the connection ends.
     UntilClose,
 }
 
-/// What stands next in the input.
+/// The next part of the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BodyPart {
     /// Bytes of framing to skip first.
@@ -24,7 +24,7 @@ pub struct BodyPart {
 }
 
 impl BodyDecoder {
-    /// A decoder for a request's body of that length.
+    /// A decoder for a request body of the given length.
     pub fn new(length: BodyLength) -> Self {
         match length {
             BodyLength::None => Self::Exact(0),
@@ -34,7 +34,7 @@ impl BodyDecoder {
         }
     }
 
-    /// A decoder for a response's body of that length.
+    /// A decoder for a response body of the given length.
     pub fn of_response(length: BodyLength) -> Self {
         match length {
             BodyLength::Chunked => Self::Chunked(ChunkedDecoder::of_response()),
@@ -42,11 +42,11 @@ impl BodyDecoder {
         }
     }
 
-    /// What `input` starts with. The caller takes all of it from the input before it asks again;
-    /// a part of no bytes means that more input is needed, or that the body is done.
+    /// Decodes the part at the start of `input`. The caller must consume the whole part before calling again. An empty
+    /// part means that more input is needed, or that the body is complete.
     ///
     /// # Errors
-    /// The framing is broken.
+    /// The framing is invalid.
     pub fn next(&mut self, input: &[u8]) -> Result<BodyPart, ChunkedError> {
         match self {
             Self::Exact(left) => {
@@ -59,7 +59,7 @@ impl BodyDecoder {
         }
     }
 
-    /// How much content is still to come, where that is known, in bytes.
+    /// The number of content bytes that remain, if known.
     pub fn left_bytes(&self) -> Option<u64> {
         match self {
             Self::Exact(left) => Some(*left),
@@ -67,8 +67,7 @@ impl BodyDecoder {
         }
     }
 
-    /// Notes that so much content has passed without being shown to the decoder; only where the rest is
-    /// known to be as long.
+    /// Accounts for `bytes` of content that bypassed the decoder. Valid only if at least that many are known to remain.
     pub fn pass(&mut self, bytes: u64) {
         debug_assert!(self.left_bytes().is_some_and(|left| left >= bytes));
         if let Self::Exact(left) = self {
@@ -76,7 +75,7 @@ impl BodyDecoder {
         }
     }
 
-    /// Whether the body's end has been seen.
+    /// Whether the body is complete.
     pub fn is_done(&self) -> bool {
         match self {
             Self::Exact(left) => *left == 0,
@@ -85,7 +84,7 @@ impl BodyDecoder {
         }
     }
 
-    /// The lines of the trailer section behind the body, each with its CRLF.
+    /// The lines of the trailer section after the body, each with its CRLF.
     pub fn trailer(&self) -> &[u8] {
         match self {
             Self::Chunked(decoder) => decoder.trailer(),
@@ -93,7 +92,7 @@ impl BodyDecoder {
         }
     }
 
-    /// Whether the end of the connection is the proper end of the body.
+    /// Whether the body is delimited by the close of the connection.
     pub fn ends_with_connection(&self) -> bool {
         matches!(self, Self::UntilClose)
     }

@@ -5,7 +5,7 @@
 use super::search::{BLOCK_BYTES, line_feeds};
 use crate::codec::head::HeadError;
 
-/// Finds the end of a head in bytes that arrive piece by piece, reading each byte once.
+/// Finds the end of a head incrementally, reading each byte once.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HeadScanner {
     scanned_bytes: usize,
@@ -13,19 +13,19 @@ pub struct HeadScanner {
     line_count: usize,
 }
 
-/// What a scan found.
+/// The result of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scan {
-    /// The head's end is not there yet.
+    /// The head is incomplete.
     Partial,
     /// The head is complete.
     Complete {
-        /// Its length, the empty line included.
+        /// The length of the head, including the empty line.
         length: usize,
         /// Lines between the start line and the empty line.
         field_count: usize,
     },
-    /// An empty line stands where a start line should; a server should skip it (RFC 9112 §2.2).
+    /// An empty line precedes the start line. A server should skip it (RFC 9112 §2.2).
     EmptyLine,
 }
 
@@ -35,7 +35,7 @@ impl HeadScanner {
         self.line_count == 0
     }
 
-    /// Looks at `input`, which starts with what it has seen before.
+    /// Continues the scan. `input` must start with the bytes that earlier calls have seen.
     ///
     /// # Errors
     /// A line ends in a bare LF.

@@ -1,10 +1,10 @@
-//! A waker that can be suppressed: by it the protocol tells a connection's task that there is something to send.
+//! A waker that can be suppressed. The `h2` crate uses it to tell a connection's task that there is data to send.
 //!
-//! The protocol does so with whatever a stream gives it, also while that very task polls the streams and would look
-//! next anyway. Without suppression each answer would wake the task once more for nothing.
+//! `h2` wakes the task whenever a stream queues a frame, even while that same task is polling the streams and is about
+//! to poll `h2` anyway. Without suppression, each response would cause one spurious wakeup.
 //!
-//! Invariant: wakes are lost only between [`SuppressibleWaker::suppress`] and [`SuppressibleWaker::resume`], after
-//! which the protocol is polled.
+//! Invariant: wakeups are dropped only between [`SuppressibleWaker::suppress`] and [`SuppressibleWaker::resume`], after
+//! which `h2` is polled.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -15,19 +15,19 @@ pub(crate) struct SuppressibleWaker(Option<Arc<Inner>>);
 
 struct Inner {
     task: Waker,
-    /// Read and written by the connection's thread alone: no other thread wakes it.
+    /// Accessed only by the connection's thread, because no other thread wakes the task.
     is_suppressed: AtomicBool,
 }
 
 impl SuppressibleWaker {
-    /// Ignores wakes from now on.
+    /// Ignores wakeups until `resume` is called.
     pub(crate) fn suppress(&self) {
         if let Some(inner) = &self.0 {
             inner.is_suppressed.store(true, Relaxed);
         }
     }
 
-    /// Passes wakes on again; the waker that the task of `cx` polls the protocol with.
+    /// Forwards wakeups again. Returns the waker with which the task of `cx` must poll `h2`.
     pub(crate) fn resume(&mut self, cx: &Context<'_>) -> Waker {
         let inner = self.0.take().filter(|inner| inner.task.will_wake(cx.waker()));
         let inner = inner.unwrap_or_else(|| {

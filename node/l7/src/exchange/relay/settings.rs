@@ -2,17 +2,17 @@
 
 use crate::codec::framing::BodyLength;
 
-/// The default for how long a streamed response may pause, in ms.
+/// The default idle timeout for a streamed response, in ms.
 const STREAM_IDLE_MS: u64 = 3_600_000;
 
 /// The settings of one attempt.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
-    /// The longest pause of the client within a body, in ms.
+    /// Idle timeout for the client within a body, in ms.
     pub(crate) body_idle_ms: u64,
-    /// The longest pause of the member within a response, in ms, if configured.
+    /// Idle timeout for the member within a response, in ms, if configured.
     pub(crate) response_idle_ms: Option<u64>,
-    /// The longest wait for the member to read the request or start its response, in ms.
+    /// Timeout for the member to read the request or start its response, in ms.
     pub(crate) response_ms: u64,
     /// Whether the request may be sent twice.
     pub(crate) is_idempotent: bool,

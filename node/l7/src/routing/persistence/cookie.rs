@@ -142,7 +142,7 @@ fn is_cacheable(parts: [HeadersRef<'_>; 2]) -> bool {
     is_allowed || CDN_HEADERS.into_iter().any(has)
 }
 
-/// Replaces what allows shared caching with `private`. Browsers can still cache the response.
+/// Replaces the directives that allow shared caching with `private`. Browsers can still cache the response.
 fn make_private(raw: &[u8], fields: &mut Vec<Field>, added: &mut Headers) {
     let mut value = b"private".to_vec();
     for directive in directives([HeadersRef { bytes: raw, fields }, added.view()]) {

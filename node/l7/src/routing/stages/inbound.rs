@@ -1,4 +1,4 @@
-//! A request as the stages see it, and as policies do.
+//! The views of a request that stages and policies use.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -12,13 +12,13 @@ use crate::codec::request::ParsedRequest;
 use crate::codec::trailer;
 use crate::session::client::ClientFacts;
 
-/// A request that was understood, and who asks.
+/// A parsed request and its client.
 #[derive(Clone, Copy)]
 pub(crate) struct Inbound<'a, 'r> {
     pub(crate) server: &'a VirtualServer,
-    /// What members are told of the client.
+    /// The client information that is forwarded to members.
     pub(crate) client: &'r ClientFacts,
-    /// Where the client is.
+    /// The client's address.
     pub(crate) source: IpAddr,
     /// The bytes of the head.
     pub(crate) raw: &'r [u8],
@@ -74,9 +74,9 @@ pub(crate) struct HeadView<'r> {
     source: IpAddr,
     client: &'r ClientFacts,
     lazy: &'r dyn Lazy,
-    /// Whether what the header says of the client's certificate counts.
+    /// Whether the client certificate headers in the request are trusted.
     may_identity_come: bool,
-    /// What we know of it, in lines.
+    /// The client's identity as this node determined it, formatted as header lines.
     identity: &'r [u8],
     /// Set if authentication filters have identity headers, whose values from the client are hidden.
     reserved: Option<&'r SeenFields>,

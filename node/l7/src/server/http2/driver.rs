@@ -1,6 +1,6 @@
-//! Keeps an HTTP/2 connection going: accepts its streams, has them served, sends what they wrote.
+//! Drives an HTTP/2 connection: accepts streams, polls them, and sends their output.
 //!
-//! Invariant: each stream that was opened is counted once, also where the protocol refused it by itself.
+//! Invariant: each stream that was opened is counted once, even if the `h2` crate refused it on its own.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -37,20 +37,20 @@ mod waiting;
 
 /// How a connection ended.
 pub(super) enum Ended {
-    /// In order, or by the client.
+    /// Gracefully, or closed by the client.
     Closed,
-    /// With that.
+    /// With this error.
     Failed(h2::Error),
-    /// It was cut, or the client did not close in time.
+    /// It was aborted, or the client did not close it in time.
     Cut,
 }
 
-/// Streams that were opened and came to nothing, as far as they were counted.
+/// The rejected streams that have been counted so far.
 #[derive(Default)]
 struct Tally {
     refused_count: u64,
     malformed_count: u64,
-    /// Of those, the ones that were answered.
+    /// The malformed streams that got a 431 response.
     oversize_count: u64,
 }
 
@@ -59,23 +59,23 @@ pub(super) struct Driver<'a, S: Stream, F> {
     session: &'a mut Session,
     wire: Wire<S>,
     h2: Connection<Wire<S>, Piece>,
-    /// By which the protocol says that it has work.
+    /// The waker with which `h2` signals that it has work.
     wakes: SuppressibleWaker,
     streams: FuturesUnordered<F>,
     inflows: Rc<Inflows>,
     windows: Windows,
-    /// Settings that the client has confirmed, and that hold for its windows.
+    /// The number of SETTINGS frames that the client has acknowledged, and that therefore apply to its windows.
     confirmed_count: u32,
-    /// What the client was told when the connection began.
+    /// The stream limit that was advertised when the connection began.
     stream_max_count: u16,
     run: fn(Start) -> F,
     tunnel_count: Rc<Cell<usize>>,
     waiting: Option<Waiting>,
-    /// Bytes that the client had taken when the deadline was set.
+    /// The bytes that had been sent to the client when the deadline was set.
     sent_bytes: u64,
-    /// How fast it has to take what its streams have left for it.
+    /// The minimum rate at which the client must read the queued output.
     reading: Pace,
-    /// Whether streams have ended whose answers the client has not taken yet: nobody else looks after those.
+    /// Whether finished streams have output that the client has not read yet. Only the driver enforces its deadline.
     owes_answers: bool,
     opened_ms: u64,
     accepted_count: u64,
@@ -83,9 +83,9 @@ pub(super) struct Driver<'a, S: Stream, F> {
     sent: Rc<SentByStreams>,
     /// Whether the client was asked not to open more streams.
     is_leaving: bool,
-    /// Whether the connection is at its end for something that the client did.
+    /// Whether the connection is being closed because of a violation by the client.
     is_refused: bool,
-    /// Whether a move of its address does not concern the connection any more.
+    /// Whether the connection is exempt from quiescing when its address moves.
     outlasts_quiesce: bool,
 }
 
@@ -129,7 +129,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
 
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         loop {
-            // What they give the protocol to do is done right below.
+            // The frames that the streams queue are handled right below, so no wakeup is needed.
             self.wakes.suppress();
             while let Poll::Ready(Some(())) = self.streams.poll_next_unpin(cx) {
                 self.owes_answers = true;
@@ -171,7 +171,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         self.poll_waiting(cx)
     }
 
-    /// Has streams share what the connection may make us hold.
+    /// Adjusts the flow-control windows, so that the streams share the connection's buffer budget.
     fn fit_windows(&mut self) {
         let clock = &self.session.worker.context.clock;
         if self.windows.is_new() && self.wire.confirmed_count() > 0 {
@@ -179,24 +179,23 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         }
         let (open_count, taken_bytes) = (self.inflows.open_count(), self.inflows.taken_bytes());
         let fitting = self.windows.fitting(open_count, taken_bytes, || clock.now_us());
-        // An error: the client has not confirmed what it was told last. It is tried again with the next
-        // that comes.
+        // This fails if the client has not acknowledged the previous SETTINGS yet. The next poll tries again.
         if let Some(bytes) = fitting
             && self.h2.set_initial_window_size(bytes).is_ok()
         {
             self.windows.told(bytes);
             let stream_max_count = self.stream_max_count;
             self.h2.set_target_window_size(windows::connection_bytes(stream_max_count, bytes));
-            // There is a deadline for wide ones.
+            // Recompute the deadline, because enlarged windows have one.
             self.waiting = self.waiting.filter(|waiting| *waiting != Waiting::Streams);
         }
     }
 
-    /// Begins to serve a stream.
+    /// Starts serving a stream.
     fn accept(&mut self, request: Request<RecvStream>, mut respond: SendResponse<Piece>) {
         self.session.refresh();
         let limits = &self.session.server.http.http2_limits;
-        // Those that the client broke off do not count for the protocol, but still cost us something.
+        // Streams that the client has reset do not count toward the limit in `h2`, but still use resources here.
         if self.streams.len() >= usize::from(limits.stream_max_count) * 2 {
             return respond.send_reset(Reason::REFUSED_STREAM);
         }
@@ -234,22 +233,21 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         self.streams.push((self.run)(start));
     }
 
-    /// Asks the client not to open more streams; those that are open are served.
+    /// Sends GOAWAY. Streams that are already open are still served.
     fn leave(&mut self) {
         self.h2.graceful_shutdown();
         self.is_leaving = true;
     }
 
-    /// Ends the connection for what the client did.
+    /// Aborts the connection because of a violation by the client.
     fn break_off(&mut self, reason: FailureReason) {
         Record::connection_failed(self.session, reason, "");
         self.h2.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
         (self.is_leaving, self.is_refused) = (true, true);
     }
 
-    /// Counts streams that the protocol refused by itself. Of each that was opened it is known whether
-    /// it was accepted, or refused because there are too many; the others were malformed, or answered
-    /// with 431 because their header is far too large.
+    /// Counts the streams that `h2` refused on its own. We know how many streams were opened, accepted, and refused
+    /// because of the stream limit. The remainder were malformed, or got 431 because their headers were far too large.
     fn count_refused(&mut self) {
         let refused_count = self.wire.refused_count().saturating_sub(self.sent.refusals.get());
         for _ in self.tally.refused_count..refused_count {
@@ -257,7 +255,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             count_failed(self.session, 0, FailureReason::Http2StreamLimit);
         }
         if self.is_leaving {
-            // Streams that come now are ignored: the client repeats them elsewhere.
+            // New streams are ignored after GOAWAY, and the client retries them on another connection.
             return;
         }
         let known_count = self.tally.refused_count + self.tally.malformed_count;
@@ -273,7 +271,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         }
     }
 
-    /// Ends what is left of the connection.
+    /// Closes the connection, and waits for the remaining streams.
     pub(super) async fn conclude(self, ended: Ended) {
         let Self { session, wire, h2, mut streams, is_leaving, is_refused, .. } = self;
         let mut lingers = is_leaving;
@@ -289,17 +287,17 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             if matches!(ended, Ended::Cut) {
                 wire.reset_on_drop();
             } else if lingers && let Some(stream) = wire.into_stream() {
-                // Closing at once would reset the connection, and what is on its way would be lost.
+                // Closing immediately would reset the connection and lose the data in flight.
                 http1::linger(session, stream).await;
             }
         };
-        // They notice that there is nobody left to answer, and are counted.
+        // The streams notice that the client is gone, and are counted.
         let rest = async { while let Some(()) = streams.next().await {} };
         join(farewell, rest).await;
     }
 }
 
-/// What a client did wrong, by the error that ended its connection.
+/// The client's violation, if that caused the connection error.
 fn fault(error: &h2::Error, flood: impl FnOnce() -> FailureReason) -> Option<FailureReason> {
     if !error.is_library() || !error.is_go_away() {
         return None;

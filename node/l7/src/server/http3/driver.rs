@@ -1,6 +1,6 @@
-//! Keeps an HTTP/3 connection going: the handshake, new streams, deadlines and the graceful shutdown.
+//! Drives an HTTP/3 connection: the handshake, new streams, deadlines and the graceful shutdown.
 //!
-//! Invariant: a request that the client sent before it heard of the shutdown is served.
+//! Invariant: a request that the client sent before it received the GOAWAY is served.
 
 use std::future::{Future, poll_fn};
 use std::rc::Rc;
@@ -27,7 +27,7 @@ use crate::codec::http3::{Violation, code};
 use crate::session::Session;
 use crate::session::record::Record;
 
-/// What RFC 9114 §4.2.2 counts for each field besides its name and value.
+/// The per-field overhead in the size of a field section (RFC 9114 §4.2.2).
 const FIELD_OVERHEAD_BYTES: u32 = 32;
 /// How long requests are still accepted after the first GOAWAY, and how long the client may then take to close, in ms.
 const LEAVE_MS: u64 = 2_000;
@@ -37,18 +37,18 @@ const CUT_CLOSING_TIME: Duration = Duration::from_millis(80);
 /// Time between pings while streams are open, in ms. It is below the idle timeouts of clients and NAT devices.
 const PING_MS: u64 = 10_000;
 
-/// What a connection waits for, which decides its deadline.
+/// What a connection is waiting for, which determines its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waiting {
     Handshake,
     /// Its streams, which have deadlines of their own.
     Streams,
-    /// The client, to acknowledge the last responses.
+    /// The client to acknowledge the last responses.
     Acknowledgments,
-    /// Its first request, although it should end. Clients do not retry a request if a new connection rejects it.
+    /// The first request, while draining. Clients do not retry a request if a new connection rejects it.
     FirstRequest,
     Request,
-    /// The client, to close.
+    /// The client to close the connection.
     Close,
 }
 
@@ -233,7 +233,7 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
             && self.session.guard.coarse_ms() < self.start_us / 1_000 + LEAVE_MS
     }
 
-    /// Keeps the deadline, and follows requests to end. Returns false if the connection must be closed now.
+    /// Enforces the deadline, and drains the connection on request. Returns false if it must be closed now.
     fn keep_waiting(&mut self, cx: &Context<'_>) -> bool {
         if self.should_end() && !self.is_new() {
             self.leave();
@@ -312,7 +312,7 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
             let closed = || poll_fn(|cx| quic.poll_closed(cx));
             let is_cut = poll_fn(|cx| Poll::Ready(guard.check(cx) == Err(Interrupted::Cut))).await;
             if is_cut && !quic.is_dismissed() {
-                // An address that is moving away stays until then, and so the client's packets still arrive here.
+                // A moving address is kept until this ends, so the client's packets still arrive here.
                 let _elapsed = timeout(CUT_CLOSING_TIME, closed()).await;
             } else {
                 guard.outlast_quiesce();

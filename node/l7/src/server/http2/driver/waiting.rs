@@ -1,4 +1,4 @@
-//! What an HTTP/2 connection waits for, and how long it may.
+//! The wait states of an HTTP/2 connection, and their deadlines.
 
 use std::future::Future;
 use std::task::{Context, Poll};
@@ -13,20 +13,20 @@ use crate::io::peer::Stream;
 use crate::server::http2::LEAVE_MS;
 use crate::session::Session;
 
-/// What a connection waits for; decides about its deadline.
+/// What a connection is waiting for, which determines its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Waiting {
-    /// Its first request, although it should end. Clients do not retry a request if a new connection rejects it.
+    /// The first request, while draining. Clients do not retry a request if a new connection rejects it.
     FirstRequest,
     /// Another request.
     Idle,
-    /// The rest of a header, which began then, in ms.
+    /// The rest of a header block that started at this time, in ms.
     Header(u64),
     /// Its streams, which have deadlines of their own.
     Streams,
-    /// The client, to take what is ready for it.
+    /// The client to read the queued output.
     Client,
-    /// The client, to close.
+    /// The client to close the connection.
     Leave,
 }
 
@@ -53,7 +53,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
         self.accepted_count == 0 && self.session.guard.coarse_ms() < self.opened_ms + LEAVE_MS
     }
 
-    /// Keeps the deadline, and hears when the connection shall end.
+    /// Enforces the deadline, and starts a graceful shutdown when the connection should end.
     pub(super) fn poll_waiting(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         self.set_deadline();
         self.outlast_quiesce();
@@ -74,7 +74,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
                         return Poll::Ready(Ended::Cut);
                     }
                     Waiting::Leave => {
-                        // It may be reading its last answer still; a move of its address has waited enough.
+                        // The client may still be reading its last response, but must not delay an address move.
                         self.h2.abrupt_shutdown(Reason::NO_ERROR);
                         let _told = self.h2.poll_closed(cx);
                         self.session.guard.outlast_quiesce();
@@ -94,7 +94,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
         Poll::Pending
     }
 
-    /// Whether the client takes what its streams have left for it more slowly than it may.
+    /// Whether the client reads the queued output below the minimum rate.
     fn is_client_slow(&mut self) -> bool {
         let waits = self.waiting == Some(Waiting::Client) && !self.is_refused;
         self.reading.is_too_slow(self.session, self.wire.sent_bytes(), waits)
@@ -111,7 +111,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
         let Session { server, guard, .. } = &*self.session;
         match waiting {
             Waiting::FirstRequest => guard.set_deadline_ms(self.opened_ms + LEAVE_MS),
-            // Who opens a connection is about to ask.
+            // A client that has just connected is expected to send a request promptly.
             Waiting::Idle if self.accepted_count == 0 => guard.set_timeout_ms(
                 server.http.keep_alive_timeout_ms.min(server.http.header_timeout_ms),
             ),
@@ -132,8 +132,8 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
         }
     }
 
-    /// Has a move of the connection's address not wait for it where all that is left are tunnels: they
-    /// outlast it, and so does what carries them.
+    /// Stops an address move from waiting for this connection if only tunnels remain. Tunnels survive the move, so the
+    /// connection that carries them must too.
     fn outlast_quiesce(&mut self) {
         let has_others = self.tunnel_count.get() < self.streams.len() || self.streams.is_empty();
         if self.is_leaving && !self.outlasts_quiesce && !has_others {

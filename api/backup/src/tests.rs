@@ -29,7 +29,7 @@ fn identity(text: impl Into<String>) -> Key {
 }
 
 #[test]
-fn a_passphrase_opens_it_and_another_does_not() {
+fn only_the_correct_passphrase_decrypts_a_backup() {
     let lock = BackupLock { passphrase: Some(PASSPHRASE.to_owned()), recipients: Vec::new() };
     let file = seal(&backup(), &lock).unwrap();
     assert!(has_passphrase(&file).unwrap());
@@ -44,7 +44,7 @@ fn a_passphrase_opens_it_and_another_does_not() {
 
 /// The file's own header sets the scrypt work factor.
 #[test]
-fn a_passphrase_that_costs_too_much_is_not_tried() {
+fn excessive_scrypt_work_factor_is_rejected() {
     let (salt, key, factor) = ("A".repeat(22), "A".repeat(43), WORK_FACTOR + 1);
     let head = format!("age-encryption.org/v1\n-> scrypt {salt} {factor}\n{key}\n--- {key}\n");
     let file = [head.as_bytes(), &[0; 48]].concat();
@@ -53,7 +53,7 @@ fn a_passphrase_that_costs_too_much_is_not_tried() {
 }
 
 #[test]
-fn keys_of_recipients_open_it_and_others_do_not() {
+fn only_a_recipient_key_decrypts_a_backup() {
     let file = seal(&backup(), &recipients(&[RECIPIENT])).unwrap();
     assert!(!has_passphrase(&file).unwrap());
     let other = age::pq::Identity::generate();
@@ -72,7 +72,7 @@ fn keys_of_recipients_open_it_and_others_do_not() {
 }
 
 #[test]
-fn what_is_cut_off_altered_or_something_else_is_told_apart() {
+fn truncated_modified_and_foreign_files_have_distinct_errors() {
     let file = seal(&backup(), &recipients(&[RECIPIENT])).unwrap();
     assert!(file.starts_with(BEGIN) && file.trim_ascii().ends_with(END));
     assert!(!String::from_utf8_lossy(&file).contains("marked secret"));
@@ -94,7 +94,7 @@ fn what_is_cut_off_altered_or_something_else_is_told_apart() {
 }
 
 #[test]
-fn nothing_is_locked_that_nobody_or_everybody_could_open() {
+fn missing_key_short_passphrase_and_invalid_recipient_are_rejected() {
     let refused = |lock: &BackupLock| match check(lock) {
         Err(SealError::Lock(why)) => why.text,
         other => panic!("{other:?}"),

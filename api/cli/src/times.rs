@@ -51,7 +51,7 @@ mod tests {
     use crate::text::utc;
 
     #[test]
-    fn people_and_programs_write_times_as_they_like() {
+    fn relative_and_absolute_times_are_parsed() {
         // 2023-11-14T22:13:20Z
         let now_ms = 1_700_000_000_000;
         let said = |text: &str| read(text, now_ms).map(utc).unwrap_or_default();

@@ -10,7 +10,7 @@ fn entry_message() -> Vec<u8> {
 }
 
 #[test]
-fn requests_are_written_as_rfc_4511_has_them() {
+fn requests_are_encoded_according_to_rfc_4511() {
     let bytes = message(1, &bind("cn=a", "pw"));
     assert_eq!(bytes, b"\x30\x12\x02\x01\x01\x60\x0d\x02\x01\x03\x04\x04cn=a\x80\x02pw");
     assert_eq!(message(200, &unbind()), b"\x30\x06\x02\x02\x00\xc8\x42\x00");
@@ -22,7 +22,7 @@ fn requests_are_written_as_rfc_4511_has_them() {
 }
 
 #[test]
-fn answers_are_read_and_what_is_cut_or_changed_never_panics() {
+fn responses_are_decoded_and_truncated_or_corrupt_ones_never_panic() {
     let whole = entry_message();
     let Some((2, Answer::Entry(entry))) = read(&whole) else { panic!("{whole:?}") };
     assert_eq!(entry.dn, "uid=ann");

@@ -230,7 +230,7 @@ mod tests {
     const HOUR_MS: u64 = 60 * 60 * 1_000;
 
     #[test]
-    fn steps_are_plain_and_no_shorter_than_what_is_kept() {
+    fn steps_are_round_and_no_shorter_than_the_stored_resolution() {
         for (length_ms, point_count, is_old, expected_s) in [
             (HOUR_MS, 300, false, 20),
             (HOUR_MS, 60, false, 60),

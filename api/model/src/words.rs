@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_is_not_many() {
+    fn only_one_uses_the_singular() {
         let said = [0_usize, 1, 2].map(|count| counted(count, "entry", "entries"));
         assert_eq!(said, ["0 entries", "1 entry", "2 entries"]);
     }

@@ -40,7 +40,7 @@ fn both_styles_and_all_files_become_one_declaration() {
 }
 
 #[test]
-fn a_resource_that_stands_twice_is_refused_with_both_places() {
+fn duplicate_resource_is_rejected_with_both_locations() {
     let again = "{\n \"pools\": [\n  {\"name\": \"web\"}]}";
     let said = refused(&[("a.yaml", LISTS), ("b.json", again)]);
     assert_eq!(said, "b.json:3: pools \"web\" is already defined at a.yaml:2");
@@ -56,7 +56,7 @@ fn a_resource_that_stands_twice_is_refused_with_both_places() {
 }
 
 #[test]
-fn faults_lead_to_the_line_of_the_right_file() {
+fn errors_point_to_the_correct_file_and_line() {
     let declaration = declared(&[("a.yaml", LISTS), ("b.yaml", SINGLE)]).unwrap();
     let fault = |pointer: &str| FieldError {
         pointer: pointer.to_owned(),
@@ -98,7 +98,7 @@ fn a_literal_secret_of_the_wrong_type_is_not_quoted() {
 }
 
 #[test]
-fn what_came_from_outside_is_in_no_plan_and_no_message() {
+fn external_values_are_redacted_from_plans_and_messages() {
     let text = "kind: certificate\nname: c\nspec: {note: !env SECRET}\n";
     let declaration = declared(&[("a.yaml", text)]).unwrap();
     let sent = serde_json::to_value(&declaration).unwrap();
@@ -155,7 +155,7 @@ fn labels_and_header_values_need_no_quotes() {
 }
 
 #[test]
-fn all_errors_of_all_files_come_in_one_run_and_name_no_break_spaces() {
+fn errors_from_all_files_are_reported_together_and_flag_no_break_spaces() {
     let said = refused(&[
         ("a.yaml", "kind: pool\nname:\u{a0}web\nspec: {}\n"),
         ("b.yaml", "kind: region\nname: !env ONE\ndescription: !env TWO\nspec: {}\n"),

@@ -5,7 +5,7 @@ use crate::declaration::yaml_documents;
 use crate::text::drives_terminal;
 
 #[test]
-fn what_is_written_is_read_as_the_same_and_drives_no_terminal() {
+fn output_round_trips_and_has_no_terminal_escapes() {
     let texts = [
         "",
         "no",
@@ -74,7 +74,7 @@ fn what_is_written_is_read_as_the_same_and_drives_no_terminal() {
 }
 
 #[test]
-fn certificates_stand_as_they_are_and_words_without_quotes() {
+fn pem_is_a_literal_block_and_plain_words_are_unquoted() {
     let value =
         json!({ "pem": "-----BEGIN\nMII=\n-----END\n", "protocol": "https", "version": "1.20" });
     let text = "pem: |\n  -----BEGIN\n  MII=\n  -----END\nprotocol: https\nversion: \"1.20\"\n";

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_browser_is_told_where_to_listen_for_what_is_wanted() {
+fn tail_url_encodes_the_filter() {
     let client =
         Client::builder("https://10.0.0.1:8443").trust(crate::Trust::Insecure).build().unwrap();
     let filter = TailFilter {
@@ -18,7 +18,7 @@ fn a_browser_is_told_where_to_listen_for_what_is_wanted() {
 }
 
 #[test]
-fn what_is_told_is_read_by_its_kind() {
+fn events_are_parsed_by_kind() {
     let read = |kind, data| TailEvent::read(kind, data).unwrap();
     let Some(TailEvent::Record(record)) = read("record", r#"{"node":"lb1","status":503}"#) else {
         panic!("no record");

@@ -84,7 +84,7 @@ fn restored(backup: Backup, config: &Config, choice: &RestoreChoice) -> (Vec<Any
 }
 
 #[test]
-fn what_names_nodes_fits_the_cluster_that_it_comes_to() {
+fn node_references_are_adapted_to_the_target_cluster() {
     let here = testing::config([node("n1", 9), user("admin", "new hash")]);
     let (drafts, notes) = restored(backup(), &here, &RestoreChoice::default());
     let names: Vec<_> = drafts.iter().map(AnyDraft::name).collect();
@@ -131,7 +131,7 @@ fn obtained(byte: char) -> Config {
 }
 
 #[test]
-fn certificates_of_an_authority_come_back_with_their_key_unless_there_is_a_newer_one() {
+fn acme_certificate_is_restored_with_its_key_unless_a_newer_one_exists() {
     let saved = obtained('U');
     for (here, expected) in [(Config::default(), &saved), (obtained('Y'), &obtained('Y'))] {
         let (mut drafts, _) = restored(of(saved.clone()), &here, &RestoreChoice::default());
@@ -146,7 +146,7 @@ fn certificates_of_an_authority_come_back_with_their_key_unless_there_is_a_newer
 }
 
 #[test]
-fn devices_of_a_machine_stay_and_members_keep_their_state() {
+fn restore_keeps_node_interfaces_and_member_states() {
     let interface = |device: &str| NodeInterface {
         network: "front".to_owned(),
         device: device.to_owned(),
@@ -172,7 +172,7 @@ fn devices_of_a_machine_stay_and_members_keep_their_state() {
 }
 
 #[test]
-fn accounts_come_back_when_asked_for_but_never_that_of_who_restores() {
+fn accounts_are_restored_on_request_except_the_callers_own() {
     let here = testing::config([node("n1", 1), user("admin", "new hash")]);
     let choice = RestoreChoice {
         with_accounts: true,
@@ -189,7 +189,7 @@ fn accounts_come_back_when_asked_for_but_never_that_of_who_restores() {
 }
 
 #[test]
-fn one_resource_is_restored_alone() {
+fn single_resource_can_be_restored() {
     let resource = |name: &str| ResourceRef { kind: Kind::Pool, name: name.to_owned() };
     let only =
         |name| RestoreChoice { only: BTreeSet::from([resource(name)]), ..RestoreChoice::default() };
@@ -201,7 +201,7 @@ fn one_resource_is_restored_alone() {
 }
 
 #[test]
-fn secrets_are_open_in_it_and_sealed_again_by_whoever_restores() {
+fn secrets_are_decrypted_for_backup_and_encrypted_again_on_restore() {
     let spec = CertificateSpec {
         private_key_sealed: Some(sealed("the key")),
         ..CertificateSpec::default()
@@ -224,7 +224,7 @@ fn secrets_are_open_in_it_and_sealed_again_by_whoever_restores() {
 }
 
 #[test]
-fn what_is_no_backup_or_too_new_is_told_apart() {
+fn foreign_newer_and_unreadable_backups_have_distinct_errors() {
     let foreign = Backup::read(json!({ "pools": [] }));
     assert!(matches!(foreign, Err(BackupError::Foreign(_))), "{foreign:?}");
     let mut newer: Value = serde_json::to_value(backup()).unwrap();

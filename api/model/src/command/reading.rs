@@ -100,7 +100,7 @@ mod tests {
     use crate::Kind;
 
     #[test]
-    fn commands_are_read_as_the_derived_way_reads_them_wherever_the_type_stands() {
+    fn commands_round_trip_regardless_of_the_position_of_the_type_field() {
         let edits = vec![Edit::delete(Kind::Pool, "web")];
         let bodies = [
             CommandBody::Edit { edits: edits.clone() },

@@ -12,7 +12,7 @@ fn shortest(kind: Kind, spec: &Value) -> Value {
 }
 
 #[test]
-fn only_what_was_meant_is_left() {
+fn only_non_default_fields_remain() {
     for (kind, spec) in [
         (Kind::Monitor, json!({ "type": "tcp" })),
         (Kind::Region, json!({ "cidrs": ["10.0.0.0/8"] })),
@@ -28,7 +28,7 @@ fn only_what_was_meant_is_left() {
 }
 
 #[test]
-fn the_states_of_members_are_kept_where_they_are_told() {
+fn explicit_member_states_are_kept() {
     let member = json!({ "address": "10.0.0.1", "port": 80, "admin_state": "enabled" });
     assert_eq!(
         shortest(Kind::Pool, &json!({ "members": [member] })),
@@ -55,7 +55,7 @@ fn server() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn what_is_left_declares_the_same(specs in prop::collection::vec(server(), 1..6)) {
+    fn shortened_document_is_equivalent(specs in prop::collection::vec(server(), 1..6)) {
         let mut defaults = Defaults::default();
         for spec in specs {
             let document = json!({ "name": "a", "spec": spec });

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_type_error_of_a_resource_is_reported_at_its_original_place() {
+    fn every_type_error_is_reported_with_its_original_pointer() {
         let pool = json!({ "name": "web", "spec": { "algoritm": "x", "members": [
             { "address": "10.0.0.1", "port": "a" },
             { "address": "10.0.0.1", "port": 1 },

@@ -24,7 +24,7 @@ fn reasons_are_found_by_their_names() {
 }
 
 #[test]
-fn a_verdict_says_who_gets_the_packet_and_why() {
+fn verdict_names_the_member_and_the_reason() {
     let forwarded = PacketVerdict {
         fate: PacketFate::Forwarded,
         pool: Some("web".to_owned()),
@@ -58,7 +58,7 @@ fn a_verdict_says_who_gets_the_packet_and_why() {
 }
 
 #[test]
-fn copies_of_packets_pass_as_text() {
+fn packet_samples_round_trip_as_base64() {
     let sample = PacketSample { at_us: 5, length_bytes: 60, bytes: vec![0, 255, 7] };
     let text = serde_json::to_string(&sample).unwrap();
     assert!(text.contains(r#""bytes":"AP8H""#), "{text}");

@@ -27,7 +27,7 @@ fn report() -> IssuanceReport {
 }
 
 #[test]
-fn what_an_authority_says_is_shown_and_drives_no_terminal() {
+fn ca_error_is_shown_without_terminal_escapes() {
     let text = details(&report());
     assert!(
         text.contains(
@@ -38,7 +38,7 @@ fn what_an_authority_says_is_shown_and_drives_no_terminal() {
 }
 
 #[test]
-fn an_order_tells_what_it_waits_for() {
+fn order_shows_what_it_is_waiting_for() {
     let order = OrderReport {
         url: "https://ca.test/order/1".to_owned(),
         begun_at_ms: AT_MS,

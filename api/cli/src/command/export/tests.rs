@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn each_resource_gets_a_file_and_what_is_left_over_is_told() {
+fn each_resource_gets_a_file_and_stale_files_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let of = |names: &[&str]| {
@@ -23,7 +23,7 @@ fn each_resource_gets_a_file_and_what_is_left_over_is_told() {
 }
 
 #[test]
-fn no_value_is_written_where_a_file_takes_it_from_outside() {
+fn files_with_external_references_are_not_overwritten() {
     let resource = |name: &str| json!({ "name": name, "description": "hunter2", "spec": {} });
     let document =
         json!({ "pools": [resource("web"), resource("api")], "widgets": [{ "name": "w" }] });

@@ -69,7 +69,7 @@ fn a_table_has_a_row_for_each_step() {
 }
 
 #[test]
-fn nothing_at_all_is_said_so() {
+fn empty_period_is_reported_as_no_data() {
     let empty = Measurements { points: Vec::new(), marks: Vec::new(), ..measured() };
     assert!(render::charts(&empty, false).contains("no data for this period"));
 }

@@ -15,7 +15,7 @@ fn only_lists_that_change_are_sent() {
 }
 
 #[test]
-fn what_a_larger_network_holds_cant_be_taken_out() {
+fn network_inside_a_larger_network_cannot_be_removed() {
     let cidr = |text: &str| text.parse::<Cidr>().unwrap();
     let mut region = RegionSpec::new(vec![cidr("192.0.2.0/24"), cidr("192.0.2.7")]);
     let why = take_out(&mut region, cidr("192.0.2.7")).unwrap_err();

@@ -7,7 +7,7 @@ fn names(given: &[PathBuf]) -> Result<Vec<String>, String> {
 }
 
 #[test]
-fn folders_give_their_declarations_in_order_and_each_file_once() {
+fn folder_files_are_read_in_order_and_only_once() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     fs::create_dir_all(path("pools/.git")).unwrap();
@@ -30,7 +30,7 @@ fn folders_give_their_declarations_in_order_and_each_file_once() {
 }
 
 #[test]
-fn what_holds_no_declaration_is_a_mistake() {
+fn empty_folder_missing_file_and_url_are_errors() {
     let folder = tempfile::tempdir().unwrap();
     assert!(
         names(&[folder.path().to_owned()]).unwrap_err().contains("contains no configuration files")

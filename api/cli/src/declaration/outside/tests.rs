@@ -22,7 +22,7 @@ fn filled(directory: &Path, mut value: Value) -> Result<Value, String> {
 }
 
 #[test]
-fn only_what_is_marked_is_replaced() {
+fn only_marked_references_are_replaced() {
     let directory = tempfile::tempdir().unwrap();
     let untouched = json!({
         "labels": { "env": "prod", "file": "a" }, "to": "https://${host}/$$", "two": { "$env": "HOST", "b": 1 }
@@ -42,7 +42,7 @@ fn only_what_is_marked_is_replaced() {
 }
 
 #[test]
-fn files_are_found_beside_the_declaration() {
+fn file_references_are_relative_to_the_configuration_file() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("password"), "\u{feff}s3cret\r\n").unwrap();
     fs::write(directory.path().join("key.pem"), "a\nb\n").unwrap();
@@ -55,7 +55,7 @@ fn files_are_found_beside_the_declaration() {
 }
 
 #[test]
-fn what_is_missing_or_unclear_is_an_error_with_its_line() {
+fn unset_or_invalid_variable_is_an_error_with_its_line() {
     let none = Path::new("");
     for (text, why) in [
         ("NONE", "7: the variable NONE is not set"),

@@ -13,7 +13,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn texts_stay_texts_that_older_readers_change() {
+fn strings_that_yaml_1_1_would_convert_stay_strings() {
     let text =
         "[no, on, Yes, 22:22, 1_000, 2024-01-01, 10.0.0.1, '1.20', \"012\", !!str 1.20, a b]";
     let texts = [
@@ -35,7 +35,7 @@ fn texts_stay_texts_that_older_readers_change() {
 }
 
 #[test]
-fn what_could_mean_two_things_is_refused_where_it_stands() {
+fn ambiguous_input_is_rejected_with_its_location() {
     assert!(refused("port: 012").starts_with("line 1 column 7: 012 has a leading zero"));
     assert!(
         refused("a: 1\nb: 2\na: 3")
@@ -51,7 +51,7 @@ fn what_could_mean_two_things_is_refused_where_it_stands() {
 }
 
 #[test]
-fn anchors_and_merges_save_writing_and_cannot_fill_the_memory() {
+fn anchors_and_merges_work_and_cannot_exhaust_memory() {
     let text = "base: &base {weight: 1, port: 80}\nmembers:\n- {<<: *base, port: 81}\n- *base\n";
     let members = json!([{ "weight": 1, "port": 81 }, { "weight": 1, "port": 80 }]);
     assert_eq!(read(text)["members"], members);
@@ -66,7 +66,7 @@ fn anchors_and_merges_save_writing_and_cannot_fill_the_memory() {
 }
 
 #[test]
-fn every_value_is_known_by_its_line() {
+fn every_value_records_its_line() {
     let documents = parse("# first\na:\n  b:\n  - 1\n  - c: 2\n---\nd: 1.20\n").unwrap();
     let line = |document: usize, path: &[&str]| {
         documents[document].places.nearest(path.iter().copied()).line

@@ -10,7 +10,7 @@ fn heard(clock: &mut Clock, from_ms: i64, ahead_ms: i64, count: i64) {
 }
 
 #[test]
-fn some_answers_tell_the_clock_more_exactly_than_one() {
+fn more_responses_narrow_the_offset_estimate() {
     for ahead_ms in [0, 333, 600_000, -600_123] {
         let mut clock = Clock::default();
         heard(&mut clock, 1_000_000, ahead_ms, 1);
@@ -21,7 +21,7 @@ fn some_answers_tell_the_clock_more_exactly_than_one() {
 }
 
 #[test]
-fn a_clock_that_was_set_is_believed_again_at_once() {
+fn estimate_follows_a_clock_step_immediately() {
     let mut clock = Clock::default();
     heard(&mut clock, 0, 0, 20);
     heard(&mut clock, 100_000, 90_000, 1);
@@ -29,6 +29,6 @@ fn a_clock_that_was_set_is_believed_again_at_once() {
 }
 
 #[test]
-fn before_any_answer_the_browsers_clock_is_as_good_as_any() {
+fn offset_is_zero_before_the_first_response() {
     assert_eq!(Clock::default().ahead_ms(), 0);
 }

@@ -29,7 +29,7 @@ fn fault(config: &Config, edits: &[Edit]) -> String {
 }
 
 #[test]
-fn names_go_with_the_challenge_of_their_account() {
+fn names_must_suit_the_challenge_type_of_the_account() {
     use ChallengeType::{Dns01, Http01, TlsAlpn01};
     let empty = Config::default();
     for (challenge, name, expected) in [
@@ -48,7 +48,7 @@ fn names_go_with_the_challenge_of_their_account() {
 }
 
 #[test]
-fn an_account_stays_while_a_certificate_names_it() {
+fn account_cannot_be_deleted_while_a_certificate_refers_to_it() {
     let edits = [account(ChallengeType::Http01), certificate("shop.test")];
     let config = Config::default().edited(&edits, 1, 0).unwrap();
     let refused = config.edited(&[Edit::delete(Kind::AcmeAccount, "ca")], 2, 0);

@@ -29,7 +29,7 @@ fn config() -> Config {
 
 /// Regression: the pool page showed "used by: none" for a pool that a policy routes requests to.
 #[test]
-fn every_resource_is_listed_with_what_it_names_each_once() {
+fn every_resource_is_listed_with_its_deduplicated_references() {
     let index = config().indexed();
     let uses = |kind: Kind, name: &str| {
         let found = index.iter().find(|it| it.kind == kind && it.name == name).unwrap();
@@ -43,7 +43,7 @@ fn every_resource_is_listed_with_what_it_names_each_once() {
 }
 
 #[test]
-fn what_is_left_out_is_not_told_by_others_that_name_it() {
+fn hidden_resources_do_not_leak_through_references() {
     let seen =
         config().filtered(|_, labels| labels.get("team").is_none_or(|team| team != "search"));
     let index = seen.indexed();

@@ -30,7 +30,7 @@ fn refusals(config: &Config, edits: &[Edit]) -> Vec<String> {
 }
 
 #[test]
-fn ranges_that_meet_are_told_with_the_first_port_that_both_want() {
+fn overlapping_ranges_are_reported_with_the_first_conflicting_port() {
     let edits = [
         pool(),
         server("low", "192.0.2.1", &[80], &["1000-1999"]),
@@ -78,7 +78,7 @@ fn ranges_that_meet_are_told_with_the_first_port_that_both_want() {
 }
 
 #[test]
-fn all_ports_of_many_addresses_cost_next_to_nothing() {
+fn full_port_range_counts_as_one_listener_per_address() {
     let many = (0..2_000_u32).map(|i| {
         let address = std::net::Ipv4Addr::from(0x0a00_0000 + i).to_string();
         server(&format!("v{i}"), &address, &[], &["1-65535"])

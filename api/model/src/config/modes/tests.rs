@@ -38,7 +38,7 @@ fn faults(config: &Config, edits: &[Edit]) -> Vec<(String, String)> {
 }
 
 #[test]
-fn a_pool_that_a_mode_cant_keep_is_refused_from_both_sides() {
+fn incompatible_pool_is_rejected_when_editing_the_pool_or_the_virtual_server() {
     let empty = Config::default();
     let config = empty.edited(&[pool(json!({})), server(json!({}))], 1, 0).unwrap();
     for (fields, field) in [
@@ -80,7 +80,7 @@ fn a_pool_that_a_mode_cant_keep_is_refused_from_both_sides() {
 }
 
 #[test]
-fn members_serve_the_port_that_stays_as_it_is() {
+fn member_port_must_match_in_modes_without_port_translation() {
     let empty = Config::default();
     let other = || pool(json!({ "members": [{ "address": "10.0.0.1", "port": 8080 }] }));
     for (fields, is_fine) in [
@@ -101,7 +101,7 @@ fn members_serve_the_port_that_stays_as_it_is() {
 }
 
 #[test]
-fn nodes_keep_their_own_connections() {
+fn virtual_server_cannot_take_the_ports_of_a_node() {
     let spec = json!({
         "node_id": 1, "role": "traffic", "cluster_address": "10.0.0.1:7400",
         "api_addresses": ["10.0.0.1:7443", "lb1.example.com:7443"],
@@ -121,7 +121,7 @@ fn nodes_keep_their_own_connections() {
 }
 
 #[test]
-fn a_traffic_node_is_no_member_in_modes_that_keep_the_destination() {
+fn traffic_node_cannot_be_a_member_in_dr_or_tunnel_mode() {
     let node = |role: &str| {
         let spec = json!({
             "node_id": 1, "role": role, "cluster_address": "10.0.0.1:7400", "api_addresses": ["10.0.0.1:7443"],

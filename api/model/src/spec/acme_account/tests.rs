@@ -15,7 +15,7 @@ fn external(key_id: &str, hmac_key: Option<&str>) -> AcmeAccountSpec {
 }
 
 #[test]
-fn faults_stand_at_their_fields() {
+fn errors_point_to_their_fields() {
     let good = AcmeAccountSpec::at("https://ca.test:14000/dir");
     assert_eq!(faults(&good), [""; 0]);
     for url in
@@ -37,7 +37,7 @@ fn faults_stand_at_their_fields() {
 }
 
 #[test]
-fn secrets_stay_with_the_account_that_they_are_for_and_are_never_shown() {
+fn secrets_are_kept_only_for_the_same_account_and_never_shown() {
     let sealed = Sealed { key_id: 1, nonce: String::new(), ciphertext: "c".to_owned() };
     let stored = AcmeAccountSpec { secrets_sealed: Some(sealed), ..external("k", None) };
     let declared = |mut spec: AcmeAccountSpec| {

@@ -29,7 +29,7 @@ fn role<G: AsRef<str>>(spec: &IdentityProviderSpec, groups: &[G]) -> Option<Role
 }
 
 #[test]
-fn a_name_never_changes_what_a_filter_asks() {
+fn username_cannot_inject_into_a_filter() {
     let filter = Filter::parse("(&(objectClass=person)(uid={username})(!(locked=*)))").unwrap();
     let asked = filter.filled(&[("{username}", "*)(uid=admin")]);
     assert_eq!(
@@ -42,7 +42,7 @@ fn a_name_never_changes_what_a_filter_asks() {
 }
 
 #[test]
-fn filters_are_read_as_rfc_4515_has_them() {
+fn filters_are_parsed_according_to_rfc_4515() {
     for text in [
         "(cn=Babs Jensen)",
         "(!(cn=Tim Howes))",
@@ -69,7 +69,7 @@ fn filters_are_read_as_rfc_4515_has_them() {
 }
 
 #[test]
-fn the_greatest_role_of_all_groups_counts_and_no_group_means_no_access() {
+fn highest_group_role_wins_and_no_group_means_no_access() {
     let mut spec = directory();
     spec.group_roles = vec![
         GroupRole::new("cn=Net Admins,ou=groups,dc=example,dc=com", Role::Operator),
@@ -149,7 +149,7 @@ fn a_team_is_limited_to_its_labels_unless_another_group_has_no_limit() {
 
 /// Otherwise, anyone who can change the directory's address could have the bind password sent to their own server.
 #[test]
-fn a_secret_is_asked_for_again_where_it_would_be_sent_elsewhere() {
+fn secret_is_required_again_when_its_destination_changes() {
     let mut stored = directory();
     if let Some(ldap) = &mut stored.ldap {
         ldap.bind_dn = Some("cn=reader,dc=example,dc=com".to_owned());
@@ -179,7 +179,7 @@ fn a_secret_is_asked_for_again_where_it_would_be_sent_elsewhere() {
 }
 
 #[test]
-fn what_can_not_work_is_refused_with_its_place() {
+fn invalid_settings_are_rejected_with_their_pointers() {
     assert_eq!(faults(&directory()), [""; 0]);
     assert_eq!(faults(&service()), [""; 0]);
     assert_eq!(faults(&IdentityProviderSpec::default()), ["/oidc required"]);
@@ -210,7 +210,7 @@ fn what_can_not_work_is_refused_with_its_place() {
 }
 
 #[test]
-fn nothing_printed_for_debugging_shows_a_secret() {
+fn debug_output_omits_the_secret() {
     let spec = IdentityProviderSpec { secret: Some("hush".to_owned()), ..directory() };
     let draft = AnyDraft::IdentityProvider(Draft::new("corp", spec));
     assert!(!format!("{draft:?}").contains("hush"));

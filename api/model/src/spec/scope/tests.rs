@@ -9,7 +9,7 @@ fn labels(key: &str, value: &str) -> Labels {
 }
 
 #[test]
-fn one_of_the_labels_is_enough_and_shared_resources_are_seen_only() {
+fn any_label_grants_ownership_and_shared_resources_are_read_only() {
     let scope = scope(&["team=web", "team=api"]);
     assert!(scope.owns(&labels("team", "web")) && scope.owns(&labels("team", "api")));
     for others in [labels("team", "db"), labels("web", "team"), Labels::new()] {
@@ -21,14 +21,14 @@ fn one_of_the_labels_is_enough_and_shared_resources_are_seen_only() {
 }
 
 #[test]
-fn a_scope_includes_what_is_narrower_and_never_no_limit() {
+fn limited_scope_includes_narrower_scopes_but_not_the_unlimited_one() {
     let (both, one, none) = (scope(&["a=1", "b=2"]), scope(&["a=1"]), Scope::default());
     assert!(both.includes(&one) && none.includes(&both) && none.includes(&none));
     assert!(!one.includes(&both) && !one.includes(&none));
 }
 
 #[test]
-fn what_is_no_label_is_refused() {
+fn invalid_selectors_are_rejected() {
     for text in ["", "team", "=web"] {
         assert!(text.parse::<LabelSelector>().is_err(), "{text:?}");
     }

@@ -146,7 +146,7 @@ fn order(url: &str, ordered: Ordered) -> Order {
 }
 
 #[test]
-fn a_certificate_is_ordered_at_once_gone_on_with_by_anybody_and_renewed_in_time() {
+fn certificate_is_ordered_immediately_resumed_by_any_node_and_renewed_on_time() {
     let mut bench = Bench::new();
     assert!(bench.state.issuance_tasks(0)[0].order.is_none());
     bench.order("https://ca.test/order/1");
@@ -169,7 +169,7 @@ fn a_certificate_is_ordered_at_once_gone_on_with_by_anybody_and_renewed_in_time(
 }
 
 #[test]
-fn what_came_from_the_authority_stays_whatever_is_declared_again() {
+fn issued_certificate_survives_reapplying_the_configuration() {
     let mut bench = Bench::new();
     bench.obtain(CHAINS[0]);
     let exported = Declaration::export(&bench.state.config);
@@ -201,8 +201,7 @@ fn what_came_from_the_authority_stays_whatever_is_declared_again() {
 }
 
 #[test]
-fn other_names_and_another_authority_are_ordered_at_once_and_the_old_certificate_stays_until_then()
-{
+fn new_names_or_ca_trigger_an_order_and_keep_the_old_certificate_meanwhile() {
     let mut bench = Bench::new();
     bench.obtain(CHAINS[0]);
     bench.declare(certificate(&["shop.test", "www.shop.test"]));
@@ -215,7 +214,7 @@ fn other_names_and_another_authority_are_ordered_at_once_and_the_old_certificate
 }
 
 #[test]
-fn a_certificate_that_was_deleted_comes_back_with_its_key_or_is_ordered_anew() {
+fn deleted_certificate_is_restored_with_its_key_or_ordered_again() {
     let mut bench = Bench::new();
     bench.obtain(CHAINS[0]);
     let whole = bench.state.config.certificates.get("shop").unwrap().to_draft();
@@ -229,7 +228,7 @@ fn a_certificate_that_was_deleted_comes_back_with_its_key_or_is_ordered_anew() {
 }
 
 #[test]
-fn what_has_failed_is_tried_again_later_or_once_somebody_has_mended_it() {
+fn failed_order_is_retried_later_on_request_or_after_a_change() {
     let mut bench = Bench::new();
     bench.fail();
     bench.fail();
@@ -255,7 +254,7 @@ fn what_has_failed_is_tried_again_later_or_once_somebody_has_mended_it() {
 }
 
 #[test]
-fn clocks_that_differ_or_are_set_back_keep_no_certificate_waiting() {
+fn clock_skew_does_not_delay_issuance() {
     let mut bench = Bench::new();
     bench.now_ms = 400 * DAY_MS;
     bench.fail();
@@ -271,7 +270,7 @@ fn clocks_that_differ_or_are_set_back_keep_no_certificate_waiting() {
 }
 
 #[test]
-fn an_authority_whose_window_is_always_over_is_not_asked_without_end() {
+fn past_renewal_window_does_not_cause_a_renewal_loop() {
     let mut bench = Bench::new();
     bench.now_ms = 10 * DAY_MS;
     bench.obtain(CHAINS[0]);
@@ -284,7 +283,7 @@ fn an_authority_whose_window_is_always_over_is_not_asked_without_end() {
 }
 
 #[test]
-fn people_hear_weeks_before_the_end_that_a_certificate_is_not_renewed() {
+fn failed_renewal_is_reported_weeks_before_expiry() {
     let mut bench = Bench::new();
     assert!(matches!(bench.problem(), Some(IssuanceProblem::Awaited { .. })));
     bench.fail();
@@ -303,7 +302,7 @@ fn people_hear_weeks_before_the_end_that_a_certificate_is_not_renewed() {
 }
 
 #[test]
-fn a_node_that_leads_no_more_changes_nothing() {
+fn stale_step_from_a_former_leader_is_rejected() {
     let mut bench = Bench::new();
     bench.order("https://ca.test/order/1");
     let late = IssuanceStep::Fail {
@@ -324,7 +323,7 @@ fn a_node_that_leads_no_more_changes_nothing() {
 }
 
 #[test]
-fn authorities_do_not_choose_how_much_is_stored() {
+fn size_of_stored_ca_data_is_bounded() {
     let mut bench = Bench::new();
     let ordered = bench.state.issuance_task("shop").unwrap().wanted;
     let mut long = order("https://ca.test/order/1", ordered);
@@ -346,7 +345,7 @@ fn authorities_do_not_choose_how_much_is_stored() {
 }
 
 #[test]
-fn a_change_of_keys_finds_the_secrets_and_drops_what_can_not_be_opened_after_it() {
+fn key_rotation_finds_acme_secrets_and_drops_undecryptable_orders() {
     let mut bench = Bench::new();
     bench.obtain(CHAINS[0]);
     let mut found = Vec::new();
@@ -365,7 +364,7 @@ fn a_change_of_keys_finds_the_secrets_and_drops_what_can_not_be_opened_after_it(
 }
 
 #[test]
-fn nodes_of_older_versions_are_sent_nothing_of_it() {
+fn acme_is_rejected_while_older_nodes_do_not_support_it() {
     let mut bench = Bench::reading(CONTROL_PLANE);
     let edits = vec![account("https://ca.test/directory")];
     let outcome = bench.propose(CommandBody::Edit { edits });

@@ -57,7 +57,7 @@ fn ports(state: &State, pool: &str) -> Vec<u16> {
 }
 
 #[test]
-fn undone_change_leaves_everything_as_it_was_and_a_confirmed_one_stays() {
+fn undo_restores_the_previous_state_and_confirm_keeps_the_change() {
     let before = state(vec![pool("web", &[80]), pool("old", &[80]), server("shop", 1, "old")]);
     let edits = vec![
         pool("web", &[81]),
@@ -93,7 +93,7 @@ fn undone_change_leaves_everything_as_it_was_and_a_confirmed_one_stays() {
 }
 
 #[test]
-fn undoing_tells_what_it_took_with_it_and_leaves_what_others_use() {
+fn undo_reports_overwritten_changes_and_keeps_resources_in_use() {
     let mut state = state(vec![pool("web", &[80])]);
     done(&mut state, 2, provisional(vec![pool("web", &[81]), pool("new", &[82])]));
     done(&mut state, 3, edit(vec![pool("web", &[83]), server("shop", 1, "new")]));
@@ -106,7 +106,7 @@ fn undoing_tells_what_it_took_with_it_and_leaves_what_others_use() {
 }
 
 #[test]
-fn undoing_ends_no_drain_that_began_meanwhile_and_repeats_those_from_before() {
+fn undo_keeps_later_drains_and_restores_earlier_ones() {
     let drained = MemberState { admin_state: AdminState::Draining, drain_until_ms: None };
     let mut state = state(vec![pool("web", &[80, 81])]);
     done(&mut state, 2, edit(vec![Edit::set_member("web", "10.0.0.1:80", drained)]));
@@ -123,7 +123,7 @@ fn undoing_ends_no_drain_that_began_meanwhile_and_repeats_those_from_before() {
 }
 
 #[test]
-fn two_changes_that_wait_never_touch_the_same() {
+fn two_pending_changes_cannot_affect_the_same_resource() {
     let mut state = state(vec![pool("web", &[80])]);
     done(&mut state, 2, provisional(vec![pool("web", &[81])]));
     let second = refused(&mut state, 3, provisional(vec![pool("web", &[82]), pool("b", &[1])]));
@@ -150,7 +150,7 @@ fn undo_that_would_break_the_configuration_changes_nothing_and_can_be_repeated()
 }
 
 #[test]
-fn who_may_sign_in_is_not_changed_provisionally() {
+fn accounts_cannot_be_changed_provisionally() {
     let mut state = state(vec![]);
     let refusal = refused(&mut state, 2, provisional(vec![Edit::delete(Kind::Token, "ci")]));
     assert!(matches!(refusal, Rejection::Invalid { .. }), "{refusal:?}");
@@ -158,7 +158,7 @@ fn who_may_sign_in_is_not_changed_provisionally() {
 
 /// Rolling back such a change after the rotation would restore a private key that no node can decrypt.
 #[test]
-fn the_keys_of_the_cluster_are_not_replaced_while_a_certificate_waits_to_be_confirmed() {
+fn key_rotation_is_rejected_while_a_certificate_change_awaits_confirmation() {
     let certificate = |text: &str| {
         let sealed = Sealed { key_id: 1, nonce: String::new(), ciphertext: text.to_owned() };
         let spec =
@@ -190,7 +190,7 @@ fn any_edit() -> impl Strategy<Value = Edit> {
 
 proptest! {
     #[test]
-    fn whatever_is_confirmed_or_undone_the_invariants_hold(
+    fn invariants_hold_after_any_sequence_of_confirms_and_undos(
         steps in prop::collection::vec((0..5_u8, prop::collection::vec(any_edit(), 1..4)), 1..40),
     ) {
         let mut state = state(vec![]);

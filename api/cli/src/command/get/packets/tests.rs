@@ -3,7 +3,7 @@ use serde_json::json;
 use super::*;
 
 #[test]
-fn each_node_tells_what_its_kernel_does() {
+fn kernel_counters_are_shown_per_node() {
     let packets = json!({
         "name": "dns", "served_by": "kernel", "packets_in": 12, "bytes_in": 900, "flows": 7, "open_flows": 2,
         "drops": { "denied": 5, "no_port": 0 },

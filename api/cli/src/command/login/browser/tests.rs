@@ -9,7 +9,7 @@ async fn visit(port: u16, request: &str) -> String {
 }
 
 #[tokio::test]
-async fn only_the_page_with_a_ticket_ends_the_wait() {
+async fn only_a_callback_with_a_ticket_ends_the_wait() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let browser = async {
@@ -24,7 +24,7 @@ async fn only_the_page_with_a_ticket_ends_the_wait() {
 }
 
 #[test]
-fn parameters_that_can_not_be_decoded_are_none() {
+fn undecodable_parameters_are_ignored() {
     assert_eq!(parameter("/?a=1&error=no%20role", "error").as_deref(), Some("no role"));
     for target in ["/", "/?b=1", "/?a=%", "/?a=%4", "/?a=%zz", "/?a=%ff", "/?a=%é"] {
         assert_eq!(parameter(target, "a"), None, "{target}");

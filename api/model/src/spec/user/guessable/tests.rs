@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn what_everybody_tries_first_is_refused() {
+fn easily_guessed_passwords_are_rejected() {
     for password in [
         "aaaaaaaaaaaa",
         "1234567890",
@@ -19,7 +19,7 @@ fn what_everybody_tries_first_is_refused() {
 }
 
 #[test]
-fn words_that_do_not_belong_together_are_accepted() {
+fn passphrases_and_random_passwords_are_accepted() {
     for password in [
         "correct horse battery",
         "just looking around",

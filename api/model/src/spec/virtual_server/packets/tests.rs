@@ -17,7 +17,7 @@ fn faults(fields: Value) -> Vec<String> {
 }
 
 #[test]
-fn only_packets_that_nobody_reads_are_forwarded() {
+fn kernel_modes_require_tcp_or_udp_and_specific_addresses() {
     for (protocol, expected) in
         [("tcp", ""), ("udp", ""), ("http", "/mode"), ("tls_passthrough", "/mode")]
     {
@@ -31,7 +31,7 @@ fn only_packets_that_nobody_reads_are_forwarded() {
 }
 
 #[test]
-fn all_ports_are_taken_where_nobody_has_to_listen() {
+fn full_port_range_is_allowed_only_in_kernel_modes() {
     let all = json!({ "ports": [], "port_ranges": ["1-65535"] });
     assert_eq!(faults(all.clone()), [""; 0]);
     let mut by_proxy = all.clone();
@@ -45,7 +45,7 @@ fn all_ports_are_taken_where_nobody_has_to_listen() {
 }
 
 #[test]
-fn what_needs_a_connection_of_the_nodes_own_is_refused() {
+fn settings_that_need_a_proxied_connection_are_rejected() {
     let accept = json!({ "accept_proxy_protocol": { "trusted_sources": ["10.0.0.0/8"] } });
     for (fields, at) in [
         (accept, "/accept_proxy_protocol"),
@@ -100,7 +100,7 @@ fn settings_are_bounded() {
 }
 
 #[test]
-fn what_is_named_must_be_there() {
+fn regions_and_pools_are_listed_as_references() {
     let spec: VirtualServerSpec = serde_json::from_value(json!({
         "mode": "nat", "protocol": "tcp", "addresses": ["192.0.2.1"], "ports": [80], "pool": "p",
         "packets": {
@@ -127,7 +127,7 @@ fn what_is_named_must_be_there() {
 }
 
 #[test]
-fn what_is_left_out_has_its_default() {
+fn omitted_fields_have_their_defaults() {
     let read: PacketSettings = serde_json::from_value(json!({})).unwrap();
     assert_eq!(read, PacketSettings::DEFAULT);
     let written = serde_json::to_value(&read).unwrap();

@@ -18,7 +18,7 @@ fn faults(ports: &[u16], ranges: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_range_is_each_of_its_ports() {
+fn range_expands_to_each_of_its_ports() {
     let spec = spec(&[443], &["8000-8002"]).unwrap();
     assert_eq!(spec.port_numbers().collect::<Vec<_>>(), [443, 8000, 8001, 8002]);
     assert_eq!((spec.listeners().count(), spec.listener_count()), (8, 8));
@@ -32,7 +32,7 @@ fn a_range_is_each_of_its_ports() {
 }
 
 #[test]
-fn what_is_no_range_says_what_would_be() {
+fn invalid_range_error_explains_the_expected_form() {
     for (text, why) in [
         ("8000", "must be a port range such as"),
         ("8000-+9", "must be a port range such as"),
@@ -46,7 +46,7 @@ fn what_is_no_range_says_what_would_be() {
 }
 
 #[test]
-fn ports_stand_once_and_are_bounded() {
+fn ports_must_be_unique_and_within_limits() {
     assert_eq!(faults(&[], &["1-9", "10-65"]), Vec::<String>::new());
     assert_eq!(faults(&[], &[]), ["/ports out_of_range"]);
     assert_eq!(faults(&[8], &["1-9"]), ["/ports/0 duplicate"]);
@@ -57,7 +57,7 @@ fn ports_stand_once_and_are_bounded() {
 }
 
 #[test]
-fn only_streams_and_datagrams_keep_their_port() {
+fn http_cannot_disable_port_translation() {
     let mut spec = spec(&[80], &[]).unwrap();
     spec.translate_port = false;
     for (protocol, count) in [(Protocol::Tcp, 0), (Protocol::Http, 1)] {
@@ -70,7 +70,7 @@ fn only_streams_and_datagrams_keep_their_port() {
 }
 
 #[test]
-fn prefixes_hold_each_port_of_a_range_and_no_other() {
+fn prefixes_cover_exactly_the_ports_of_a_range() {
     for (first, last, most) in [
         (1, u16::MAX, 1),
         (1, 1, 1),
@@ -93,7 +93,7 @@ fn prefixes_hold_each_port_of_a_range_and_no_other() {
 }
 
 #[test]
-fn workers_listen_where_they_can_serve_what_the_kernel_leaves() {
+fn workers_listen_only_in_proxy_mode_or_in_nat_mode_with_few_ports() {
     let mut all = spec(&[], &["1-65535"]).unwrap();
     let mut few = spec(&[80], &["8000-8009"]).unwrap();
     for (mode, expected) in [

@@ -233,10 +233,10 @@ fn decrypt(file: &[u8], key: &Key, work_factor_max: u8) -> Result<Vec<u8>, OpenE
         .map_err(|error| match error {
             DecryptError::DecryptionFailed | DecryptError::NoMatchingKeys => refused,
             DecryptError::ExcessiveWork { .. } => OpenError::Costly,
-            other => broken(&other),
+            other => from_decrypt_error(&other),
         })?;
     let mut content = Vec::new();
-    io::Read::read_to_end(&mut reader, &mut content).map_err(|error| unreadable(&error))?;
+    io::Read::read_to_end(&mut reader, &mut content).map_err(|error| from_io_error(&error))?;
     Ok(content)
 }
 
@@ -252,17 +252,17 @@ fn decryptor(file: &[u8]) -> Result<Decryptor<Reader<'_>>, OpenError> {
     if !is_armored && !file.starts_with(BEGIN_BINARY) {
         return Err(OpenError::Foreign);
     }
-    Decryptor::new_buffered(ArmoredReader::new(file)).map_err(|error| broken(&error))
+    Decryptor::new_buffered(ArmoredReader::new(file)).map_err(|error| from_decrypt_error(&error))
 }
 
-fn broken(error: &DecryptError) -> OpenError {
+fn from_decrypt_error(error: &DecryptError) -> OpenError {
     match error {
-        DecryptError::Io(error) => unreadable(error),
+        DecryptError::Io(error) => from_io_error(error),
         _ => OpenError::Altered,
     }
 }
 
-fn unreadable(error: &io::Error) -> OpenError {
+fn from_io_error(error: &io::Error) -> OpenError {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => OpenError::Truncated,
         _ => OpenError::Altered,

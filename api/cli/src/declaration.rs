@@ -18,15 +18,15 @@ use crate::failure::{Failure, Place};
 
 mod check;
 mod created;
+mod external;
 mod files;
-mod outside;
 mod places;
 mod strings;
 mod tagged;
 mod yaml;
 
+use external::{Absent, ExternalValue, References, Resolver};
 use files::Source;
-use outside::{Absent, Asked, Outside, Taken};
 use places::Places;
 pub(crate) use tagged::Tagged;
 use yaml::Document;
@@ -48,7 +48,7 @@ pub(crate) struct Declaration {
     /// The declared resources and their locations.
     declared: BTreeMap<(String, String), String>,
     /// External values, by resource. Their pointers are relative to the resource.
-    taken: Vec<(Option<ResourceRef>, Taken)>,
+    taken: Vec<(Option<ResourceRef>, ExternalValue)>,
     /// The display names of the files.
     names: Vec<String>,
     /// Pointers into `lists`, to the placeholders for values that are not available on this machine.
@@ -135,13 +135,13 @@ impl Declaration {
             if documents.iter().all(|document| document.value.is_null()) {
                 declaration.skipped.push(format!("{} (only comments)", declaration.names[file]));
             }
-            let outside =
-                Outside { variable, directory: source.path.parent().unwrap_or(Path::new("")) };
+            let resolver =
+                Resolver { variable, directory: source.path.parent().unwrap_or(Path::new("")) };
             for mut document in documents {
-                let mut asked = Asked::default();
-                outside.fill(&mut document.value, &document.places, &mut String::new(), &mut asked);
+                let mut references = References::default();
+                resolver.resolve(&mut document.value, &document.places, &mut String::new(), &mut references);
                 strings::convert(&mut document.value, &mut Vec::new());
-                for missing in &asked.missing {
+                for missing in &references.missing {
                     let message = declaration.fault(file, missing.line, &missing.why).to_string();
                     match missing.absent.is_some_and(|absent| allowed.contains(&absent)) {
                         true => {
@@ -151,7 +151,7 @@ impl Declaration {
                     }
                 }
                 errors.extend(
-                    declaration.add(file, document, &asked).err().map(|error| error.to_string()),
+                    declaration.add(file, document, &references).err().map(|error| error.to_string()),
                 );
             }
         }
@@ -186,7 +186,7 @@ impl Declaration {
     }
 
     /// Adds a document: lists by kind, one resource with its `kind`, or a list of such resources.
-    fn add(&mut self, file: usize, document: Document, asked: &Asked) -> Result<(), Failure> {
+    fn add(&mut self, file: usize, document: Document, references: &References) -> Result<(), Failure> {
         let Document { value, places } = document;
         let fields = match value {
             Value::Object(ref fields)
@@ -195,7 +195,7 @@ impl Declaration {
                 return self.add_single(
                     value,
                     Origin { file, pointer: String::new(), places },
-                    asked,
+                    references,
                 );
             }
             Value::Object(fields) => fields,
@@ -205,7 +205,7 @@ impl Declaration {
                     self.add_single(
                         resource,
                         Origin { file, pointer: format!("/{i}"), places },
-                        asked,
+                        references,
                     )
                 });
             }
@@ -235,7 +235,7 @@ impl Declaration {
             for (i, resource) in list.into_iter().enumerate() {
                 let pointer = format!("{pointer}/{i}");
                 let places = place.within(&i.to_string()).cloned().unwrap_or_default();
-                self.add_resource(&key, resource, Origin { file, pointer, places }, asked)?;
+                self.add_resource(&key, resource, Origin { file, pointer, places }, references)?;
             }
         }
         Ok(())
@@ -246,7 +246,7 @@ impl Declaration {
         &mut self,
         mut resource: Value,
         origin: Origin,
-        asked: &Asked,
+        references: &References,
     ) -> Result<(), Failure> {
         let Some(kind) = kind_of(&resource) else {
             let kinds = Kind::ALL.iter().filter(|kind| kind.is_declarable());
@@ -263,7 +263,7 @@ impl Declaration {
         if let Value::Object(fields) = &mut resource {
             fields.remove("kind");
         }
-        self.add_resource(kind.field(), resource, origin, asked)
+        self.add_resource(kind.field(), resource, origin, references)
     }
 
     fn add_resource(
@@ -271,7 +271,7 @@ impl Declaration {
         key: &str,
         resource: Value,
         origin: Origin,
-        asked: &Asked,
+        references: &References,
     ) -> Result<(), Failure> {
         let name = resource.get("name").and_then(Value::as_str).map(ToOwned::to_owned);
         if let Some(name) = &name {
@@ -290,7 +290,7 @@ impl Declaration {
                 .filter(|rest| rest.starts_with('/'))
                 .map(str::to_owned)
         };
-        for it in &asked.taken {
+        for it in &references.taken {
             let Some(pointer) = within(&it.pointer) else { continue };
             // Code is not a secret, and a change to it must be reviewable.
             let is_script = key == Kind::Script.field()
@@ -307,10 +307,10 @@ impl Declaration {
                     self.names[origin.file]
                 ));
             }
-            self.taken.push((resource_ref.clone(), Taken { pointer, text: it.text.clone() }));
+            self.taken.push((resource_ref.clone(), ExternalValue { pointer, text: it.text.clone() }));
         }
         let position = self.origins.get(key).map_or(0, Vec::len);
-        let unresolved = asked.missing.iter().filter_map(|it| within(&it.pointer));
+        let unresolved = references.missing.iter().filter_map(|it| within(&it.pointer));
         self.unresolved.extend(unresolved.map(|pointer| format!("/{key}/{position}{pointer}")));
         let list = self.lists.entry(key.to_owned()).or_insert_with(|| Value::Array(Vec::new()));
         if let Value::Array(list) = list {
@@ -436,7 +436,7 @@ impl Declaration {
             self.hide_in_key(diagnostic.message_key.as_deref_mut());
         }
         for item in &mut plan.items {
-            let of_item = |(resource, taken): &(Option<ResourceRef>, Taken)| {
+            let of_item = |(resource, taken): &(Option<ResourceRef>, ExternalValue)| {
                 (resource.as_ref() == Some(&item.resource)).then(|| taken.pointer.clone())
             };
             let pointers: Vec<_> = self.taken.iter().filter_map(of_item).collect();

@@ -100,7 +100,7 @@ pub fn search(
         // No server-side time limit, because the client has its own timeout.
         integer(INTEGER, 0),
         element(BOOLEAN, &[0]),
-        written(filter),
+        encode_filter(filter),
         element(SEQUENCE, &names.concat()),
     ];
     element(0x63, &parts.concat())
@@ -117,8 +117,8 @@ pub fn unbind() -> Vec<u8> {
 }
 
 /// Encodes a filter (RFC 4511 §4.5.1.7).
-fn written(filter: &Filter) -> Vec<u8> {
-    let list = |filters: &[Filter]| filters.iter().map(written).collect::<Vec<_>>().concat();
+fn encode_filter(filter: &Filter) -> Vec<u8> {
+    let list = |filters: &[Filter]| filters.iter().map(encode_filter).collect::<Vec<_>>().concat();
     let octets = |text: &str| element(OCTETS, text.as_bytes());
     // Empty optional parts are omitted.
     let part = |tag: u8, text: &str| match text {
@@ -128,7 +128,7 @@ fn written(filter: &Filter) -> Vec<u8> {
     match filter {
         Filter::And(filters) => element(0xa0, &list(filters)),
         Filter::Or(filters) => element(0xa1, &list(filters)),
-        Filter::Not(filter) => element(0xa2, &written(filter)),
+        Filter::Not(filter) => element(0xa2, &encode_filter(filter)),
         Filter::Compare(how, attribute, value) => {
             let tag = match how {
                 Comparison::Equal => 0xa3,

@@ -15,9 +15,9 @@ fn requests_are_encoded_according_to_rfc_4511() {
     assert_eq!(bytes, b"\x30\x12\x02\x01\x01\x60\x0d\x02\x01\x03\x04\x04cn=a\x80\x02pw");
     assert_eq!(message(200, &unbind()), b"\x30\x06\x02\x02\x00\xc8\x42\x00");
     let filter = Filter::parse("(member:1.2:=x)").unwrap();
-    assert_eq!(written(&filter), b"\xa9\x10\x81\x031.2\x82\x06member\x83\x01x");
+    assert_eq!(encode_filter(&filter), b"\xa9\x10\x81\x031.2\x82\x06member\x83\x01x");
     let filter = Filter::parse("(cn=a*b)").unwrap();
-    assert_eq!(written(&filter), b"\xa4\x0c\x04\x02cn\x30\x06\x80\x01a\x82\x01b");
+    assert_eq!(encode_filter(&filter), b"\xa4\x0c\x04\x02cn\x30\x06\x80\x01a\x82\x01b");
     assert_eq!(element(OCTETS, &[0; 300])[..4], [4, 0x82, 1, 44]);
 }
 

@@ -397,7 +397,7 @@ impl Backup {
                 let (resource, version) = (name.to_string(), self.version.clone());
                 BackupError::Unreadable { resource, version, why: error.to_string() }
             })?;
-            if let Some(draft) = fitted(draft, config, &mut restored.notes) {
+            if let Some(draft) = adapt_to_cluster(draft, config, &mut restored.notes) {
                 restored.drafts.push((draft, is_sealed));
             }
         }
@@ -454,7 +454,7 @@ fn is_own_account(resource: &ResourceRef, actor: &str) -> bool {
 }
 
 /// Adapts `draft` to a cluster that may have different nodes and members. Returns `None` if it must be skipped.
-fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Option<AnyDraft> {
+fn adapt_to_cluster(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Option<AnyDraft> {
     match &mut draft {
         AnyDraft::Node(draft) => {
             let Some(node) = config.nodes.get(&draft.name) else {

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use crate::config::{AnyDraft, Kind};
 
 /// Fields that matter even when they have their default value: a member without a state keeps its current one.
-const ALWAYS_SAID: [&str; 2] = ["admin_state", "drain_until_ms"];
+const ALWAYS_KEPT: [&str; 2] = ["admin_state", "drain_until_ms"];
 
 /// A cache of the field defaults discovered so far.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ enum Step {
 
 /// The full document that is being shortened.
 #[derive(Clone, Copy)]
-struct Whole<'a> {
+struct FullDocument<'a> {
     kind: Kind,
     document: &'a Value,
 }
@@ -35,71 +35,71 @@ struct Whole<'a> {
 impl Defaults {
     /// Returns `document`, a resource of `kind`, without the `spec` fields that have their default value.
     pub fn leave_out(&mut self, kind: Kind, document: &Value) -> Value {
-        let Some(meant) = read_again(kind, document.clone()) else { return document.clone() };
-        let whole = Whole { kind, document };
+        let Some(meant) = normalize(kind, document.clone()) else { return document.clone() };
+        let whole = FullDocument { kind, document };
         let shorter = self.shortened(whole);
-        if read_again(kind, shorter.clone()).as_ref() == Some(&meant) {
+        if normalize(kind, shorter.clone()).as_ref() == Some(&meant) {
             return shorter;
         }
         // Some defaults depend on other fields, so discover them again from this document.
         let shorter = Self::default().shortened(whole);
-        match read_again(kind, shorter.clone()).as_ref() == Some(&meant) {
+        match normalize(kind, shorter.clone()).as_ref() == Some(&meant) {
             true => shorter,
             false => document.clone(),
         }
     }
 
-    fn shortened(&mut self, whole: Whole<'_>) -> Value {
+    fn shortened(&mut self, whole: FullDocument<'_>) -> Value {
         let mut shorter = whole.document.clone();
         if let Some(spec) = shorter.get_mut("spec") {
-            let mut way = vec![Step::Field("spec".to_owned())];
-            self.shorten(whole, spec, &mut way, whole.kind.field());
+            let mut path = vec![Step::Field("spec".to_owned())];
+            self.shorten(whole, spec, &mut path, whole.kind.field());
         }
         shorter
     }
 
-    /// Removes fields that have their default from `value`, which is located at `way`.
-    fn shorten(&mut self, whole: Whole<'_>, value: &mut Value, way: &mut Vec<Step>, place: &str) {
+    /// Removes fields that have their default from `value`, which is located at `path`.
+    fn shorten(&mut self, whole: FullDocument<'_>, value: &mut Value, path: &mut Vec<Step>, place: &str) {
         match value {
             Value::Object(fields) => {
                 // Fields with the same name can have different defaults in different variants.
                 let variant = fields.get("type").and_then(Value::as_str).unwrap_or_default();
                 let place = format!("{place}({variant})");
                 let names: Vec<String> = fields.keys().cloned().collect();
-                for name in names.into_iter().filter(|it| !ALWAYS_SAID.contains(&it.as_str())) {
+                for name in names.into_iter().filter(|it| !ALWAYS_KEPT.contains(&it.as_str())) {
                     let place = format!("{place}/{name}");
-                    way.push(Step::Field(name.clone()));
-                    let default = self.default_of(whole, way, &place);
+                    path.push(Step::Field(name.clone()));
+                    let default = self.default_of(whole, path, &place);
                     if default.is_some() && default == fields.get(&name) {
                         fields.remove(&name);
                     } else if let Some(inner) = fields.get_mut(&name) {
-                        self.shorten(whole, inner, way, &place);
+                        self.shorten(whole, inner, path, &place);
                     }
-                    way.pop();
+                    path.pop();
                 }
             }
             Value::Array(list) => {
                 let place = format!("{place}/*");
                 for (i, item) in list.iter_mut().enumerate().filter(|(_, item)| item.is_object()) {
-                    way.push(Step::Item(i));
-                    self.shorten(whole, item, way, &place);
-                    way.pop();
+                    path.push(Step::Item(i));
+                    self.shorten(whole, item, path, &place);
+                    path.pop();
                 }
             }
             _ => {}
         }
     }
 
-    fn default_of(&mut self, whole: Whole<'_>, way: &[Step], place: &str) -> Option<&Value> {
-        self.known.entry(place.to_owned()).or_insert_with(|| learn(whole, way)).as_ref()
+    fn default_of(&mut self, whole: FullDocument<'_>, path: &[Step], place: &str) -> Option<&Value> {
+        self.known.entry(place.to_owned()).or_insert_with(|| discover_default(whole, path)).as_ref()
     }
 }
 
-/// Returns the value that the field at `way` gets when it is omitted.
-fn learn(whole: Whole<'_>, way: &[Step]) -> Option<Value> {
-    let read = read_again(whole.kind, without(whole.document, way))?;
+/// Returns the value that the field at `path` gets when it is omitted.
+fn discover_default(whole: FullDocument<'_>, path: &[Step]) -> Option<Value> {
+    let read = normalize(whole.kind, without(whole.document, path))?;
     let mut value = &read;
-    for step in way {
+    for step in path {
         value = match step {
             Step::Field(name) => value.get(name)?,
             // `without` removed the other entries.
@@ -109,9 +109,9 @@ fn learn(whole: Whole<'_>, way: &[Step]) -> Option<Value> {
     Some(value.clone())
 }
 
-/// Returns `value` without the field at `way`. Lists along the path keep only the entry that leads to the field.
-fn without(value: &Value, way: &[Step]) -> Value {
-    match (value, way) {
+/// Returns `value` without the field at `path`. Lists along the path keep only the entry that leads to the field.
+fn without(value: &Value, path: &[Step]) -> Value {
+    match (value, path) {
         (Value::Object(fields), [Step::Field(left_out), rest @ ..]) => {
             let mut kept = Map::new();
             for (name, field) in fields {
@@ -131,7 +131,7 @@ fn without(value: &Value, way: &[Step]) -> Value {
 }
 
 /// Parses a document and serializes it again with all defaults filled in. Returns `None` if it is invalid.
-fn read_again(kind: Kind, document: Value) -> Option<Value> {
+fn normalize(kind: Kind, document: Value) -> Option<Value> {
     let draft = AnyDraft::from_value(kind, document).ok()?;
     serde_json::to_value(draft).ok()?.get_mut("draft").map(Value::take)
 }

@@ -12,7 +12,7 @@ use crate::state::State;
 /// Maximum number of traffic group moves in one command. Each group has its own VRID.
 pub const MOVE_MAX_COUNT: usize = 255;
 /// Maximum number of moves that the history lists for one command.
-const MOVES_TOLD_MAX_COUNT: usize = 8;
+const MOVES_LISTED_MAX_COUNT: usize = 8;
 /// The action of a record that holds [`Access`]es. Each of them is an audit entry with an action of its own.
 pub const ACCESSED: &str = "accessed";
 
@@ -309,28 +309,28 @@ impl CommandBody {
 
 /// Describes which groups moved where. Long lists are truncated.
 fn moved(moves: &[GroupMove]) -> String {
-    let told = moves.iter().take(MOVES_TOLD_MAX_COUNT).map(|it| match &it.from {
+    let listed = moves.iter().take(MOVES_LISTED_MAX_COUNT).map(|it| match &it.from {
         Some(from) => format!("{} from {from} to {}", it.group, it.to),
         None => format!("{} to {}", it.group, it.to),
     });
-    let told = told.collect::<Vec<_>>().join(", ");
-    match moves.len().saturating_sub(MOVES_TOLD_MAX_COUNT) {
-        0 => told,
-        more => format!("{told} and {more} more"),
+    let listed = listed.collect::<Vec<_>>().join(", ");
+    match moves.len().saturating_sub(MOVES_LISTED_MAX_COUNT) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
     }
 }
 
 /// Describes the first member state change, and counts the remaining edits.
 fn operations(edits: &[Edit]) -> String {
-    let told = edits.iter().find_map(|edit| match &edit.action {
+    let listed = edits.iter().find_map(|edit| match &edit.action {
         EditAction::SetMember { member, state } => {
             Some(format!("{}/{member} {}", edit.name, state.admin_state.as_str()))
         }
         _ => None,
     });
-    match (told, edits.len()) {
+    match (listed, edits.len()) {
         (None, _) => String::new(),
-        (Some(told), 1) => told,
-        (Some(told), count) => format!("{told} and {} more", count - 1),
+        (Some(listed), 1) => listed,
+        (Some(listed), count) => format!("{listed} and {} more", count - 1),
     }
 }

@@ -25,14 +25,14 @@ pub const POINT_DEFAULT_COUNT: u64 = 300;
 pub const MARK_MAX_COUNT: usize = 200;
 
 /// Round step sizes that are easy to read on a chart, in s.
-const PLAIN_STEPS_S: [u64; 15] =
+const ROUND_STEPS_S: [u64; 15] =
     [10, 20, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200, 86_400];
 
 /// The shortest round step, in ms, that divides `length_ms` into at most `point_count` points. `is_old` means that
 /// only long steps are available.
 pub fn plain_step_ms(length_ms: u64, point_count: u64, is_old: bool) -> u64 {
     let shortest_ms = if is_old { LONG_STEP_MS } else { STEP_MIN_MS };
-    let mut steps_ms = PLAIN_STEPS_S.iter().map(|step_s| step_s * 1_000);
+    let mut steps_ms = ROUND_STEPS_S.iter().map(|step_s| step_s * 1_000);
     let fits = |step_ms: &u64| {
         *step_ms >= shortest_ms && length_ms.div_ceil(*step_ms) <= point_count.max(1)
     };

@@ -250,7 +250,7 @@ impl State {
             | CommandBody::RequireSecondFactor { .. }
             | CommandBody::RevokeSession { .. }
             | CommandBody::UseOnce { .. } => {
-                self.change_signing_in(&command.body, index, at_ms).map(|()| Vec::new())
+                self.change_sign_in_state(&command.body, index, at_ms).map(|()| Vec::new())
             }
             CommandBody::NoteAuditExport { index: exported } => {
                 Arc::make_mut(&mut self.cluster).audit_exported_index = Some(index.min(*exported));

@@ -58,7 +58,7 @@ pub(crate) struct Enable {
 impl Password {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
-        let old_password = present_password(self.old_password_file.as_deref())?;
+        let old_password = current_password(self.old_password_file.as_deref())?;
         let user = client.session().await?.user;
         let new_password = prompt::new_password(self.new_password_file.as_deref(), &safe(&user))?;
         let change = PasswordChange { old_password, new_password };
@@ -74,7 +74,7 @@ impl Totp {
         let client = context.client()?;
         match self {
             Self::Enable(command) => {
-                let password = present_password(command.password_file.as_deref())?;
+                let password = current_password(command.password_file.as_deref())?;
                 enable(context, &client, password).await
             }
             Self::Require(command) => {
@@ -92,7 +92,7 @@ impl Totp {
                 Ok(())
             }
             Self::Disable(command) => {
-                let password = present_password(command.password_file.as_deref())?;
+                let password = current_password(command.password_file.as_deref())?;
                 let code = Some(prompt::line("Authenticator code or recovery code: ")?);
                 client.disable_second_factor(&SecondFactorRequest { password, code }).await?;
                 output::note("2FA disabled; you now sign in with your password only");
@@ -123,7 +123,7 @@ async fn enable(context: &Context, client: &Client, password: String) -> Result<
     context.output.print(&codes.join("\n"))
 }
 
-fn present_password(file: Option<&Path>) -> Result<String, Failure> {
+fn current_password(file: Option<&Path>) -> Result<String, Failure> {
     match file {
         Some(file) => prompt::secret_of_file(file),
         None if prompt::is_interactive() => prompt::password("Current password: "),

@@ -16,9 +16,9 @@ use crate::output::{Field, Table, Tone, note};
 use crate::text::{safe, utc};
 
 /// Polling interval while waiting for a certificate.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of polls, which adds up to ten minutes.
-const LOOK_MAX_COUNT: usize = 300;
+const POLL_MAX_COUNT: usize = 300;
 
 /// Inspect and renew automatic (ACME) certificates
 #[derive(Debug, Subcommand)]
@@ -64,7 +64,7 @@ impl Renew {
             );
             return print_written(context.output, &written, &sentence);
         }
-        let report = renewed(&client, &written.value).await?;
+        let report = wait_for_renewal(&client, &written.value).await?;
         if context.output.is_json() {
             return context.output.json(&report);
         }
@@ -74,10 +74,10 @@ impl Renew {
 }
 
 /// Waits until a certificate newer than the one in `before` is issued.
-async fn renewed(client: &Client, before: &IssuanceReport) -> Result<IssuanceReport, Failure> {
+async fn wait_for_renewal(client: &Client, before: &IssuanceReport) -> Result<IssuanceReport, Failure> {
     let name = &before.certificate;
-    for _ in 0..LOOK_MAX_COUNT {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+    for _ in 0..POLL_MAX_COUNT {
+        tokio::time::sleep(POLL_INTERVAL).await;
         let now = client.issuance(name).await?;
         // The timestamp may go backward, because the nodes' clocks differ.
         if now.obtained_at_ms != before.obtained_at_ms {

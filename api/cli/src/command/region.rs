@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::text::utc;
 
 /// Maximum number of attempts when the region is modified concurrently.
-const TRY_MAX_COUNT: usize = 20;
+const ATTEMPT_MAX_COUNT: usize = 20;
 
 /// Add or remove networks in a region (IP list), leaving its other entries unchanged
 #[derive(Debug, Subcommand)]
@@ -48,11 +48,11 @@ pub(crate) struct Change {
 impl Region {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
-        let (change, made, done, not_done) = match self {
+        let (change, outcome, done, not_done) = match self {
             Self::Add(Add { change, for_ms }) => {
                 let until_ms = for_ms.map(|for_ms| now_ms().saturating_add(for_ms));
-                let made = change
-                    .make(&client, |region, network| {
+                let outcome = change
+                    .update(&client, |region, network| {
                         let is_new = !region.cidrs.contains(&network);
                         region.add(network, until_ms);
                         Ok(is_new)
@@ -60,23 +60,23 @@ impl Region {
                     .await?;
                 let until = until_ms.map(|until_ms| format!(" until {}", utc(until_ms)));
                 let done = format!("added{}", until.unwrap_or_default());
-                (change, made, done, "already listed, with no expiry")
+                (change, outcome, done, "already listed, with no expiry")
             }
             Self::Remove(change) => {
-                let made = change.make(&client, take_out).await?;
-                (change, made, "removed".to_owned(), "not listed")
+                let outcome = change.update(&client, remove_network).await?;
+                (change, outcome, "removed".to_owned(), "not listed")
             }
         };
-        let parts = [(&made.changed, done.as_str()), (&made.unchanged, not_done)];
+        let parts = [(&outcome.changed, done.as_str()), (&outcome.unchanged, not_done)];
         let parts = parts.into_iter().filter(|(networks, _)| !networks.is_empty());
         let parts: Vec<_> = parts.map(|(it, what)| format!("{} {what}", it.join(", "))).collect();
         let sentence = format!("region {}: {}", change.region, parts.join("; "));
-        print_outcome(context.output, &made.written, !made.changed.is_empty(), &sentence)
+        print_outcome(context.output, &outcome.written, !outcome.changed.is_empty(), &sentence)
     }
 }
 
 /// A write, with the networks on which it had an effect and those on which it had none.
-struct Made {
+struct UpdateOutcome {
     written: Written<Resource<RegionSpec>>,
     changed: Vec<String>,
     unchanged: Vec<String>,
@@ -84,12 +84,12 @@ struct Made {
 
 impl Change {
     /// Applies `change` to the current region and retries on a conflict. `change` returns whether it had an effect.
-    async fn make(
+    async fn update(
         &self,
         client: &Client,
         change: impl Fn(&mut RegionSpec, Cidr) -> Result<bool, String>,
-    ) -> Result<Made, Failure> {
-        for _ in 0..TRY_MAX_COUNT {
+    ) -> Result<UpdateOutcome, Failure> {
+        for _ in 0..ATTEMPT_MAX_COUNT {
             let region = client.get_fresh::<RegionSpec>(&self.region).await?;
             let mut spec = region.spec.clone();
             let (mut changed, mut unchanged) = (Vec::new(), Vec::new());
@@ -103,7 +103,7 @@ impl Change {
             let patch = patch(&region.spec, &spec);
             match client.patch::<RegionSpec>(&self.region, &patch, &options).await {
                 Err(error) if error.code() == Some("revision_mismatch") => {}
-                written => return Ok(Made { written: written?, changed, unchanged }),
+                written => return Ok(UpdateOutcome { written: written?, changed, unchanged }),
             }
         }
         let why = "cannot update the region because of concurrent changes; try again, or pass several networks in one \
@@ -113,7 +113,7 @@ impl Change {
 }
 
 /// Removes a network and returns whether it was listed. Fails if a larger network in the region still contains it.
-fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
+fn remove_network(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
     let was_listed = region.remove(network);
     match region.networks(now_ms()).find(|larger| larger.covers(network)) {
         Some(larger) => Err(format!(

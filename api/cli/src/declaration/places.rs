@@ -14,12 +14,12 @@ pub(super) struct Places {
     /// Whether the author wrote it as a reference to a variable or file: with a tag in YAML, or a literal key in JSON.
     pub(super) is_reference: bool,
     /// The locations of its children.
-    pub(super) within: Within,
+    pub(super) within: Children,
 }
 
 /// The locations of a value's children.
 #[derive(Clone, Debug, Default)]
-pub(super) enum Within {
+pub(super) enum Children {
     /// The fields of an object.
     Fields(BTreeMap<String, Places>),
     /// The elements of a list.
@@ -38,9 +38,9 @@ impl Places {
     /// Returns the location of the child that `segment` names.
     pub(super) fn within(&self, segment: &str) -> Option<&Self> {
         match &self.within {
-            Within::Fields(fields) => fields.get(segment),
-            Within::List(list) => list.get(segment.parse::<usize>().ok()?),
-            Within::Nothing => None,
+            Children::Fields(fields) => fields.get(segment),
+            Children::List(list) => list.get(segment.parse::<usize>().ok()?),
+            Children::Nothing => None,
         }
     }
 
@@ -48,9 +48,9 @@ impl Places {
     pub(super) fn has_reference(&self) -> bool {
         self.is_reference
             || match &self.within {
-                Within::Fields(fields) => fields.values().any(Self::has_reference),
-                Within::List(list) => list.iter().any(Self::has_reference),
-                Within::Nothing => false,
+                Children::Fields(fields) => fields.values().any(Self::has_reference),
+                Children::List(list) => list.iter().any(Self::has_reference),
+                Children::Nothing => false,
             }
     }
 
@@ -108,7 +108,7 @@ impl Walker<'_> {
             Some(b'[') => self.list(),
             Some(b'"') => {
                 self.string();
-                Within::Nothing
+                Children::Nothing
             }
             _ => {
                 // Always advance by at least one byte, so that this terminates on any input.
@@ -116,13 +116,13 @@ impl Walker<'_> {
                 let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
                 let is_end = |byte: &u8| b",]} \t\r\n".contains(byte);
                 self.at += rest.iter().position(is_end).unwrap_or(rest.len());
-                Within::Nothing
+                Children::Nothing
             }
         };
         Places { line, within, is_reference, hint: None }
     }
 
-    fn fields(&mut self) -> Within {
+    fn fields(&mut self) -> Children {
         let mut fields = BTreeMap::new();
         self.at += 1;
         loop {
@@ -140,10 +140,10 @@ impl Walker<'_> {
             }
         }
         self.at += 1;
-        Within::Fields(fields)
+        Children::Fields(fields)
     }
 
-    fn list(&mut self) -> Within {
+    fn list(&mut self) -> Children {
         let mut list = Vec::new();
         self.at += 1;
         loop {
@@ -154,7 +154,7 @@ impl Walker<'_> {
             }
         }
         self.at += 1;
-        Within::List(list)
+        Children::List(list)
     }
 
     /// Reads the string that starts at the current position.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use ballast_model::json;
 use serde_json::Value;
 
-use super::outside::{Asked, Outside};
+use super::external::{References, Resolver};
 use super::places::Places;
 use super::{documents, files, kind_of};
 use crate::failure::Failure;
@@ -79,10 +79,10 @@ impl Tagged {
             _ => {
                 let mut resource = value.clone();
                 let variable = &|name: &str| std::env::var(name).ok();
-                let outside =
-                    Outside { variable, directory: path.parent().unwrap_or(Path::new("")) };
-                let mut all = Asked::default();
-                outside.fill(&mut resource, places, &mut String::new(), &mut all);
+                let resolver =
+                    Resolver { variable, directory: path.parent().unwrap_or(Path::new("")) };
+                let mut all = References::default();
+                resolver.resolve(&mut resource, places, &mut String::new(), &mut all);
                 if let Some(missing) = all.missing.iter().find(|it| it.pointer == "/name") {
                     return Err(format!("a resource's name cannot be resolved: {}", missing.why));
                 }

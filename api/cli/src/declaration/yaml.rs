@@ -10,7 +10,7 @@ use ballast_model::json::references::{ENV, ENV_VALUE, FILE};
 use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput, Tag};
 use serde_json::{Map, Number, Value};
 
-use super::places::{Places, Within};
+use super::places::{Children, Places};
 use super::strings::takes_string;
 
 /// Maximum nesting depth of lists and objects. The server reads JSON to the same depth.
@@ -75,19 +75,19 @@ impl<'a> Reader<'a> {
                 line: error.marker().line(),
                 column: error.marker().col() + 1,
             }),
-            None => Err(fault(Span::default(), "unexpected end of file")),
+            None => Err(error_at(Span::default(), "unexpected end of file")),
         }
     }
 
     fn value(&mut self, (event, span): (Event<'a>, Span), depth: usize) -> Result<Read, JsonError> {
         if depth > DEPTH_MAX {
-            return Err(fault(span, "lists and objects are nested too deeply"));
+            return Err(error_at(span, "lists and objects are nested too deeply"));
         }
         let (read, anchor) = match event {
             Event::Alias(anchor) => {
                 let repeated = self.anchors.get(&anchor).cloned();
                 let repeated = repeated.ok_or_else(|| {
-                    fault(span, "recursive alias: it refers to a value that contains it")
+                    error_at(span, "recursive alias: it refers to a value that contains it")
                 })?;
                 self.repeat(repeated.bytes, span)?;
                 return Ok(repeated);
@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
                 check_tag(tag.as_deref(), "map", span)?;
                 (self.object(span, depth)?, anchor)
             }
-            _ => return Err(fault(span, "a value is missing")),
+            _ => return Err(error_at(span, "a value is missing")),
         };
         if anchor > 0 {
             self.repeat(read.bytes, span)?;
@@ -119,7 +119,7 @@ impl<'a> Reader<'a> {
     fn repeat(&mut self, bytes: usize, span: Span) -> Result<(), JsonError> {
         self.repeated_bytes = self.repeated_bytes.saturating_add(bytes);
         if self.repeated_bytes > REPEATED_MAX_BYTES {
-            return Err(fault(
+            return Err(error_at(
                 span,
                 "aliases expand to too much data; use fewer or smaller aliases",
             ));
@@ -139,7 +139,7 @@ impl<'a> Reader<'a> {
             values.push(read.value);
             places.push(read.places);
         }
-        let within = Within::List(places);
+        let within = Children::List(places);
         let places = Places { within, ..Places::of_line(span.start.line()) };
         Ok(Read { value: Value::Array(values), places, bytes })
     }
@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
                     let is_merge = text == "<<" && style == ScalarStyle::Plain && tag.is_none();
                     (text.into_owned(), is_merge)
                 }
-                _ => return Err(fault(at, "a key must be a string")),
+                _ => return Err(error_at(at, "a key must be a string")),
             };
             let next = self.next()?;
             self.keys.push(key.clone());
@@ -165,7 +165,7 @@ impl<'a> Reader<'a> {
             bytes += read.bytes + key.len();
             if is_merge {
                 if merged.replace((read, at)).is_some() {
-                    return Err(fault(
+                    return Err(error_at(
                         at,
                         "duplicate merge key <<; use a list instead, such as <<: [*one, *two]",
                     ));
@@ -174,7 +174,7 @@ impl<'a> Reader<'a> {
             }
             if let Some(first) = places.get(&key) {
                 let why = format!("duplicate key {key:?}; first defined on line {}", first.line);
-                return Err(fault(at, why));
+                return Err(error_at(at, why));
             }
             places.insert(key.clone(), Places { line: at.start.line(), ..read.places });
             fields.insert(key, read.value);
@@ -182,7 +182,7 @@ impl<'a> Reader<'a> {
         if let Some((read, at)) = merged {
             merge(read, at, &mut fields, &mut places)?;
         }
-        let within = Within::Fields(places);
+        let within = Children::Fields(places);
         let places = Places { within, ..Places::of_line(span.start.line()) };
         Ok(Read { value: Value::Object(fields), places, bytes })
     }
@@ -196,14 +196,14 @@ fn merge(
     places: &mut BTreeMap<String, Places>,
 ) -> Result<(), JsonError> {
     let sources: Vec<_> = match (read.value, read.places.within) {
-        (Value::Array(values), Within::List(places)) => {
+        (Value::Array(values), Children::List(places)) => {
             values.into_iter().zip(places.into_iter().map(|it| it.within)).collect()
         }
         one => vec![one],
     };
     for source in sources {
-        let (Value::Object(values), Within::Fields(mut from)) = source else {
-            return Err(fault(
+        let (Value::Object(values), Children::Fields(mut from)) = source else {
+            return Err(error_at(
                 at,
                 "the merge key << requires an object or a list of objects, such as <<: *name",
             ));
@@ -218,7 +218,7 @@ fn merge(
     Ok(())
 }
 
-fn fault(span: Span, why: impl Into<String>) -> JsonError {
+fn error_at(span: Span, why: impl Into<String>) -> JsonError {
     let start = span.start;
     JsonError { why: why.into(), line: start.line().max(1), column: start.col() + 1 }
 }
@@ -237,7 +237,7 @@ fn unknown(tag: &Tag, span: Span) -> JsonError {
         "tag {tag:?} is not valid here; the supported tags are !env, !env-value and !file, followed by a \
             string"
     );
-    fault(span, why)
+    error_at(span, why)
 }
 
 fn scalar(
@@ -246,18 +246,18 @@ fn scalar(
     tag: Option<&Tag>,
     span: Span,
 ) -> Result<Read, JsonError> {
-    let outside = |key: &str| {
+    let reference = |key: &str| {
         let mut fields = Map::new();
         fields.insert(key.to_owned(), text.into());
         (Value::Object(fields), None)
     };
     let (value, hint) = match tag {
-        None if style == ScalarStyle::Plain => plain(text).map_err(|why| fault(span, why))?,
+        None if style == ScalarStyle::Plain => plain(text).map_err(|why| error_at(span, why))?,
         None => (text.into(), None),
         Some(tag) if tag.is_yaml_core_schema() => {
             let (value, hint) = match tag.suffix.as_str() {
                 "str" => (text.into(), None),
-                _ => plain(text).map_err(|why| fault(span, why))?,
+                _ => plain(text).map_err(|why| error_at(span, why))?,
             };
             let fits = match tag.suffix.as_str() {
                 "str" => true,
@@ -273,9 +273,9 @@ fn scalar(
             (value, hint)
         }
         Some(tag) => match (tag.handle.as_str(), tag.suffix.as_str()) {
-            ("!", "env") => outside(ENV),
-            ("!", "env-value") => outside(ENV_VALUE),
-            ("!", "file") => outside(FILE),
+            ("!", "env") => reference(ENV),
+            ("!", "env-value") => reference(ENV_VALUE),
+            ("!", "file") => reference(FILE),
             // The non-specific tag makes any scalar a string (YAML 1.2 §6.9.1).
             ("", "!") | ("!", "") => (text.into(), None),
             _ => return Err(unknown(tag, span)),

@@ -72,7 +72,7 @@ impl Client {
         let answered = self.fetch(request).await;
         let (response, body) = answered.map_err(|error| ClientError::Transport {
             context: self.context(request),
-            source: FetchError(said(&error)),
+            source: FetchError(error_message(&error)),
         })?;
         let header = response.headers();
         // Only API responses are sure to have a current `Date`. Files may come from the browser's cache.
@@ -81,7 +81,7 @@ impl Client {
             if date_ms.is_finite() {
                 let clock = self.inner.http.clock.lock();
                 let mut clock = clock.unwrap_or_else(PoisonError::into_inner);
-                clock.hear(whole(date_ms), asked_ms, body.begun_ms);
+                clock.observe(whole(date_ms), asked_ms, body.begun_ms);
             }
         }
         Ok((response.status(), header, body.bytes))
@@ -99,7 +99,7 @@ impl Client {
         if let Some((_, body)) = &request.body {
             init.set_body(&Uint8Array::from(body.as_slice()));
         }
-        let fetching = Fetching(AbortController::new()?);
+        let fetching = AbortOnDrop(AbortController::new()?);
         init.set_signal(Some(&fetching.0.signal()));
         let window = web_sys::window().ok_or("the browser window is not available")?;
         let answer = window.fetch_with_str_and_init(&self.url(&request), &init);
@@ -118,9 +118,9 @@ struct Body {
 }
 
 /// Aborts the request when dropped, because browsers allow only a few connections per server.
-struct Fetching(AbortController);
+struct AbortOnDrop(AbortController);
 
-impl Drop for Fetching {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -133,7 +133,7 @@ impl Header for Headers {
 }
 
 /// Returns the message of a JavaScript exception.
-fn said(error: &JsValue) -> String {
+fn error_message(error: &JsValue) -> String {
     match error.dyn_ref::<Error>() {
         Some(error) => String::from(error.message()),
         None => error.as_string().unwrap_or_else(|| "unknown browser error".to_owned()),

@@ -23,15 +23,15 @@ struct Range {
 
 impl Clock {
     /// Records the `Date` of a response. `asked_ms` and `came_ms` are the browser's send and receive times.
-    pub(super) fn hear(&mut self, date_ms: i64, asked_ms: i64, came_ms: i64) {
-        let heard = Range {
+    pub(super) fn observe(&mut self, date_ms: i64, asked_ms: i64, came_ms: i64) {
+        let observed = Range {
             least_ms: date_ms - came_ms,
             most_ms: date_ms + SECOND_MS - asked_ms,
             at_ms: came_ms,
         };
-        let known = self.known.and_then(|known| known.until(came_ms).met(heard));
+        let known = self.known.and_then(|known| known.widened_until(came_ms).intersect(observed));
         // If the ranges do not overlap, one of the clocks was set, so start over.
-        self.known = Some(known.unwrap_or(heard));
+        self.known = Some(known.unwrap_or(observed));
     }
 
     /// How far the server's clock is ahead, or 0 before the first response.
@@ -42,12 +42,12 @@ impl Clock {
 
 impl Range {
     /// Widens the range by the drift that is possible until `at_ms`.
-    fn until(self, at_ms: i64) -> Self {
+    fn widened_until(self, at_ms: i64) -> Self {
         let drift_ms = (at_ms - self.at_ms).max(0) / DRIFT_DIVISOR;
         Self { least_ms: self.least_ms - drift_ms, most_ms: self.most_ms + drift_ms, at_ms }
     }
 
-    fn met(self, other: Self) -> Option<Self> {
+    fn intersect(self, other: Self) -> Option<Self> {
         let least_ms = self.least_ms.max(other.least_ms);
         let most_ms = self.most_ms.min(other.most_ms);
         (least_ms <= most_ms).then_some(Self { least_ms, most_ms, ..other })

@@ -43,7 +43,7 @@ impl<'de> Visitor<'de> for Body {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<CommandBody, A::Error> {
         let key: Option<String> = fields.next_key()?;
         if key.as_deref() != Some(TYPE) {
-            return whole(Whole { key, value: None, fields });
+            return deserialize_derived(Replay { key, value: None, fields });
         }
         let value: String = fields.next_value()?;
         let rest = MapAccessDeserializer::new(&mut fields);
@@ -54,23 +54,23 @@ impl<'de> Visitor<'de> for Body {
                     ProvisionalEdits::deserialize(rest)?;
                 Ok(CommandBody::ProvisionalEdit { edits, confirm_within_ms })
             }
-            _ => whole(Whole { key, value: Some(value), fields }),
+            _ => deserialize_derived(Replay { key, value: Some(value), fields }),
         }
     }
 }
 
-fn whole<'de, A: MapAccess<'de>>(fields: Whole<A>) -> Result<CommandBody, A::Error> {
+fn deserialize_derived<'de, A: MapAccess<'de>>(fields: Replay<A>) -> Result<CommandBody, A::Error> {
     CommandBody::deserialize(MapAccessDeserializer::new(fields))
 }
 
 /// Replays the key and value that were already consumed, followed by the remaining fields.
-struct Whole<A> {
+struct Replay<A> {
     key: Option<String>,
     value: Option<String>,
     fields: A,
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for Whole<A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for Replay<A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(

@@ -48,7 +48,7 @@ impl Config {
                 });
             }
         }
-        self.check_nodes_keep_theirs(spec, errors);
+        self.check_node_conflicts(spec, errors);
     }
 
     /// Checks the rules that released versions did not have. `edits` lead from `before` to this configuration. Only
@@ -139,7 +139,7 @@ impl Config {
     }
 
     /// Forwarded packets never reach the local network stack, so a virtual server must not take a node's own ports.
-    fn check_nodes_keep_theirs(&self, spec: &VirtualServerSpec, errors: &mut FieldErrors) {
+    fn check_node_conflicts(&self, spec: &VirtualServerSpec, errors: &mut FieldErrors) {
         let takes = |address: &SocketAddr| {
             let has_address = spec.addresses.contains(&address.ip().to_canonical());
             spec.protocol.transport() == Transport::Tcp
@@ -213,10 +213,10 @@ impl Config {
 /// Checks a pool against the virtual servers that use it.
 pub(super) fn check_pool(draft: &Draft<PoolSpec>, users: &PoolUsers<'_>, errors: &mut FieldErrors) {
     // Report each field only once, even if many virtual servers use the pool.
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for server in users.get(draft.name.as_str()).into_iter().flatten() {
         for (field, why) in faults(&server.spec, &draft.spec) {
-            if told.insert(field) {
+            if reported.insert(field) {
                 let mode = server.spec.mode.as_str();
                 errors.at(&format!("/spec/{field}"), "mode_conflict", || {
                     message!(

@@ -5,9 +5,9 @@ use super::*;
 
 fn shortest(kind: Kind, spec: &Value) -> Value {
     let document = json!({ "name": "a", "spec": spec });
-    let whole = read_again(kind, document).unwrap();
+    let whole = normalize(kind, document).unwrap();
     let shorter = Defaults::default().leave_out(kind, &whole);
-    assert_eq!(read_again(kind, shorter.clone()), Some(whole));
+    assert_eq!(normalize(kind, shorter.clone()), Some(whole));
     shorter["spec"].clone()
 }
 
@@ -59,10 +59,10 @@ proptest! {
         let mut defaults = Defaults::default();
         for spec in specs {
             let document = json!({ "name": "a", "spec": spec });
-            let whole = read_again(Kind::VirtualServer, document).unwrap();
+            let whole = normalize(Kind::VirtualServer, document).unwrap();
             let shorter = defaults.leave_out(Kind::VirtualServer, &whole);
             prop_assert!(shorter.to_string().len() < whole.to_string().len() / 2);
-            prop_assert_eq!(read_again(Kind::VirtualServer, shorter), Some(whole));
+            prop_assert_eq!(normalize(Kind::VirtualServer, shorter), Some(whole));
         }
     }
 }

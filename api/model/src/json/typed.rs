@@ -19,7 +19,7 @@ const ERROR_MAX_COUNT: usize = 20;
 /// Returns the first type error in `value`.
 pub fn read_as<T: DeserializeOwned>(value: Value) -> Result<T, FieldError> {
     serde_path_to_error::deserialize(Given(value))
-        .map_err(|error| type_fault("", error.path(), &error.inner().to_string()))
+        .map_err(|error| type_error("", error.path(), &error.inner().to_string()))
 }
 
 /// Reads a resource of `kind`. `pointer` is the location of `value` in the request body. Members without an
@@ -31,7 +31,7 @@ pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, F
     let given_states = GivenStates::find(&value);
     let mut track = Track::new();
     let mut draft = AnyDraft::deserialize_as(kind, Tracked::new(Given(value), &mut track))
-        .map_err(|error| type_fault(pointer, &track.path(), &error.to_string()))?;
+        .map_err(|error| type_error(pointer, &track.path(), &error.to_string()))?;
     if let AnyDraft::Pool(pool) = &mut draft {
         if pool.spec.given_states.is_some() {
             let pointer = format!("{pointer}/spec/given_states");
@@ -106,7 +106,7 @@ fn shifted(pointer: String, (list, position): &(String, usize)) -> String {
 }
 
 /// Converts a serde error message and path into a field error with a JSON pointer.
-fn type_fault(prefix: &str, path: &Path, said: &str) -> FieldError {
+fn type_error(prefix: &str, path: &Path, serde_message: &str) -> FieldError {
     let mut pointer = prefix.to_owned();
     for segment in path {
         let segment = match segment {
@@ -118,7 +118,7 @@ fn type_fault(prefix: &str, path: &Path, said: &str) -> FieldError {
         pointer.push('/');
         pointer.push_str(&segment);
     }
-    let (code, message) = mismatch::explain(said, &pointer);
+    let (code, message) = mismatch::explain(serde_message, &pointer);
     FieldError::new(pointer, code, message)
 }
 

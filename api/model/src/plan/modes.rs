@@ -33,13 +33,13 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         let AnyDraft::VirtualServer(draft) = draft else { continue };
         let spec = &draft.spec;
         let before = config.virtual_servers.get(&draft.name).map(|server| &server.spec);
-        let mut told = Vec::from_iter(change(before, spec));
+        let mut messages = Vec::from_iter(change(before, spec));
         if spec.mode.forwards_packets() {
             let stored = || config.pools.get(&spec.pool).map(|pool| &pool.spec);
             let pool = pools.get(spec.pool.as_str()).copied().or_else(stored);
-            told.extend(pool.into_iter().flat_map(|pool| of_pool(spec, pool)));
+            messages.extend(pool.into_iter().flat_map(|pool| pool_warnings(spec, pool)));
             let sources = spec.packet_settings().source_addresses.iter();
-            told.extend(sources.filter(|source| !floating.contains(source)).map(|source| {
+            messages.extend(sources.filter(|source| !floating.contains(source)).map(|source| {
                 message!(
                     "plan.source_not_floating",
                     "source address {source} is not in any traffic group, so \
@@ -47,11 +47,11 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
                     source
                 )
             }));
-            told.extend(lost_ssh(config, spec));
+            messages.extend(lost_ssh(config, spec));
         }
         let about =
             |message| Warning::about("kernel_mode", Kind::VirtualServer, &draft.name, message);
-        warnings.extend(told.into_iter().map(about));
+        warnings.extend(messages.into_iter().map(about));
     }
     warnings.extend(nic_reset(config, drafts));
     warnings
@@ -121,12 +121,12 @@ fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Opti
 }
 
 /// Warnings about missing or ineffective pool settings in a kernel mode.
-fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
+fn pool_warnings(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
     let (mode, pool_name) = (server.mode.as_str(), &server.pool);
-    let mut told = Vec::new();
+    let mut messages = Vec::new();
     let has_members = !(pool.members.is_empty() && pool.dns_members.is_empty());
     if has_members && pool.monitors.is_empty() {
-        told.push(message!(
+        messages.push(message!(
             "plan.no_monitor",
             "pool {pool} has no monitor, and mode {mode} has no other way to \
             detect that a member is down",
@@ -139,7 +139,7 @@ fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
         ("outlier_ejection", pool.outlier_ejection.is_some()),
     ];
     for (field, _) in ignored.into_iter().filter(|(_, is_set)| *is_set) {
-        told.push(message!(
+        messages.push(message!(
             "plan.setting_ignored",
             "{field} of pool {pool} has no effect in mode {mode}",
             field,
@@ -147,7 +147,7 @@ fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
             mode
         ));
     }
-    told
+    messages
 }
 
 /// Warns if SSH to a node's own address would be forwarded, which locks out its administrators.

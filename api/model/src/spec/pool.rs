@@ -471,12 +471,12 @@ impl Spec for PoolSpec {
             errors.within("persistence_table", |errors| table.validate(errors));
         }
         let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
-        let may_have_twins = self.may_have_twins();
+        let may_have_duplicates = self.may_have_duplicates();
         errors.within("members", |errors| {
             for (i, member) in self.members.iter().enumerate() {
                 errors.within(i, |errors| {
                     member.validate(errors);
-                    if !may_have_twins {
+                    if !may_have_duplicates {
                         return;
                     }
                     let name = member.name().into_owned();

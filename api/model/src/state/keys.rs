@@ -80,7 +80,7 @@ impl State {
     ) -> Result<Vec<ResourceRef>, Rejection> {
         match body {
             CommandBody::BeginKeyChange => {
-                self.check_no_secret_waits()?;
+                self.check_no_pending_secret_change()?;
                 // If a rotation is already in progress, it continues.
                 Arc::make_mut(&mut self.cluster).key_change.get_or_insert_default();
             }

@@ -96,7 +96,7 @@ impl State {
         command: &Command,
     ) -> Result<Vec<ResourceRef>, Rejection> {
         match &command.body {
-            CommandBody::Confirm { change } => self.take_waiting(*change).map(|_| Vec::new()),
+            CommandBody::Confirm { change } => self.take_pending(*change).map(|_| Vec::new()),
             CommandBody::ProvisionalEdit { edits, confirm_within_ms } => {
                 self.edit_provisionally(rules, index, command, edits, *confirm_within_ms)
             }
@@ -176,7 +176,7 @@ impl State {
     }
 
     /// Rejects a key rotation while rolling back a pending change would restore a secret encrypted with the old keys.
-    pub(super) fn check_no_secret_waits(&self) -> Result<(), Rejection> {
+    pub(super) fn check_no_pending_secret_change(&self) -> Result<(), Rejection> {
         for waiting in &self.cluster.provisional {
             if let Some(edit) = waiting.edits_back.iter().find(|edit| holds_secret(edit)) {
                 let (change, resource) = (waiting.index, edit.resource());
@@ -186,7 +186,7 @@ impl State {
         Ok(())
     }
 
-    fn take_waiting(&mut self, change: u64) -> Result<Arc<ProvisionalChange>, Rejection> {
+    fn take_pending(&mut self, change: u64) -> Result<Arc<ProvisionalChange>, Rejection> {
         let place = self.cluster.provisional.iter().position(|it| it.index == change);
         let Some(place) = place else {
             let undone = self.cluster.undone.iter().find(|it| it.index == change);
@@ -202,7 +202,7 @@ impl State {
         index: u64,
         command: &Command,
     ) -> Result<Vec<ResourceRef>, Rejection> {
-        let change = self.take_waiting(change)?;
+        let change = self.take_pending(change)?;
         let used = self.config.used_by_others(&change.edits_back);
         let is_to_do = |edit: &&Edit| {
             let is_there = || self.config.resource(edit.kind, &edit.name).is_some();
@@ -210,7 +210,7 @@ impl State {
                 || (is_there() && !used.contains(&edit.resource()))
         };
         let edits = change.edits_back.iter().filter(is_to_do);
-        let edits: Vec<Edit> = edits.map(|edit| self.with_present_states(&change, edit)).collect();
+        let edits: Vec<Edit> = edits.map(|edit| self.with_current_states(&change, edit)).collect();
         let next = self.config.edited_under(Rules::Committed, &edits, index, command.at_ms)?;
         let changed = self.replace_config(next, &edits);
         let restored: BTreeSet<&ResourceRef> = changed.iter().collect();
@@ -231,7 +231,7 @@ impl State {
     }
 
     /// Adjusts a rollback edit of a pool to keep the member states that operators have set since the change.
-    fn with_present_states(&self, change: &ProvisionalChange, edit: &Edit) -> Edit {
+    fn with_current_states(&self, change: &ProvisionalChange, edit: &Edit) -> Edit {
         let mut edit = edit.clone();
         if let EditAction::Put { draft, .. } = &mut edit.action
             && let AnyDraft::Pool(draft) = &mut **draft

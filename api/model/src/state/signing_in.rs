@@ -8,7 +8,7 @@ use crate::limits::{REVOKED_SESSION_MAX_COUNT, USED_CODE_MAX_COUNT};
 use crate::message;
 
 impl State {
-    pub(super) fn change_signing_in(
+    pub(super) fn change_sign_in_state(
         &mut self,
         body: &CommandBody,
         index: u64,

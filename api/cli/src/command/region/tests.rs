@@ -18,9 +18,9 @@ fn only_lists_that_change_are_sent() {
 fn network_inside_a_larger_network_cannot_be_removed() {
     let cidr = |text: &str| text.parse::<Cidr>().unwrap();
     let mut region = RegionSpec::new(vec![cidr("192.0.2.0/24"), cidr("192.0.2.7")]);
-    let why = take_out(&mut region, cidr("192.0.2.7")).unwrap_err();
+    let why = remove_network(&mut region, cidr("192.0.2.7")).unwrap_err();
     assert!(why.contains("part of 192.0.2.0/24"), "{why}");
-    assert_eq!(take_out(&mut region, cidr("203.0.113.7")), Ok(false), "it is not there anyway");
-    assert_eq!(take_out(&mut region, cidr("192.0.2.0/24")), Ok(true));
+    assert_eq!(remove_network(&mut region, cidr("203.0.113.7")), Ok(false), "it is not there anyway");
+    assert_eq!(remove_network(&mut region, cidr("192.0.2.0/24")), Ok(true));
     assert_eq!(region, RegionSpec::default());
 }

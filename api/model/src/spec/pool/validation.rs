@@ -10,7 +10,7 @@ use crate::validate::FieldErrors;
 
 impl PoolSpec {
     /// Whether two members may share a name or address. Quickly rules this out if all are named by their address.
-    pub(super) fn may_have_twins(&self) -> bool {
+    pub(super) fn may_have_duplicates(&self) -> bool {
         if self.members.iter().any(|member| member.name.is_some() || member.path.is_some()) {
             return true;
         }

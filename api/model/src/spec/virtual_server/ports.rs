@@ -73,7 +73,7 @@ impl PortRange {
         })
     }
 
-    fn meets(self, other: Self) -> bool {
+    fn overlaps(self, other: Self) -> bool {
         self.first <= other.last && other.first <= self.last
     }
 }
@@ -307,7 +307,7 @@ impl VirtualServerSpec {
         });
         errors.within("port_ranges", |errors| {
             for (i, range) in ranges.iter().enumerate() {
-                if let Some(other) = ranges[..i].iter().find(|other| other.meets(*range)) {
+                if let Some(other) = ranges[..i].iter().find(|other| other.overlaps(*range)) {
                     errors.push(
                         i,
                         "duplicate",

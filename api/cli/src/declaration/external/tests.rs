@@ -12,10 +12,10 @@ fn filled(directory: &Path, mut value: Value) -> Result<Value, String> {
         "NOTHING" => Some(String::new()),
         _ => None,
     };
-    let outside = Outside { variable: &variable, directory };
-    let mut all = Asked::default();
+    let resolver = Resolver { variable: &variable, directory };
+    let mut all = References::default();
     let places = crate::declaration::places::of_json(&format!("\n\n\n\n\n\n{value}"));
-    outside.fill(&mut value, &places, &mut String::new(), &mut all);
+    resolver.resolve(&mut value, &places, &mut String::new(), &mut all);
     all.missing
         .first()
         .map_or(Ok(value), |missing| Err(format!("{}: {}", missing.line, missing.why)))
@@ -81,12 +81,12 @@ fn data_that_looks_like_a_reference_stays_data_in_every_output() {
     for (name, text) in texts {
         let source = crate::declaration::Source { path: name.into(), bytes: text.into() };
         let mut document = crate::declaration::documents(&source).unwrap().remove(0);
-        let outside = Outside { variable: &|_| Some("secret".into()), directory: Path::new("") };
-        outside.fill(
+        let resolver = Resolver { variable: &|_| Some("secret".into()), directory: Path::new("") };
+        resolver.resolve(
             &mut document.value,
             &document.places,
             &mut String::new(),
-            &mut Asked::default(),
+            &mut References::default(),
         );
         assert_eq!(document.value, data, "{name}");
     }

@@ -20,7 +20,7 @@ const FILE_MAX_BYTES: u64 = 1024 * 1024;
 
 /// The sources of external values.
 #[derive(Clone, Copy)]
-pub(super) struct Outside<'a> {
+pub(super) struct Resolver<'a> {
     /// Looks up a variable. Returns `None` if it is not set.
     pub(super) variable: &'a dyn Fn(&str) -> Option<String>,
     /// The base directory for relative paths.
@@ -28,7 +28,7 @@ pub(super) struct Outside<'a> {
 }
 
 /// A resolved external value.
-pub(super) struct Taken {
+pub(super) struct ExternalValue {
     /// JSON pointer to the value in the document (RFC 6901).
     pub(super) pointer: String,
     /// The value.
@@ -37,7 +37,7 @@ pub(super) struct Taken {
 
 /// A reference that could not be resolved.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Missing {
+pub(super) struct UnresolvedReference {
     /// The line of the reference.
     pub(super) line: usize,
     /// The error message, including how to fix it.
@@ -57,22 +57,22 @@ pub(super) enum Absent {
 
 /// The resolved and unresolved references of a document.
 #[derive(Default)]
-pub(super) struct Asked {
-    pub(super) taken: Vec<Taken>,
+pub(super) struct References {
+    pub(super) taken: Vec<ExternalValue>,
     /// Each of these has a placeholder in the document.
-    pub(super) missing: Vec<Missing>,
+    pub(super) missing: Vec<UnresolvedReference>,
 }
 
-impl Outside<'_> {
+impl Resolver<'_> {
     /// Replaces the references in `value` with their values, and records them in `all`.
-    pub(super) fn fill(
+    pub(super) fn resolve(
         self,
         value: &mut Value,
         places: &Places,
         pointer: &mut String,
-        all: &mut Asked,
+        all: &mut References,
     ) {
-        if let Some((key, argument)) = asked(value, places) {
+        if let Some((key, argument)) = as_reference(value, places) {
             let found = match key {
                 FILE if pointer.ends_with("/spec/archive") => {
                     rule_files::archive(&self.directory.join(argument)).map(Value::from)
@@ -93,12 +93,12 @@ impl Outside<'_> {
             *value = match found {
                 Ok(found) => {
                     let text = found.as_str().map_or_else(|| found.to_string(), ToOwned::to_owned);
-                    all.taken.push(Taken { pointer: pointer.clone(), text });
+                    all.taken.push(ExternalValue { pointer: pointer.clone(), text });
                     found
                 }
                 Err(why) => {
                     let (line, absent) = (places.line, self.absent(key, argument));
-                    all.missing.push(Missing { line, why, pointer: pointer.clone(), absent });
+                    all.missing.push(UnresolvedReference { line, why, pointer: pointer.clone(), absent });
                     argument.replace(|c: char| !c.is_ascii_alphanumeric(), "").into()
                 }
             };
@@ -110,7 +110,7 @@ impl Outside<'_> {
             pointer.push_str(&segment.replace('~', "~0").replace('/', "~1"));
             let same_line = Places::of_line(places.line);
             let place = places.within(segment).unwrap_or(&same_line);
-            self.fill(value, place, pointer, all);
+            self.resolve(value, place, pointer, all);
             pointer.truncate(length);
         };
         match value {
@@ -126,7 +126,7 @@ impl Outside<'_> {
         if key == FILE {
             return (!self.directory.join(argument).exists()).then_some(Absent::File);
         }
-        let all_set = Outside { variable: &|_| Some("set".to_owned()), directory: self.directory };
+        let all_set = Resolver { variable: &|_| Some("set".to_owned()), directory: self.directory };
         (self.text(argument).is_err() && all_set.text(argument).is_ok()).then_some(Absent::Variable)
     }
 
@@ -197,7 +197,7 @@ impl Outside<'_> {
 }
 
 /// Returns the key and argument of a reference. An object that only looks like a reference is data.
-fn asked<'v>(value: &'v Value, places: &Places) -> Option<(&'static str, &'v str)> {
+fn as_reference<'v>(value: &'v Value, places: &Places) -> Option<(&'static str, &'v str)> {
     let fields = value.as_object().filter(|fields| places.is_reference && fields.len() == 1)?;
     let (key, argument) = fields.iter().next()?;
     let key = KEYS.into_iter().find(|it| it == key)?;

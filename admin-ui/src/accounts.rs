@@ -8,7 +8,7 @@ use crate::i18n::{either, say, texts};
 use crate::list::{Cell, State};
 
 /// How long before its expiry a token is shown as expiring, in ms.
-const ENDING_MS: u64 = 14 * 24 * 60 * 60 * 1_000;
+const EXPIRY_WARNING_MS: u64 = 14 * 24 * 60 * 60 * 1_000;
 
 /// How a user signs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,7 +75,7 @@ pub(crate) fn life(token: &Value, now_ms: u64) -> Cell {
     let left = format::span(texts(), left_ms);
     match left_ms {
         0 => cell(0, State::Bad, either("Expired", "已过期").to_owned()),
-        1..=ENDING_MS => cell(1, State::Warning, say!("Expires in {left}", "{left}后到期")),
+        1..=EXPIRY_WARNING_MS => cell(1, State::Warning, say!("Expires in {left}", "{left}后到期")),
         _ => cell(2, State::Good, say!("Valid for {left}", "有效期剩余 {left}")),
     }
 }

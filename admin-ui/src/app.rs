@@ -143,7 +143,7 @@ fn Shell() -> impl IntoView {
     let session = Session::here();
     let toasts = Toasts::here();
     provide_context(Editor::new());
-    parts::fetch_rest(live);
+    parts::prefetch_chunks(live);
     let cluster = move || live.status.with(|s| s.as_ref().map(|s| s.cluster_name.clone()));
     let user = move || session.user();
     view! {
@@ -371,7 +371,7 @@ async fn learn(client: &Client, language: Language) {
         return;
     }
     let request = Request::at(Method::GET, ["assets", "messages.txt"]);
-    let (read, ()) = join(client.send(&request), parts::learn_chinese()).await;
+    let (read, ()) = join(client.send(&request), parts::load_chinese()).await;
     if let Ok(read) = read {
         i18n::learn(&String::from_utf8_lossy(&read.body));
     }

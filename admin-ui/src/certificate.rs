@@ -34,7 +34,7 @@ const EPOCH_DAYS: u64 = 719_468;
 
 /// The certificate details that matter to clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct CertificateInfo {
     /// The hosts that it covers.
     pub(crate) names: Vec<String>,
     /// The issuer's name.
@@ -46,7 +46,7 @@ pub(crate) struct Facts {
 }
 
 /// Parses the leaf certificate in a PEM text.
-pub(crate) fn read(text: &str) -> Option<Facts> {
+pub(crate) fn read(text: &str) -> Option<CertificateInfo> {
     facts(chain::sorted(text).first()?)
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn joined(there: &str, mut files: Vec<(String, String)>) -> String {
     if files.len() == 1 {
         return files.remove(0).1;
     }
-    files.sort_by_key(|(name, _)| is_of_authority(name));
+    files.sort_by_key(|(name, _)| is_ca_file(name));
     let mut blocks = Vec::<String>::new();
     for (_, text) in &files {
         for (i, block) in text.split(BEGIN).enumerate() {
@@ -100,7 +100,7 @@ pub(crate) fn joined(there: &str, mut files: Vec<(String, String)>) -> String {
 }
 
 /// Whether a file name suggests that the file contains CA certificates.
-fn is_of_authority(name: &str) -> bool {
+fn is_ca_file(name: &str) -> bool {
     let name = name.to_lowercase();
     let mut words = name.split(|c: char| !c.is_alphanumeric());
     words.any(|word| matches!(word, "ca" | "issuer" | "root"))
@@ -108,9 +108,9 @@ fn is_of_authority(name: &str) -> bool {
 }
 
 /// Iterates over the elements of a DER sequence, yielding the tag and contents of each (X.690 §8.1).
-struct Values<'a>(&'a [u8]);
+struct DerElements<'a>(&'a [u8]);
 
-impl<'a> Iterator for Values<'a> {
+impl<'a> Iterator for DerElements<'a> {
     type Item = (u8, &'a [u8]);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -130,15 +130,15 @@ impl<'a> Iterator for Values<'a> {
     }
 }
 
-fn facts(der: &[u8]) -> Option<Facts> {
-    let (_, certificate) = Values(der).next()?;
-    let (_, signed) = Values(certificate).next()?;
-    let mut fields = Values(signed).filter(|(tag, _)| *tag != VERSION);
+fn facts(der: &[u8]) -> Option<CertificateInfo> {
+    let (_, certificate) = DerElements(der).next()?;
+    let (_, signed) = DerElements(certificate).next()?;
+    let mut fields = DerElements(signed).filter(|(tag, _)| *tag != VERSION);
     // Skip the serial number and the signature algorithm.
     let (_, issuer) = fields.nth(2)?;
     let (_, validity) = fields.next()?;
     let (_, subject) = fields.next()?;
-    let mut times = Values(validity).map(|(_, time)| at_ms(time).unwrap_or_default());
+    let mut times = DerElements(validity).map(|(_, time)| at_ms(time).unwrap_or_default());
     let mut names = fields
         .find(|(tag, _)| *tag == EXTENSIONS)
         .and_then(|(_, extensions)| alternative_names(extensions))
@@ -147,7 +147,7 @@ fn facts(der: &[u8]) -> Option<Facts> {
         names.extend(attribute(subject, COMMON_NAME));
     }
     let issuer = attribute(issuer, COMMON_NAME).or_else(|| attribute(issuer, ORGANIZATION));
-    Some(Facts {
+    Some(CertificateInfo {
         names,
         issuer: issuer.unwrap_or_default(),
         not_before_ms: times.next()?,
@@ -157,9 +157,9 @@ fn facts(der: &[u8]) -> Option<Facts> {
 
 /// The value of the extension with the OID `wanted`.
 fn extension<'a>(extensions: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
-    let (_, extensions) = Values(extensions).next()?;
-    Values(extensions).find_map(|(_, extension)| {
-        let mut parts = Values(extension);
+    let (_, extensions) = DerElements(extensions).next()?;
+    DerElements(extensions).find_map(|(_, extension)| {
+        let mut parts = DerElements(extension);
         let (_, name) = parts.next()?;
         // The optional `critical` flag comes between the OID and the value.
         let (_, value) = parts.last()?;
@@ -169,7 +169,7 @@ fn extension<'a>(extensions: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
 
 fn alternative_names(extensions: &[u8]) -> Option<Vec<String>> {
     let value = extension(extensions, SUBJECT_ALT_NAME)?;
-    let (_, names) = Values(value).next()?;
+    let (_, names) = DerElements(value).next()?;
     let name = |(tag, name): (u8, &[u8])| match tag {
         DNS_NAME => Some(String::from_utf8_lossy(name).into_owned()),
         IP_ADDRESS => {
@@ -179,14 +179,14 @@ fn alternative_names(extensions: &[u8]) -> Option<Vec<String>> {
         }
         _ => None,
     };
-    Some(Values(names).filter_map(name).collect())
+    Some(DerElements(names).filter_map(name).collect())
 }
 
 /// An attribute of a distinguished name.
 fn attribute(name: &[u8], wanted: &[u8]) -> Option<String> {
-    let pairs = Values(name).flat_map(|(_, set)| Values(set));
+    let pairs = DerElements(name).flat_map(|(_, set)| DerElements(set));
     let mut values = pairs.filter_map(|(_, pair)| {
-        let mut pair = Values(pair);
+        let mut pair = DerElements(pair);
         let ((_, name), (_, value)) = (pair.next()?, pair.next()?);
         (name == wanted).then(|| String::from_utf8_lossy(value).into_owned())
     });

@@ -21,7 +21,7 @@ const VRID_FIRST: u64 = 51;
 
 /// The initial document of a new resource, with the most common choices preselected. `taken` lists the VRIDs that
 /// traffic groups already use.
-pub(crate) fn begun(kind: Kind, taken: &[u8]) -> Value {
+pub(crate) fn initial_document(kind: Kind, taken: &[u8]) -> Value {
     let is_free = |vrid: &u64| taken.iter().all(|taken| u64::from(*taken) != *vrid);
     let vrid = (VRID_FIRST..=255).chain(1..VRID_FIRST).find(is_free).unwrap_or(VRID_FIRST);
     let spec = match kind {
@@ -249,7 +249,7 @@ pub(crate) fn member_name(member: &Value) -> Option<String> {
 pub(crate) fn outgoing(forms: &Forms, kind: Kind, document: &Value) -> Value {
     let mut sent = document.clone();
     let Some(spec) = sent.get_mut("spec") else { return sent };
-    leave_out(forms, forms.spec(kind), spec);
+    remove_inapplicable(forms, forms.spec(kind), spec);
     if kind == Kind::Pool {
         forget_states(&mut sent);
     }
@@ -267,7 +267,7 @@ pub(crate) fn forget_states(document: &mut Value) {
 }
 
 /// Recursively removes the fields that do not apply, given the values of their siblings.
-fn leave_out(forms: &Forms, fields: &[Field], value: &mut Value) {
+fn remove_inapplicable(forms: &Forms, fields: &[Field], value: &mut Value) {
     let is_useless = |field: &&Field| {
         let may_be_absent = field.is_nullable
             || matches!(field.shape, Shape::List(_))
@@ -279,19 +279,19 @@ fn leave_out(forms: &Forms, fields: &[Field], value: &mut Value) {
     map.retain(|name, _| !useless.contains(&name.as_str()));
     for field in fields {
         if let Some(inner) = map.get_mut(&field.name) {
-            leave_out_below(forms, &field.shape, inner);
+            remove_inapplicable_nested(forms, &field.shape, inner);
         }
     }
 }
 
-fn leave_out_below(forms: &Forms, shape: &Shape, value: &mut Value) {
+fn remove_inapplicable_nested(forms: &Forms, shape: &Shape, value: &mut Value) {
     match forms.resolve(shape) {
         Shape::List(shape) => {
             for entry in value.as_array_mut().into_iter().flatten() {
-                leave_out_below(forms, shape, entry);
+                remove_inapplicable_nested(forms, shape, entry);
             }
         }
-        Shape::Object(fields) => leave_out(forms, fields, value),
+        Shape::Object(fields) => remove_inapplicable(forms, fields, value),
         _ => {}
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: drafts exist only in this tab's memory, because they may contain private keys.
 
 #[cfg(feature = "app")]
-mod kept;
+mod store;
 
 use std::collections::BTreeMap;
 
@@ -18,11 +18,11 @@ use crate::i18n::say;
 use crate::kind;
 
 #[cfg(feature = "app")]
-pub(crate) use kept::Drafts;
+pub(crate) use store::Drafts;
 
 /// The draft of one resource.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Drafted {
+pub(crate) struct ResourceDraft {
     /// The edited document.
     pub(crate) document: Value,
     /// The version that the draft is based on, or null for a new resource.
@@ -33,11 +33,11 @@ pub(crate) struct Drafted {
 
 /// The drafts of all resources.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Collected(BTreeMap<ResourceRef, Drafted>);
+pub(crate) struct DraftSet(BTreeMap<ResourceRef, ResourceDraft>);
 
-impl Collected {
+impl DraftSet {
     /// Iterates over the drafts, ordered by kind and name.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&ResourceRef, &Drafted)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&ResourceRef, &ResourceDraft)> {
         self.0.iter()
     }
 
@@ -45,16 +45,16 @@ impl Collected {
         self.0.len()
     }
 
-    pub(crate) fn find(&self, resource: &ResourceRef) -> Option<&Drafted> {
+    pub(crate) fn find(&self, resource: &ResourceRef) -> Option<&ResourceDraft> {
         self.0.get(resource)
     }
 
     /// Stores `drafted`, replacing any previous draft of the resource.
-    pub(crate) fn put(&mut self, resource: ResourceRef, drafted: Drafted) {
+    pub(crate) fn put(&mut self, resource: ResourceRef, drafted: ResourceDraft) {
         self.0.insert(resource, drafted);
     }
 
-    pub(crate) fn remove(&mut self, resource: &ResourceRef) -> Option<Drafted> {
+    pub(crate) fn remove(&mut self, resource: &ResourceRef) -> Option<ResourceDraft> {
         self.0.remove(resource)
     }
 

@@ -5,7 +5,7 @@
 mod claims;
 mod code;
 mod conflicts;
-mod deleting;
+mod delete_dialog;
 mod dialog;
 mod fields;
 mod inputs;
@@ -25,8 +25,8 @@ use ballast_model::{Kind, Problem, ResourceRef};
 use leptos::prelude::*;
 use serde_json::{Value, json};
 
-use crate::document::{begun, copied};
-use crate::drafts::{Drafted, Drafts};
+use crate::document::{initial_document, copied};
+use crate::drafts::{ResourceDraft, Drafts};
 use crate::forms::Forms;
 use crate::i18n::say;
 use crate::index::reference;
@@ -44,7 +44,7 @@ pub(crate) struct Editor {
     session: Session,
     live: Live,
     drafts: Drafts,
-    opened: RwSignal<Option<Opened>>,
+    opened: RwSignal<Option<FormRequest>>,
     /// The form that is currently open.
     form: StoredValue<Option<FormState>>,
     /// Whether the dialog that asks about discarding changes is open.
@@ -62,7 +62,7 @@ pub(crate) struct Editor {
 
 /// Describes the form to open.
 #[derive(Clone)]
-pub(crate) struct Opened {
+pub(crate) struct FormRequest {
     kind: Kind,
     title: String,
     origin: Origin,
@@ -182,14 +182,14 @@ impl Editor {
     }
 
     fn open(self, kind: Kind, title: String, origin: Origin) {
-        self.opened.set(Some(Opened { kind, title, origin, editor: self, created: None }));
+        self.opened.set(Some(FormRequest { kind, title, origin, editor: self, created: None }));
     }
 
     /// Creates a resource in a second dialog, leaving the current form as it is.
     fn create_related(self, kind: Kind, name: String, labels: Value, created: Callback<String>) {
         let Some(editor) = self.related.get_value() else { return };
         let (title, origin) = (kind::new_text(kind), Origin::Related { name, labels });
-        editor.opened.set(Some(Opened { kind, title, origin, editor, created: Some(created) }));
+        editor.opened.set(Some(FormRequest { kind, title, origin, editor, created: Some(created) }));
     }
 
     /// Loads the document for the form.
@@ -214,13 +214,13 @@ impl Editor {
                     let groups = declared.iter().flat_map(|declared| &declared.traffic_groups);
                     groups.map(|group| group.spec.virtual_router_id).collect::<Vec<_>>()
                 });
-                (self.labeled(kind, begun(kind, &taken), Value::Null), None)
+                (self.labeled(kind, initial_document(kind, &taken), Value::Null), None)
             }
             Origin::Empty => {
                 (self.labeled(kind, json!({ "name": "", "spec": {} }), Value::Null), None)
             }
             Origin::Related { name, labels } => {
-                let mut document = begun(kind, &[]);
+                let mut document = initial_document(kind, &[]);
                 document["name"] = Value::from(name);
                 (self.labeled(kind, document, labels), None)
             }
@@ -228,7 +228,7 @@ impl Editor {
             Origin::There(name) => {
                 let resource = reference(kind, &name);
                 if let Some(drafted) = self.drafts.find(&resource) {
-                    let Drafted { document, base, revision } = drafted;
+                    let ResourceDraft { document, base, revision } = drafted;
                     return Ok(Subject { forms, document, base, revision, draft: Some(resource) });
                 }
                 let document = client.get_value(kind, &name).await?;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::forms::{Field, Forms, Shape};
 use crate::i18n::{either, say};
-use crate::typed::Manner;
+use crate::typed::InputFormat;
 
 /// Maximum number of list entries to show.
 const LISTED_MAX_COUNT: usize = 3;
@@ -13,7 +13,7 @@ const LISTED_MAX_COUNT: usize = 3;
 /// The primary fields whose values are short enough for a summary.
 pub(crate) fn fields(forms: &Forms, kind: Kind) -> Vec<&Field> {
     let is_short = |field: &&Field| {
-        field.is_front
+        field.is_primary
             && !field.is_long()
             && !field.is_secret()
             && field.name != "use_password"
@@ -46,9 +46,9 @@ fn settings<'a>(forms: &'a Forms, shape: &'a Shape, object: &Value) -> Vec<(&'a 
                 };
                 (1..).zip(list).map(line).collect::<Vec<_>>().join("\n")
             }
-            (Shape::Map, _) => Manner::Pairs.write(Some(value)),
+            (Shape::Map, _) => InputFormat::Pairs.write(Some(value)),
             (Shape::Text, _) => {
-                Manner::Text.with_escapes(field, "", Some(value)).write(Some(value))
+                InputFormat::Text.with_escapes(field, "", Some(value)).write(Some(value))
             }
             _ => text(forms, field, Some(value)),
         };
@@ -71,13 +71,13 @@ pub(crate) fn listed(texts: impl ExactSizeIterator<Item = String>) -> String {
 pub(crate) fn text(forms: &Forms, field: &Field, value: Option<&Value>) -> String {
     let Some(value) = value.or(field.default.as_ref()) else { return String::new() };
     let unit = field.unit.chosen();
-    match told(forms, &field.shape, value) {
+    match format_value(forms, &field.shape, value) {
         text if text.is_empty() || unit.is_empty() => text,
         text => format!("{text} {unit}"),
     }
 }
 
-fn told(forms: &Forms, shape: &Shape, value: &Value) -> String {
+fn format_value(forms: &Forms, shape: &Shape, value: &Value) -> String {
     match (forms.resolve(shape), value) {
         (_, Value::Null) => String::new(),
         (Shape::Choice(words), Value::String(word)) => {
@@ -92,7 +92,7 @@ fn told(forms: &Forms, shape: &Shape, value: &Value) -> String {
             if matches!(forms.resolve(entry), Shape::Object(_) | Shape::Variants(_)) {
                 return if list.is_empty() { String::new() } else { list.len().to_string() };
             }
-            listed(list.iter().map(|entry_value| told(forms, entry, entry_value)))
+            listed(list.iter().map(|entry_value| format_value(forms, entry, entry_value)))
         }
         (_, Value::Bool(true)) => either("yes", "是").to_owned(),
         (_, Value::Bool(false)) => either("no", "否").to_owned(),

@@ -6,7 +6,7 @@
 
 pub(crate) mod claims;
 mod notes;
-mod places;
+mod pointers;
 pub(crate) mod rules;
 mod schema;
 
@@ -29,7 +29,7 @@ pub(crate) struct Forms {
 
 /// A text in English and in Chinese.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Both([String; 2]);
+pub(crate) struct Bilingual([String; 2]);
 
 /// The type of a field's value.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,18 +59,18 @@ pub(crate) enum Shape {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Word {
     pub(crate) value: String,
-    pub(crate) label: Both,
+    pub(crate) label: Bilingual,
 }
 
 /// A field of a type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Field {
     pub(crate) name: String,
-    pub(crate) label: Both,
+    pub(crate) label: Bilingual,
     /// The help text.
-    pub(crate) help: Both,
+    pub(crate) help: Bilingual,
     /// The unit of a number, such as `ms`.
-    pub(crate) unit: Both,
+    pub(crate) unit: Bilingual,
     pub(crate) shape: Shape,
     pub(crate) is_required: bool,
     /// A required field may be empty if one of these sibling fields is set.
@@ -85,7 +85,7 @@ pub(crate) struct Field {
     /// The field is shown only while the named sibling has one of these values. `_` means "not set".
     when: Option<(String, Vec<String>)>,
     /// Whether it is a primary field, which is shown outside the advanced settings.
-    pub(crate) is_front: bool,
+    pub(crate) is_primary: bool,
 }
 
 /// One variant of a `oneOf` type.
@@ -160,7 +160,7 @@ impl Forms {
     }
 }
 
-impl Both {
+impl Bilingual {
     pub(crate) fn new(english: impl Into<String>, chinese: impl Into<String>) -> Self {
         Self([english.into(), chinese.into()])
     }

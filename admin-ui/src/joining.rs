@@ -28,7 +28,7 @@ impl Machine {
 
     /// `address` is an IP address or a host name, with an optional port. `None` if the name or address is invalid.
     pub(crate) fn new(name: &str, address: &str) -> Option<Self> {
-        let (advertise, port, is_ipv6) = reached(address.trim())?;
+        let (advertise, port, is_ipv6) = parse_address(address.trim())?;
         let any = if is_ipv6 { "[::]" } else { "0.0.0.0" };
         let is_named = Self::is_name(name);
         is_named.then(|| Self { name: name.to_owned(), advertise, listen: format!("{any}:{port}") })
@@ -57,7 +57,7 @@ impl Machine {
 }
 
 /// Parses an address into `host:port`, the port, and whether it is IPv6.
-fn reached(address: &str) -> Option<(String, u16, bool)> {
+fn parse_address(address: &str) -> Option<(String, u16, bool)> {
     let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
     if let Ok(ip) = bare.parse::<IpAddr>() {
         return Some((SocketAddr::new(ip, PORT).to_string(), PORT, ip.is_ipv6()));

@@ -5,7 +5,7 @@ use ballast_model::{Kind, Role};
 use crate::i18n::{either, say};
 
 /// A text in English and in Chinese.
-type Both = [&'static str; 2];
+type Bilingual = [&'static str; 2];
 
 /// The kind's name within a Chinese sentence.
 pub(crate) fn in_chinese(kind: Kind) -> &'static str {
@@ -13,7 +13,7 @@ pub(crate) fn in_chinese(kind: Kind) -> &'static str {
 }
 
 /// The singular name for use in a sentence, the plural name for headings, and a description of the kind's purpose.
-fn texts(kind: Kind) -> (Both, Both, Both) {
+fn texts(kind: Kind) -> (Bilingual, Bilingual, Bilingual) {
     match kind {
         Kind::AcmeAccount => (
             ["ACME account", "ACME 账户"],

@@ -2,11 +2,11 @@
 //! both are about.
 //!
 //! Invariant: what is shown is what the server said last; when it has stopped saying anything, that
-//! is shown too. Of all tabs of a browser one is connected, and tells the others (`turn.rs`).
+//! is shown too. Of all tabs of a browser one is connected, and tells the others (`election.rs`).
 
 mod clock;
 mod stream;
-mod turn;
+mod election;
 
 use std::pin::pin;
 
@@ -24,11 +24,11 @@ use serde::de::DeserializeOwned;
 use crate::declared::{Declared, states_without_quorum};
 use crate::ha::Timeline;
 use crate::index::Index;
-use crate::note::Note;
+use crate::tab_message::TabMessage;
 use crate::rates::Meter;
 use crate::session::{Session, explain, unreachable, unusable};
 use crate::summary;
-use turn::Turn;
+use election::TabElection;
 
 pub(crate) use clock::{clock, now_ms};
 
@@ -88,7 +88,7 @@ pub(crate) struct Live {
     /// Whether a read is under way, and whether another one is to follow it.
     is_reading: StoredValue<bool>,
     again: StoredValue<bool>,
-    turn: StoredValue<Option<Turn>, LocalStorage>,
+    election: StoredValue<Option<TabElection>, LocalStorage>,
     /// When somebody typed last, in ms since the Unix epoch.
     typed_ms: StoredValue<u64>,
 }
@@ -118,11 +118,11 @@ impl Live {
             status_works: RwSignal::new(true),
             is_reading: StoredValue::new(false),
             again: StoredValue::new(false),
-            turn: StoredValue::new_local(None),
+            election: StoredValue::new_local(None),
             typed_ms: StoredValue::new(0),
         };
         live.refresh();
-        live.turn.set_value(Some(Turn::new(live)));
+        live.election.set_value(Some(TabElection::new(live)));
         let poll = StoredValue::new_local(Some(Interval::new(POLL_MS, move || live.tick())));
         let seen = window_event_listener_untyped("visibilitychange", move |_| live.look());
         let typed = window_event_listener_untyped("input", move |_| {
@@ -132,7 +132,7 @@ impl Live {
             seen.remove();
             typed.remove();
             poll.try_update_value(Option::take);
-            live.turn.try_update_value(Option::take);
+            live.election.try_update_value(Option::take);
         });
         live
     }
@@ -141,7 +141,7 @@ impl Live {
     fn tick(self) {
         self.now_ms.try_set(now_ms());
         let is_watched = self.is_watched();
-        self.with_turn(|turn| turn.want(is_watched));
+        self.with_election(|election| election.want(is_watched));
         if !is_watched {
             return;
         }
@@ -154,7 +154,7 @@ impl Live {
     /// The tab came into sight, or went out of it.
     fn look(self) {
         let is_watched = self.is_watched();
-        self.with_turn(|turn| turn.want(is_watched));
+        self.with_election(|election| election.want(is_watched));
         if is_watched {
             self.now_ms.try_set(now_ms());
             self.read_timeline_again();
@@ -168,28 +168,28 @@ impl Live {
     }
 
     /// None where the page is gone.
-    fn with_turn<T>(self, read: impl FnOnce(&Turn) -> T) -> Option<T> {
-        self.turn.try_with_value(|turn| turn.as_ref().map(read)).flatten()
+    fn with_election<T>(self, read: impl FnOnce(&TabElection) -> T) -> Option<T> {
+        self.election.try_with_value(|election| election.as_ref().map(read)).flatten()
     }
 
     /// Whether this is the tab that the others hear.
     fn is_connected(self) -> bool {
-        self.with_turn(Turn::is_ours) == Some(true)
+        self.with_election(TabElection::is_leader) == Some(true)
     }
 
     /// Takes what another tab says.
     fn hear(self, text: &str) {
-        let (note, is_connected) = (Note::read(text), self.is_connected());
+        let (note, is_connected) = (TabMessage::read(text), self.is_connected());
         match note {
-            Some(Note::Hello) if is_connected => self.refresh(),
+            Some(TabMessage::Hello) if is_connected => self.refresh(),
             _ if is_connected || !self.is_watched() => {}
-            Some(Note::Status { ahead_ms, is_streaming, json }) => {
+            Some(TabMessage::Status { ahead_ms, is_streaming, json }) => {
                 clock::follow(ahead_ms);
                 self.stream_open.try_set(is_streaming);
                 self.read_now(Some(json.to_owned()));
             }
-            Some(Note::Event(json)) => self.take(json),
-            Some(Note::Hello) | None => {}
+            Some(TabMessage::Event(json)) => self.take(json),
+            Some(TabMessage::Hello) | None => {}
         }
     }
 
@@ -327,7 +327,7 @@ impl Live {
         clock::follow(ahead_ms);
         let json = String::from_utf8_lossy(&answer.body).into_owned();
         let is_streaming = self.stream_open.try_get_untracked().unwrap_or(false);
-        self.with_turn(|turn| turn.tell(Note::Status { ahead_ms, is_streaming, json: &json }));
+        self.with_election(|election| election.tell(TabMessage::Status { ahead_ms, is_streaming, json: &json }));
         Ok(json)
     }
 
@@ -361,7 +361,7 @@ impl Live {
 
     /// Takes an event, and has the rest read that it may have changed.
     fn take(self, json: &str) {
-        self.with_turn(|turn| turn.tell(Note::Event(json)));
+        self.with_election(|election| election.tell(TabMessage::Event(json)));
         // A kind that this console does not know yet: everything is read anyway.
         if let Ok(event) = ballast_client::sse::event(json) {
             self.apply(&event);

@@ -19,7 +19,7 @@ use crate::summary::unserved;
 /// Maximum number of results. The user can narrow the search to find the others.
 pub(crate) const SHOWN_MAX_COUNT: usize = 50;
 /// Maximum number of resources that are suggested because they have a problem.
-const WRONG_MAX_COUNT: usize = 8;
+const PROBLEM_MAX_COUNT: usize = 8;
 
 /// The destination of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -339,7 +339,7 @@ fn wrong(status: &ClusterStatus) -> Vec<Shown> {
     let mut found = Vec::<Shown>::new();
     for (resource, diagnostic) in refusing.chain(named) {
         let (title, goal) = (resource.name.clone(), Goal::Resource(resource));
-        if found.len() < WRONG_MAX_COUNT && found.iter().all(|known| known.goal != goal) {
+        if found.len() < PROBLEM_MAX_COUNT && found.iter().all(|known| known.goal != goal) {
             found.push(Shown { goal, title, note: sentence(&diagnostic), is_wrong: true });
         }
     }

@@ -10,7 +10,7 @@ use leptos::task::spawn_local;
 use wasm_split_helpers::{SplitLoaderError, wasm_split};
 
 use crate::components::{Button, Icon, Loading, Look, Symbol};
-use crate::editor::{Form, Opened};
+use crate::editor::{Form, FormRequest};
 use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
@@ -63,7 +63,7 @@ pub(crate) enum ClusterPage {
 #[derive(Clone)]
 pub(crate) enum Tool {
     Finding(Opener),
-    Form(Opened),
+    Form(FormRequest),
     /// The domains that these virtual servers serve.
     OfflineDomains(Vec<String>),
 }
@@ -81,10 +81,10 @@ pub(crate) enum TrafficPage {
     VirtualServers,
 }
 
-type Drawn = Result<AnyView, SplitLoaderError>;
+type ChunkView = Result<AnyView, SplitLoaderError>;
 
 #[wasm_split(cluster, fallible, preload(fetch_cluster))]
-fn cluster(page: ClusterPage) -> Drawn {
+fn cluster(page: ClusterPage) -> ChunkView {
     Ok(match page {
         ClusterPage::Account => view! { <Account /> }.into_any(),
         ClusterPage::Audit => view! { <Audit /> }.into_any(),
@@ -106,18 +106,18 @@ fn cluster(page: ClusterPage) -> Drawn {
 
 /// Used once in a cluster's life, so this chunk is fetched only when its page is opened.
 #[wasm_split(import, fallible, preload(fetch_import))]
-fn import() -> Drawn {
+fn import() -> ChunkView {
     Ok(view! { <Import /> }.into_any())
 }
 
 /// Most clusters have no mesh, so this chunk is fetched only when its page is opened.
 #[wasm_split(mesh, fallible, preload(fetch_mesh))]
-fn mesh() -> Drawn {
+fn mesh() -> ChunkView {
     Ok(view! { <Mesh /> }.into_any())
 }
 
 #[wasm_split(tools, fallible, preload(fetch_tools))]
-fn tools(tool: Tool) -> Drawn {
+fn tools(tool: Tool) -> ChunkView {
     Ok(match tool {
         Tool::Finding(opener) => view! { <Finding opener /> }.into_any(),
         Tool::Form(opened) => view! { <Form opened /> }.into_any(),
@@ -126,7 +126,7 @@ fn tools(tool: Tool) -> Drawn {
 }
 
 #[wasm_split(traffic, fallible, preload(fetch_traffic))]
-fn traffic(page: TrafficPage) -> Drawn {
+fn traffic(page: TrafficPage) -> ChunkView {
     Ok(match page {
         TrafficPage::NewSite => view! { <NewSite /> }.into_any(),
         TrafficPage::Object => view! { <Object /> }.into_any(),
@@ -146,7 +146,7 @@ fn chinese() -> Result<fn(&Diagnostic) -> Option<String>, SplitLoaderError> {
 }
 
 /// Fetches the Chinese translations of diagnostics. Until they are loaded, problems are shown in English.
-pub(crate) async fn learn_chinese() {
+pub(crate) async fn load_chinese() {
     if let Ok(sentences) = chinese().await {
         i18n::learn_diagnostics(sentences);
     }
@@ -228,7 +228,7 @@ fn missing(retry: Callback<()>) -> AnyView {
 }
 
 /// Prefetches the commonly used chunks once the cluster status has loaded and the browser is idle.
-pub(crate) fn fetch_rest(live: Live) {
+pub(crate) fn prefetch_chunks(live: Live) {
     Effect::new(move |was_read: Option<bool>| {
         let is_read = live.status.with(Option::is_some);
         if is_read && was_read != Some(true) {

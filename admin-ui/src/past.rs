@@ -196,10 +196,10 @@ impl Line {
     /// A short description. The affected resources are displayed separately.
     pub(crate) fn title(&self) -> String {
         match &self.what {
-            What::Done { action, subject, .. } => deed(action, subject),
-            What::Accessed { action, subject, count: 1 } => deed(action, subject),
+            What::Done { action, subject, .. } => describe_action(action, subject),
+            What::Accessed { action, subject, count: 1 } => describe_action(action, subject),
             What::Accessed { action, subject, count } => {
-                let deed = deed(action, subject);
+                let deed = describe_action(action, subject);
                 say!("{deed} ({count} times)", "{deed}（{count} 次）")
             }
             What::Refused { code, count: 1, .. } => refusal(code),
@@ -330,7 +330,7 @@ fn is_declaration(entry: &HistoryEntry) -> bool {
 }
 
 /// Describes an action, given its name in the history.
-fn deed(action: &str, subject: &str) -> String {
+fn describe_action(action: &str, subject: &str) -> String {
     let text = match action {
         "ask_for_certificate" => {
             return say!("Requested renewal of certificate {subject}", "请求续期证书 {subject}");

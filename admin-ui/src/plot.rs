@@ -12,7 +12,7 @@ const MINUTE_MS: i64 = 60 * 1_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 const DAY_MS: i64 = 24 * HOUR_MS;
 /// The round intervals that can separate ticks on the time axis.
-const PLAIN_MS: [i64; 14] = [
+const TICK_INTERVALS_MS: [i64; 14] = [
     MINUTE_MS,
     2 * MINUTE_MS,
     5 * MINUTE_MS,
@@ -130,10 +130,10 @@ pub(crate) fn grid(scale: &Scale, step_count: usize) -> String {
 /// The SVG path that covers the steps without data. The last few are skipped, because their data may still arrive.
 pub(crate) fn gaps(known: &[bool]) -> String {
     /// How many trailing steps may still be pending.
-    const COMING_MAX_COUNT: usize = 3;
+    const PENDING_MAX_COUNT: usize = 3;
     let mut path = String::new();
     let last = known.iter().rposition(|is_known| *is_known).map_or(0, |last| last + 1);
-    let is_coming = known.len() - last <= COMING_MAX_COUNT;
+    let is_coming = known.len() - last <= PENDING_MAX_COUNT;
     let shown = if is_coming { &known[..last] } else { known };
     let mut step = 0;
     for run in shown.chunk_by(|a, b| a == b) {
@@ -148,14 +148,14 @@ pub(crate) fn gaps(known: &[bool]) -> String {
 
 /// The round times between `from_ms` and `until_ms` to label the axis with, and whether each is midnight. `offset_ms`
 /// returns the offset of local time from UTC, which varies with daylight saving time.
-pub(crate) fn moments(
+pub(crate) fn time_ticks(
     from_ms: u64,
     until_ms: u64,
     max_count: i64,
     offset_ms: &dyn Fn(u64) -> i64,
 ) -> Vec<(u64, bool)> {
     let length_ms = until_ms.saturating_sub(from_ms).cast_signed();
-    let mut plain = PLAIN_MS.into_iter();
+    let mut plain = TICK_INTERVALS_MS.into_iter();
     let apart_ms = plain.find(|apart_ms| length_ms / apart_ms < max_count).unwrap_or(7 * DAY_MS);
     let first_ms = from_ms.cast_signed() + offset_ms(from_ms);
     let mut here_ms = first_ms.div_euclid(apart_ms) * apart_ms;

@@ -37,10 +37,10 @@ pub(crate) fn Page() -> impl IntoView {
         let is_first_page = is_first.get_value();
         is_first.set_value(false);
         request_animation_frame(move || {
-            show_place();
+            reveal_current_link();
             match (is_focus_lost(), is_first_page) {
                 (false, _) => {}
-                (true, true) => begin_at_top(),
+                (true, true) => reset_focus(),
                 // The focused element was removed with the previous page, so focus the new one.
                 (true, false) => focus_main(),
             }
@@ -58,7 +58,7 @@ fn focus_main() {
 }
 
 /// Scrolls the current page's link into view. On a phone, the navigation bar is wider than the screen.
-fn show_place() {
+fn reveal_current_link() {
     let link = document().query_selector(".sidebar [aria-current='page']").ok().flatten();
     if let Some(link) = link {
         let options = ScrollIntoViewOptions::new();
@@ -70,7 +70,7 @@ fn show_place() {
 
 /// Makes the first Tab press reach the first link. Otherwise, browsers continue from the position of the sign-in form,
 /// which has been removed.
-fn begin_at_top() {
+fn reset_focus() {
     let Some(body) = document().body() else { return };
     // The body is focusable only while it has a `tabindex`. None of these calls fails for an element in the document.
     let _ = body.set_attribute("tabindex", "-1");

@@ -33,7 +33,7 @@ pub(crate) fn troubles(problems: Vec<Diagnostic>) -> Vec<Trouble> {
     let mut found = BTreeMap::<Option<ResourceRef>, (BTreeSet<String>, Vec<Diagnostic>)>::new();
     for problem in problems {
         let (unserved, own) = found.entry(about(&problem)).or_default();
-        unserved.extend(turned_away(&problem));
+        unserved.extend(unserved_servers(&problem));
         own.push(problem);
     }
     let trouble = |(about, (unserved, mut problems)): (_, (BTreeSet<String>, Vec<Diagnostic>))| {
@@ -75,7 +75,7 @@ fn resource(kind: &str, name: &str) -> Option<ResourceRef> {
     Some(reference(*kind, name))
 }
 
-fn turned_away(problem: &Diagnostic) -> Vec<String> {
+fn unserved_servers(problem: &Diagnostic) -> Vec<String> {
     if problem.severity != Severity::Critical {
         return Vec::new();
     }

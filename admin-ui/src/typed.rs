@@ -32,7 +32,7 @@ const WORD_LISTS: [&str; 17] = [
 
 /// The text format of a value in an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum InputFormat {
     /// An integer, or any number.
     Number {
         is_whole: bool,
@@ -69,7 +69,7 @@ pub(crate) enum Entry {
     Text,
 }
 
-impl Manner {
+impl InputFormat {
     /// The format for a type, or `None` if the type has dedicated controls.
     pub(crate) fn of(forms: &Forms, shape: &Shape) -> Option<Self> {
         Some(match forms.resolve(shape) {
@@ -120,7 +120,7 @@ impl Manner {
     }
 
     /// Whether the format needs a multi-line input.
-    pub(crate) fn is_tall(self) -> bool {
+    pub(crate) fn is_multiline(self) -> bool {
         matches!(self, Self::Lines(_) | Self::Pairs | Self::Headers | Self::Json)
     }
 

@@ -6,8 +6,8 @@ mod accounts;
 mod members;
 mod mesh;
 mod nodes;
-mod several;
-mod whole;
+mod apply;
+mod bulk;
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use crate::outlook::Outlook;
 use crate::session::{Session, explain, explain_write, may_be_done};
 
 pub(crate) use members::{Refused, Step};
-pub(crate) use whole::{Preview, Wanted};
+pub(crate) use bulk::{Preview, Wanted};
 
 /// Applies changes and reports their outcome in toasts.
 #[derive(Clone, Copy)]
@@ -141,7 +141,7 @@ impl Writer {
             let resource = resource.clone();
             spawn_local(async move {
                 let title = sentence(&kind::title(resource.kind, &resource.name));
-                match self.take_back(resource, made).await {
+                match self.revert(resource, made).await {
                     Ok(not_applied) => {
                         let title = say!("{title} reverted", "{title} 已恢复原状");
                         self.toasts.taken(title, &not_applied);
@@ -161,7 +161,7 @@ impl Writer {
         })
     }
 
-    async fn take_back(
+    async fn revert(
         self,
         resource: ResourceRef,
         made: Option<u64>,

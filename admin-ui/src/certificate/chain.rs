@@ -2,7 +2,7 @@
 
 use ballast_model::pem::{self, Content};
 
-use super::{BEGIN, CERTIFICATE_MARK, EXTENSIONS, VERSION, Values, der, extension, facts};
+use super::{BEGIN, CERTIFICATE_MARK, EXTENSIONS, VERSION, DerElements, der, extension, facts};
 
 const SUBJECT_KEY_ID: &[u8] = &[0x55, 0x1d, 0x0e];
 const AUTHORITY_KEY_ID: &[u8] = &[0x55, 0x1d, 0x23];
@@ -23,14 +23,14 @@ struct Link<'a> {
 
 impl<'a> Link<'a> {
     fn read(der: &'a [u8]) -> Option<Self> {
-        let (_, certificate) = Values(der).next()?;
-        let (_, signed) = Values(certificate).next()?;
-        let mut fields = Values(signed).filter(|(tag, _)| *tag != VERSION);
+        let (_, certificate) = DerElements(der).next()?;
+        let (_, signed) = DerElements(certificate).next()?;
+        let mut fields = DerElements(signed).filter(|(tag, _)| *tag != VERSION);
         let ((_, issuer), (_, subject)) = (fields.nth(2)?, fields.nth(1)?);
         let extensions = fields.find(|(tag, _)| *tag == EXTENSIONS).map(|(_, all)| all);
-        let content = |name: &[u8]| Some(Values(extension(extensions?, name)?).next()?.1);
+        let content = |name: &[u8]| Some(DerElements(extension(extensions?, name)?).next()?.1);
         let issuer_key_id = content(AUTHORITY_KEY_ID)
-            .and_then(|fields| Values(fields).find(|(tag, _)| *tag == KEY_ID))
+            .and_then(|fields| DerElements(fields).find(|(tag, _)| *tag == KEY_ID))
             .map(|(_, id)| id);
         Some(Self { der, subject, issuer, key_id: content(SUBJECT_KEY_ID), issuer_key_id })
     }

@@ -1,6 +1,6 @@
 //! Converts certificates and private keys from DER, the binary format, to PEM.
 
-use super::{Values, facts};
+use super::{DerElements, facts};
 
 const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
@@ -34,9 +34,9 @@ pub(super) fn encode(label: &str, file: &[u8]) -> String {
 }
 
 fn label(file: &[u8]) -> Option<&'static str> {
-    let mut outer = Values(file);
+    let mut outer = DerElements(file);
     let (_, content) = outer.next().filter(|(tag, _)| *tag == SEQUENCE && outer.0.is_empty())?;
-    let fields: Vec<_> = Values(content).take(3).collect();
+    let fields: Vec<_> = DerElements(content).take(3).collect();
     match fields[..] {
         [(SEQUENCE, _), (SEQUENCE, _), (BIT_STRING, _)] => facts(file).map(|_| "CERTIFICATE"),
         // RFC 5958 §2 and §3, RFC 8017 §A.1.2, RFC 5915 §3.

@@ -5,7 +5,7 @@ use ballast_model::diagnostic::Severity;
 use ballast_model::spec::certificate::acme::renew_at_ms;
 use serde_json::Value;
 
-use super::Facts;
+use super::CertificateInfo;
 use crate::format::sentence;
 use crate::i18n::{self, either};
 use crate::list::{Cell, State};
@@ -20,7 +20,7 @@ const VALID_RANK: u8 = 65;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Validity {
     /// None until the first ACME certificate is issued.
-    pub(crate) facts: Option<Facts>,
+    pub(crate) facts: Option<CertificateInfo>,
     pub(crate) is_acme: bool,
     pub(crate) warning_days: u64,
 }

@@ -20,7 +20,7 @@ HXZKvXhk6Os=
 
 #[test]
 fn names_issuer_and_validity_are_parsed() {
-    let expected = Facts {
+    let expected = CertificateInfo {
         names: ["shop.example.com", "*.shop.example.com", "192.0.2.10"].map(str::to_owned).into(),
         issuer: "Example Authority".to_owned(),
         not_before_ms: 1_797_822_559_000,
@@ -105,7 +105,7 @@ fn problems_and_early_expiry_rank_first() {
     use crate::list::Cell;
 
     let ending = |day: u64| {
-        let facts = Facts { not_after_ms: day * DAY_MS, ..Facts::default() };
+        let facts = CertificateInfo { not_after_ms: day * DAY_MS, ..CertificateInfo::default() };
         Validity { facts: Some(facts), is_acme: false, warning_days: 30 }
     };
     let awaited = Validity { is_acme: true, ..Validity::default() };

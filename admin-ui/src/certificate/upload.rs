@@ -4,7 +4,7 @@
 use ballast_model::FieldError;
 use ballast_model::pem::{self, Content, PemFault};
 
-use super::{CERTIFICATE_MARK, Values};
+use super::{CERTIFICATE_MARK, DerElements};
 use crate::i18n::{self, either, say, texts};
 
 /// The content type of PKCS #7 signed data, in DER.
@@ -39,7 +39,7 @@ pub(crate) fn container_fault(name: &str, file: &[u8]) -> Option<String> {
     // The outer length may be indefinite, so the header is searched rather than parsed.
     let head = file.get(..16).filter(|head| head[0] == 0x30).unwrap_or_default();
     if (2..7)
-        .any(|at| head.get(at..).and_then(|rest| Values(rest).next()) == Some((6, SIGNED_DATA)))
+        .any(|at| head.get(at..).and_then(|rest| DerElements(rest).next()) == Some((6, SIGNED_DATA)))
     {
         return Some(say!(
             "{name} is PKCS #7 (.p7b), not PEM; extract its certificates with `openssl pkcs7 -inform der -print_certs -in FILE -out chain.pem`",

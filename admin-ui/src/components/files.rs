@@ -25,7 +25,7 @@ words! {
 pub(crate) type Texts = Vec<(String, String)>;
 
 /// The names of the files that were read, or an error message.
-type Said = RwSignal<Result<String, String>>;
+type ReadStatus = RwSignal<Result<String, String>>;
 
 /// A button for choosing files. `taken` receives their contents.
 #[component]
@@ -35,7 +35,7 @@ pub(crate) fn FileButton(
     label: String,
     taken: Callback<Texts>,
 ) -> impl IntoView {
-    let said: Said = RwSignal::new(Ok(String::new()));
+    let said: ReadStatus = RwSignal::new(Ok(String::new()));
     let chosen = move |event: leptos::ev::Event| {
         let input = event_target::<HtmlInputElement>(&event);
         take(input.files(), taken, said);
@@ -87,7 +87,7 @@ pub(crate) fn TextOrFiles(
         });
     }
     let taken = Callback::new(move |texts| value.update(|text| *text = joined(text, texts)));
-    let said: Said = RwSignal::new(Ok(String::new()));
+    let said: ReadStatus = RwSignal::new(Ok(String::new()));
     let dropped = move |event: leptos::ev::DragEvent| {
         let files = event.data_transfer().and_then(|data| data.files());
         // Leave dropped text to the browser. For a dropped file, it would navigate away from the page.
@@ -122,7 +122,7 @@ pub(crate) fn TextOrFiles(
     }
 }
 
-fn outcome(said: Said) -> AnyView {
+fn outcome(said: ReadStatus) -> AnyView {
     match said.get() {
         Ok(names) => names.into_any(),
         Err(why) => {
@@ -132,7 +132,7 @@ fn outcome(said: Said) -> AnyView {
 }
 
 /// Reads the files and passes them all to `taken`, or reports the error.
-fn take(list: Option<FileList>, taken: Callback<Texts>, said: Said) {
+fn take(list: Option<FileList>, taken: Callback<Texts>, said: ReadStatus) {
     let Some(list) = list else { return };
     let files: Vec<File> = (0..list.length()).filter_map(|i| list.get(i)).collect();
     if files.is_empty() {

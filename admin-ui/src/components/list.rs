@@ -86,7 +86,7 @@ struct View {
 
 /// The rows that are in the DOM.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Drawn {
+struct RenderedRows {
     range: Range<usize>,
     names: Vec<String>,
     /// Whether rendering is complete.
@@ -129,9 +129,9 @@ impl View {
     }
 
     /// The rows to render: all visible rows immediately, and the others in later frames.
-    fn drawn(self) -> Memo<Drawn> {
+    fn drawn(self) -> Memo<RenderedRows> {
         let frame = RwSignal::new(0_u32);
-        let drawn = Memo::new(move |before: Option<&Drawn>| {
+        let drawn = Memo::new(move |before: Option<&RenderedRows>| {
             frame.track();
             let (top, height) = self.place.get();
             let before: HashSet<&String> = before.iter().flat_map(|it| &it.names).collect();
@@ -142,7 +142,7 @@ impl View {
                     |place: usize| order.get(place).is_some_and(|it| before.contains(it));
                 let range = list::next_step(&wanted, &view, is_there);
                 let names = order.get(range.clone()).map(<[String]>::to_vec).unwrap_or_default();
-                Drawn { is_whole: range == wanted, range, names }
+                RenderedRows { is_whole: range == wanted, range, names }
             })
         });
         Effect::new(move |_| {
@@ -221,7 +221,7 @@ pub(crate) fn List(
         >
             <table aria-rowcount=move || (view.order.with(Vec::len) + 1).to_string()>
                 <caption class="visually-hidden">{caption}</caption>
-                <Heads view columns can_select has_buttons />
+                <HeaderRow view columns can_select has_buttons />
                 <tbody>
                     <Gap width height=Signal::derive(above) />
                     <For each=move || drawn.with(|drawn| drawn.names.clone()) key=String::clone children=row />
@@ -252,7 +252,7 @@ fn Gap(width: usize, height: Signal<usize>) -> impl IntoView {
 }
 
 #[component]
-fn Heads(view: View, columns: Vec<Column>, can_select: bool, has_buttons: bool) -> impl IntoView {
+fn HeaderRow(view: View, columns: Vec<Column>, can_select: bool, has_buttons: bool) -> impl IntoView {
     let head = move |column: Option<usize>, title: &'static str, class: &'static str| {
         let order = move || {
             let sort = view.sort.get();
@@ -343,7 +343,7 @@ fn ListRow(
         note.filter(|note| !note.is_empty())
             .map(|note| view! { <div class="quiet small note">{note}</div> })
     };
-    let pick = can_select.then(|| view! { <Pick view name=name.clone() /> });
+    let pick = can_select.then(|| view! { <RowCheckbox view name=name.clone() /> });
     let buttons = own.as_ref().map(|own| (own.buttons)(&name));
     let buttons = buttons.map(|buttons| view! { <td class="actions">{buttons}</td> });
     let label = name.clone();
@@ -384,7 +384,7 @@ fn ListRow(
 }
 
 #[component]
-fn Pick(view: View, name: String) -> impl IntoView {
+fn RowCheckbox(view: View, name: String) -> impl IntoView {
     let label = say!("Select {name}", "选择 {name}");
     let name = StoredValue::new(name);
     let is_chosen = move || view.selected.with(|names| names.contains(&*name.read_value()));

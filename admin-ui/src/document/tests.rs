@@ -97,7 +97,7 @@ fn a_copy_has_no_name_and_no_server_set_fields() {
 fn new_resource_lacks_only_the_fields_that_the_user_must_enter() {
     let forms = forms();
     let missing = |kind, taken: &[u8]| {
-        let faults = faults(&forms, kind, &begun(kind, taken));
+        let faults = faults(&forms, kind, &initial_document(kind, taken));
         faults.into_iter().map(|fault| fault.pointer).collect::<Vec<_>>()
     };
     assert_eq!(missing(Kind::Monitor, &[]), ["/name"]);
@@ -107,7 +107,7 @@ fn new_resource_lacks_only_the_fields_that_the_user_must_enter() {
     );
     assert_eq!(missing(Kind::TrafficGroup, &[]), ["/name", "/spec/addresses/0/address"]);
     assert_eq!(missing(Kind::VirtualServer, &[]), ["/name", "/spec/addresses", "/spec/pool"]);
-    let vrid = |taken: &[u8]| begun(Kind::TrafficGroup, taken)["spec"]["virtual_router_id"].clone();
+    let vrid = |taken: &[u8]| initial_document(Kind::TrafficGroup, taken)["spec"]["virtual_router_id"].clone();
     assert_eq!(vrid(&[51, 53]), 52);
     assert_eq!(vrid(&(51..=255).collect::<Vec<_>>()), 1);
 }

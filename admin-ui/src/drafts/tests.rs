@@ -5,14 +5,14 @@ use super::*;
 use crate::forms::tests::forms;
 use crate::index::reference;
 
-fn drafted(name: &str, spec: &Value, revision: Option<u64>) -> Drafted {
+fn drafted(name: &str, spec: &Value, revision: Option<u64>) -> ResourceDraft {
     let document = json!({ "name": name, "spec": spec });
     let base = if revision.is_some() { document.clone() } else { Value::Null };
-    Drafted { document, base, revision }
+    ResourceDraft { document, base, revision }
 }
 
-fn collected() -> Collected {
-    let mut all = Collected::default();
+fn collected() -> DraftSet {
+    let mut all = DraftSet::default();
     let server = json!({ "protocol": "http", "pool": "new" });
     all.put(reference(Kind::VirtualServer, "shop"), drafted("shop", &server, Some(3)));
     all.put(reference(Kind::Pool, "web"), drafted("web", &json!({ "members": [] }), Some(7)));
@@ -80,8 +80,8 @@ fn a_drafted_policy_keeps_its_order_or_reports_a_conflict() {
         let rule = |name: &str| json!({ "name": name, "when": { "host": [name] } });
         json!({ "name": "p", "spec": { "rules": names.split(' ').map(rule).collect::<Vec<_>>() } })
     };
-    let (mut all, resource) = (Collected::default(), reference(Kind::Policy, "p"));
-    let drafted = Drafted { document: policy("b a c"), base: policy("a b c"), revision: Some(1) };
+    let (mut all, resource) = (DraftSet::default(), reference(Kind::Policy, "p"));
+    let drafted = ResourceDraft { document: policy("b a c"), base: policy("a b c"), revision: Some(1) };
     all.put(resource.clone(), drafted);
     assert!(all.has_conflict(&resource, &policy("c a b")));
     assert!(!all.has_conflict(&resource, &policy("a b c n")));

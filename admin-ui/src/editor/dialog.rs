@@ -6,12 +6,12 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use super::conflicts::{changed_by, conflict_dialog};
-use super::deleting::DeleteDialog;
+use super::delete_dialog::DeleteDialog;
 use super::fields::fields;
 use super::policy::InlineRules;
 use super::script_test;
 use super::state::{FormState, Merged};
-use super::{Content, Editor, Opened, Subject};
+use super::{Content, Editor, FormRequest, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
 use crate::forms::ENVELOPE;
 use crate::i18n::{say, texts, words};
@@ -69,8 +69,8 @@ fn FormDialog(editor: Editor) -> impl IntoView {
 
 /// Loads the document, then shows its form.
 #[component]
-pub(crate) fn Form(opened: Opened) -> impl IntoView {
-    let Opened { kind, origin, editor, .. } = opened;
+pub(crate) fn Form(opened: FormRequest) -> impl IntoView {
+    let FormRequest { kind, origin, editor, .. } = opened;
     let content = RwSignal::new(Content::Loading);
     spawn_local(async move {
         let read = editor.content(kind, origin).await;
@@ -199,7 +199,7 @@ fn merged(state: FormState) -> Option<AnyView> {
 
 /// The errors that do not belong to any field of the form.
 fn elsewhere(state: FormState) -> Option<AnyView> {
-    let faults = state.told.get();
+    let faults = state.api_errors.get();
     let unplaced =
         faults.iter().filter(|it| state.forms.name_of(state.kind, &it.pointer).is_none());
     let line = |fault: &FieldError| {

@@ -20,7 +20,7 @@ use crate::document::escaped;
 use crate::forms::rules::conditions;
 use crate::forms::{Field, Form, Shape, Variant, split_help};
 use crate::i18n::{say, words};
-use crate::typed::Manner;
+use crate::typed::InputFormat;
 
 words! {
     /// The title of the collapsed section.
@@ -51,7 +51,7 @@ pub(super) fn fields(state: FormState, objects: &[(&'static [Field], Signal<Stri
             (Place { state, at: below(parent, field), field, is_bare: false }, parent)
         })
     });
-    let (front, others): (Vec<_>, Vec<_>) = places.partition(|(place, _)| place.field.is_front);
+    let (front, others): (Vec<_>, Vec<_>) = places.partition(|(place, _)| place.field.is_primary);
     let front = front.into_iter().map(|(place, parent)| one(place, parent)).collect_view();
     let others = (!others.is_empty()).then(|| {
         let places = others.iter().map(|(place, _)| *place).collect();
@@ -100,11 +100,11 @@ pub(super) fn control(place: Place) -> AnyView {
         (Kind::TrafficGroup, "address")
             if place.at.with_untracked(|at| at.starts_with("/spec/addresses/")) =>
         {
-            return text(place, Manner::Prefixed);
+            return text(place, InputFormat::Prefixed);
         }
         _ => {}
     }
-    let manner = Manner::of_field(state.forms, field);
+    let manner = InputFormat::of_field(state.forms, field);
     match (shape, field.refers) {
         (Shape::List(_), Some(kind)) => return names(place, kind),
         (Shape::Number { .. }, _) if field.is_moment() => return moment(place),
@@ -121,7 +121,7 @@ pub(super) fn control(place: Place) -> AnyView {
             (None, Shape::Choice(words)) => several(place, words),
             (None, _) => rows(place, entry),
         },
-        _ => text(place, manner.unwrap_or(Manner::Json)),
+        _ => text(place, manner.unwrap_or(InputFormat::Json)),
     }
 }
 
@@ -139,7 +139,7 @@ fn object(place: Place, inner: &'static [Field]) -> AnyView {
     let Place { state, at, field, .. } = place;
     let draw = move || fields(state, &[(inner, at)]);
     if !field.is_nullable {
-        if field.is_front {
+        if field.is_primary {
             return group(place, view! { <span>{field.label.chosen()}</span> }.into_any(), draw());
         }
         let draw = move || {

@@ -18,10 +18,10 @@ use crate::forms::{Word, split_help};
 use crate::i18n::words;
 use crate::kind;
 use crate::live::Live;
-use crate::typed::{Entry, Manner, split_prefix};
+use crate::typed::{Entry, InputFormat, split_prefix};
 
 /// Maximum number of names to suggest.
-const PROPOSED_MAX_COUNT: usize = 50;
+const SUGGESTION_MAX_COUNT: usize = 50;
 /// Length of a generated API key before it is written in hexadecimal.
 const KEY_BYTES: u32 = 32;
 /// The choices that require a sibling settings object of the same name.
@@ -42,11 +42,11 @@ words! {
 }
 
 /// An input for anything that can be typed.
-pub(super) fn text(place: Place, manner: Manner) -> AnyView {
+pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
     let Place { state, at, field, is_bare } = place;
     let manner = untrack(|| state.read(at, |value| manner.with_escapes(field, &at.get(), value)));
     let id = fresh_id();
-    let error = state.error(at, manner.is_tall());
+    let error = state.error(at, manner.is_multiline());
     let typed = StoredValue::new(String::new());
     let shown = move || {
         state.read(at, |value| {
@@ -60,7 +60,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
         // Removing the only field of a variant would deselect the variant and take this input away.
         let blank = || is_bare.then(|| state.forms.blank(&field.shape));
         state.write(at, manner.read(&text).or_else(blank));
-        if manner == Manner::Prefixed {
+        if manner == InputFormat::Prefixed {
             write_prefix_length(place, &typed.get_value(), &text);
         }
         typed.set_value(text);
@@ -69,7 +69,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
     let placeholder = if default.is_empty() { field.example.clone() } else { default };
     let invalid = move || error.get().map(|_| "true");
     let described = described(&id, place, error);
-    let input = if manner.is_tall() || field.is_long() {
+    let input = if manner.is_multiline() || field.is_long() {
         let rows = if field.is_long() { "8" } else { "2" };
         let files = field.name.ends_with("_pem").then(|| {
             let taken = Callback::new(move |files| {
@@ -79,8 +79,8 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
             view! { <FileButton label=field.label.chosen() taken /> }
         });
         let format = match manner {
-            Manner::Lines(Entry::Host | Entry::Word) => Some(Words::chosen().separators),
-            Manner::Lines(Entry::Text) => Some(Words::chosen().per_line),
+            InputFormat::Lines(Entry::Host | Entry::Word) => Some(Words::chosen().separators),
+            InputFormat::Lines(Entry::Text) => Some(Words::chosen().per_line),
             _ => None,
         };
         view! {
@@ -114,7 +114,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
                 && state.document.with(|it| it["spec"]["use_password"] == true);
             if is_kept { Words::chosen().keeps_password.to_owned() } else { placeholder.clone() }
         };
-        let names = field.refers.map(|kind| proposals(kind, place));
+        let names = field.refers.map(|kind| suggestions(kind, place));
         let list = names.as_ref().map(|(id, _)| id.clone());
         view! {
             <input
@@ -124,7 +124,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
                 autocomplete=if field.is_secret() { "new-password" } else { "off" }
                 spellcheck="false"
                 autocapitalize="off"
-                inputmode=matches!(manner, Manner::Number { .. }).then_some("numeric")
+                inputmode=matches!(manner, InputFormat::Number { .. }).then_some("numeric")
                 list=list
                 placeholder=placeholder
                 readonly=is_fixed
@@ -136,7 +136,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
             {names.map(|(_, list)| list)}
             {create_button(place)}
             {is_key.then(|| key_buttons(place, is_masked))}
-            {(manner == Manner::Escaped).then(|| view! { <p class="hint">{Words::chosen().escapes}</p> })}
+            {(manner == InputFormat::Escaped).then(|| view! { <p class="hint">{Words::chosen().escapes}</p> })}
         }
         .into_any()
     };
@@ -193,7 +193,7 @@ fn create_button(place: Place) -> Option<AnyView> {
     let kind = untrack(|| field.refers.filter(is_offered))?;
     let created = Callback::new(move |name: String| state.write(at, Some(Value::from(name))));
     let press = move || {
-        let name = untrack(|| state.read(at, |value| Manner::Word.write(value)));
+        let name = untrack(|| state.read(at, |value| InputFormat::Word.write(value)));
         let exists = state.editor.live.index.with_untracked(|it| it.find(kind, &name).is_some());
         let name = if exists { String::new() } else { name };
         let labels = state.document.with_untracked(|it| it["labels"].clone());
@@ -203,18 +203,18 @@ fn create_button(place: Place) -> Option<AnyView> {
 }
 
 /// A `<datalist>` of the resource names that contain the typed text, and its element ID.
-fn proposals(kind: Kind, place: Place) -> (String, AnyView) {
+fn suggestions(kind: Kind, place: Place) -> (String, AnyView) {
     let id = fresh_id();
     let (live, drafts) = (Live::here(), Drafts::here());
     let typed = Memo::new(move |_| {
-        place.state.read(place.at, |value| Manner::Word.write(value)).to_lowercase()
+        place.state.read(place.at, |value| InputFormat::Word.write(value)).to_lowercase()
     });
     let options = move || {
         let typed = typed.get();
         let names = drafts.names(live, kind);
         let fitting = names.into_iter().filter(|name| name.to_lowercase().contains(&typed));
         let option = |name: String| view! { <option value=name></option> };
-        fitting.take(PROPOSED_MAX_COUNT).map(option).collect_view()
+        fitting.take(SUGGESTION_MAX_COUNT).map(option).collect_view()
     };
     let list = view! { <datalist id=id.clone()>{options}</datalist> };
     (id, list.into_any())
@@ -390,7 +390,7 @@ pub(super) fn optional_toggle(place: Place) -> AnyView {
     static CHOICES: std::sync::LazyLock<[Word; 2]> = std::sync::LazyLock::new(|| {
         [(true, "On", "开启"), (false, "Off", "关闭")].map(|(value, english, chinese)| Word {
             value: value.to_string(),
-            label: crate::forms::Both::new(english, chinese),
+            label: crate::forms::Bilingual::new(english, chinese),
         })
     });
     let Place { state, at, .. } = place;

@@ -14,7 +14,7 @@ use crate::forms::{Field, Forms, Shape, Word};
 use crate::i18n::{say, words};
 use crate::kind;
 use crate::live::Live;
-use crate::typed::Manner;
+use crate::typed::InputFormat;
 
 /// How many rows are rendered initially. Thousands of inputs would take seconds.
 const ROW_MAX_COUNT: usize = 100;
@@ -70,7 +70,7 @@ pub(super) fn names(place: Place, kind: Kind) -> AnyView {
     let listed = Memo::new(move |_| {
         state.read(at, |value| {
             let names = value.and_then(Value::as_array).into_iter().flatten();
-            names.map(|name| Manner::Word.write(Some(name))).collect::<Vec<_>>()
+            names.map(|name| InputFormat::Word.write(Some(name))).collect::<Vec<_>>()
         })
     });
     let items = move || {
@@ -210,11 +210,11 @@ pub(super) fn rows(place: Place, entry: &'static Shape) -> AnyView {
 
 /// Whether the visible fields of an entry fit on one line.
 fn is_flat(forms: &Forms, fields: &[Field]) -> bool {
-    let mut front = fields.iter().filter(|field| field.is_front);
+    let mut front = fields.iter().filter(|field| field.is_primary);
     let is_low = |field: &Field| {
-        let manner = Manner::of(forms, &field.shape);
+        let manner = InputFormat::of(forms, &field.shape);
         let shape = forms.resolve(&field.shape);
-        manner.map_or(matches!(shape, Shape::Choice(_)), |manner| !manner.is_tall())
+        manner.map_or(matches!(shape, Shape::Choice(_)), |manner| !manner.is_multiline())
             && !field.is_conditional()
             && !field.is_long()
     };

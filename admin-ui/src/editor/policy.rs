@@ -11,7 +11,7 @@ use super::conflicts::conflict_dialog;
 use super::dialog::{foot, save_by_key};
 use super::rule_table::rule_table;
 use super::state::FormState;
-use super::{Content, Editor, Opened, Origin, Subject};
+use super::{Content, Editor, FormRequest, Origin, Subject};
 use crate::components::{Button, focus_first, is_focus_lost};
 use crate::facts::listed;
 use crate::forms::rules;
@@ -38,7 +38,7 @@ words! {
 pub(crate) fn PolicyRules(#[prop(into)] name: String) -> impl IntoView {
     let editor = Editor { is_inline: true, ..Editor::below(Editor::here().related.get_value()) };
     let (title, origin) = (String::new(), Origin::There(name.clone()));
-    let opened = Opened { kind: Kind::Policy, title, origin, editor, created: None };
+    let opened = FormRequest { kind: Kind::Policy, title, origin, editor, created: None };
     let opened = StoredValue::new(opened);
     // If someone else deletes the policy, edits stay on the page, and saving them creates it again.
     let is_shown = Memo::new(move |_| {

@@ -19,7 +19,7 @@ use web_sys::{ScrollIntoViewOptions, ScrollLogicalPosition};
 use super::{Editor, Subject};
 use crate::components::{Toasts, focus_first_fault};
 use crate::document::{self, messages_at};
-use crate::drafts::Drafted;
+use crate::drafts::ResourceDraft;
 use crate::format::sentence;
 use crate::forms::rules::history::History;
 use crate::forms::{Forms, rules};
@@ -50,7 +50,7 @@ pub(super) struct FormState {
     session: Session,
     pub(super) document: RwSignal<Value>,
     /// The document as it was when the editor opened.
-    begun: RwSignal<Value>,
+    initial: RwSignal<Value>,
     /// The version that the document is based on.
     pub(super) base: RwSignal<Value>,
     /// The revision of `base`, or `None` if the resource does not exist.
@@ -60,7 +60,7 @@ pub(super) struct FormState {
     /// Errors from client-side validation.
     faults: Memo<Vec<FieldError>>,
     /// Additional errors that the API reported.
-    pub(super) told: RwSignal<Vec<FieldError>>,
+    pub(super) api_errors: RwSignal<Vec<FieldError>>,
     /// The fields that the user has edited. Other fields show no errors until the first attempt to save.
     touched: RwSignal<BTreeSet<String>>,
     /// Whether the user has tried to save. From then on, all errors are shown.
@@ -88,7 +88,7 @@ impl FormState {
     /// Creates the form state for a loaded document.
     pub(super) fn new(editor: Editor, kind: Kind, subject: Subject) -> Self {
         let Subject { forms, document, base, revision, draft } = subject;
-        let begun = RwSignal::new(document.clone());
+        let initial = RwSignal::new(document.clone());
         let document = RwSignal::new(document);
         let state = Self {
             forms,
@@ -98,12 +98,12 @@ impl FormState {
             writer: Writer::here(),
             session: Session::here(),
             document,
-            begun,
+            initial,
             base: RwSignal::new(base),
             revision: RwSignal::new(revision),
             draft: StoredValue::new(draft),
             faults: Memo::new(move |_| document.with(|it| document::faults(forms, kind, it))),
-            told: RwSignal::new(Vec::new()),
+            api_errors: RwSignal::new(Vec::new()),
             touched: RwSignal::new(BTreeSet::new()),
             is_tried: RwSignal::new(false),
             outlook: RwSignal::new(Outlook::default()),
@@ -118,7 +118,7 @@ impl FormState {
             history: RwSignal::new(History::default()),
             conflicting: RwSignal::new(None),
         };
-        state.plan_in_pauses();
+        state.plan_when_idle();
         let closing = window_event_listener(leptos::ev::beforeunload, move |event| {
             if untrack(|| state.is_changed()) {
                 event.prevent_default();
@@ -132,12 +132,12 @@ impl FormState {
     pub(super) fn reset(self, subject: Subject) {
         let Subject { document, base, revision, draft, .. } = subject;
         self.forget_positions();
-        self.begun.set(document.clone());
+        self.initial.set(document.clone());
         self.document.set(document);
         self.base.set(base);
         self.revision.set(revision);
         self.draft.set_value(draft);
-        self.told.set(Vec::new());
+        self.api_errors.set(Vec::new());
         self.touched.set(BTreeSet::new());
         self.is_tried.set(false);
         self.outlook.set(Outlook::default());
@@ -183,7 +183,7 @@ impl FormState {
         let positions = |faults: &Vec<FieldError>| -> BTreeSet<usize> {
             faults.iter().filter_map(|fault| rules::position(&fault.pointer)).collect()
         };
-        &self.faults.with(positions) | &self.told.with(positions)
+        &self.faults.with(positions) | &self.api_errors.with(positions)
     }
 
     /// Moves the focus to the first error, after opening the policy rule that has it.
@@ -211,7 +211,7 @@ impl FormState {
 
     /// Whether closing the form would lose edits.
     pub(super) fn is_changed(self) -> bool {
-        self.document.with(|document| self.begun.with(|begun| document != begun))
+        self.document.with(|document| self.initial.with(|initial| document != initial))
             || self.has_typed_position()
     }
 
@@ -239,10 +239,10 @@ impl FormState {
     }
 
     fn forget_faults(self, at: &str) {
-        self.told.maybe_update(|told| {
-            let count = told.len();
-            told.retain(|fault| !is_within(&fault.pointer, at));
-            told.len() != count
+        self.api_errors.maybe_update(|api_errors| {
+            let count = api_errors.len();
+            api_errors.retain(|fault| !is_within(&fault.pointer, at));
+            api_errors.len() != count
         });
     }
 
@@ -257,7 +257,7 @@ impl FormState {
                 true => all_within(faults, &at),
                 false => messages_at(faults, &at),
             };
-            self.faults.with(say).or_else(|| self.told.with(say))
+            self.faults.with(say).or_else(|| self.api_errors.with(say))
         })
     }
 
@@ -265,12 +265,12 @@ impl FormState {
     pub(super) fn has_fault_within(self, at: &str) -> bool {
         let is_there =
             |faults: &Vec<FieldError>| faults.iter().any(|it| is_within(&it.pointer, at));
-        self.is_tried.get() && (self.faults.with(is_there) || self.told.with(is_there))
+        self.is_tried.get() && (self.faults.with(is_there) || self.api_errors.with(is_there))
     }
 
     /// Requests a dry run whenever typing pauses. Users are only validated on save, because hashing a password is
     /// expensive.
-    fn plan_in_pauses(self) {
+    fn plan_when_idle(self) {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
             self.document.track();
@@ -299,7 +299,7 @@ impl FormState {
         }
         match planned {
             Ok(outlook) => {
-                self.told.set(Vec::new());
+                self.api_errors.set(Vec::new());
                 self.outlook.set(outlook.clone());
                 self.planned.set(Some(document));
                 Some(outlook)
@@ -307,7 +307,7 @@ impl FormState {
             Err(mut problem) => {
                 problem.errors.retain(|fault| !self.is_drafted(fault, &document));
                 self.outlook.set(Outlook::default());
-                self.told.set(problem.errors);
+                self.api_errors.set(problem.errors);
                 None
             }
         }
@@ -329,7 +329,7 @@ impl FormState {
         let is_faulty = |faults: &Vec<FieldError>| !faults.is_empty();
         if !self.apply_position()
             || self.faults.with_untracked(is_faulty)
-            || self.told.with_untracked(is_faulty)
+            || self.api_errors.with_untracked(is_faulty)
         {
             return self.show_faults();
         }
@@ -338,7 +338,7 @@ impl FormState {
         let (resource, before) = (reference(self.kind, name), self.draft.get_value());
         let is_renamed = before.as_ref() != Some(&resource);
         if is_renamed && self.editor.drafts.find(&resource).is_some() {
-            self.told.set(vec![name_taken(&document)]);
+            self.api_errors.set(vec![name_taken(&document)]);
             return self.show_faults();
         }
         self.store_draft(resource);
@@ -360,16 +360,16 @@ impl FormState {
         self.apply_position();
         self.close_rule();
         let (drafted, before) = (self.drafted(), self.draft.get_value());
-        self.begun.set(drafted.document.clone());
+        self.initial.set(drafted.document.clone());
         self.draft.set_value(Some(resource.clone()));
         self.editor.drafts.put(resource, before.as_ref(), drafted);
     }
 
-    fn drafted(self) -> Drafted {
+    fn drafted(self) -> ResourceDraft {
         let (document, revision) = (self.document.get_untracked(), self.revision.get_untracked());
         // A new resource has no base version that others could change.
         let base = revision.map(|_| self.base.get_untracked()).unwrap_or_default();
-        Drafted { document, base, revision }
+        ResourceDraft { document, base, revision }
     }
 
     /// Whether a critical warning is shown for the current document.
@@ -396,7 +396,7 @@ impl FormState {
         spawn_local(async move {
             if !is_warned && self.kind.is_declarable() {
                 let is_grave = self.plan().await.is_some_and(|outlook| outlook.is_grave());
-                let is_faulty = self.told.try_with_untracked(|told| !told.is_empty());
+                let is_faulty = self.api_errors.try_with_untracked(|api_errors| !api_errors.is_empty());
                 if is_grave {
                     TimeoutFuture::new(WARNED_MIN_MS).await;
                 }
@@ -431,7 +431,7 @@ impl FormState {
                     // Edits made during the request continue from the saved version.
                     Some(false) => {
                         self.revision.set(written.get("revision").and_then(Value::as_u64));
-                        self.begun.set(document.clone());
+                        self.initial.set(document.clone());
                         self.base.set(document);
                         self.draft.set_value(None);
                     }
@@ -441,14 +441,14 @@ impl FormState {
             Err(problem) if problem.status == 401 => self.session.expired(),
             Err(problem) if problem.code == "revision_mismatch" => self.take_newest().await,
             Err(problem) if problem.code == "already_exists" => {
-                self.told.try_set(vec![name_taken(&document)]);
+                self.api_errors.try_set(vec![name_taken(&document)]);
                 self.show_faults();
             }
             Err(problem) if problem.errors.is_empty() => {
                 self.problem.try_set(Some(problem));
             }
             Err(problem) => {
-                self.told.try_set(problem.errors);
+                self.api_errors.try_set(problem.errors);
                 self.show_faults();
             }
         }

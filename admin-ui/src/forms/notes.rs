@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ballast_model::Kind;
 
-use super::Both;
+use super::Bilingual;
 
 /// Field metadata, keyed by `Type.field`, or by `field` if it applies to every type. Enum values use `Type=word`.
 #[derive(Debug, Default)]
@@ -85,15 +85,15 @@ impl Notes {
     }
 
     /// The label of an enum value.
-    pub(super) fn word(&self, owner: &str, word: &str) -> Both {
+    pub(super) fn word(&self, owner: &str, word: &str) -> Bilingual {
         match self.texts.get(&format!("{owner}={word}")) {
-            Some(text) if !text.english.is_empty() => Both::new(&text.english, &text.chinese),
-            Some(text) => Both::new(readable(word), &text.chinese),
+            Some(text) if !text.english.is_empty() => Bilingual::new(&text.english, &text.chinese),
+            Some(text) => Bilingual::new(readable(word), &text.chinese),
             // Names such as `TLS_AES_128_GCM_SHA256` and `1.3` are the same in every language.
             None if word.contains(|c: char| c.is_ascii_uppercase() || c == '.') => {
-                Both::new(word, word)
+                Bilingual::new(word, word)
             }
-            None => Both::new(readable(word), readable(word)),
+            None => Bilingual::new(readable(word), readable(word)),
         }
     }
 

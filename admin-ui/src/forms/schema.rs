@@ -5,7 +5,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use serde_json::{Map, Value};
 
 use super::notes::{Notes, readable};
-use super::{Both, ENVELOPE, Field, Form, Shape, Variant, Word};
+use super::{Bilingual, ENVELOPE, Field, Form, Shape, Variant, Word};
 
 /// The name prefix of request body schemas, as in `Draft_PoolSpec`.
 const DRAFT: &str = "Draft_";
@@ -127,8 +127,8 @@ impl Reader<'_> {
         let is_required = is_required || !alternatives.is_empty();
         Field {
             name: name.to_owned(),
-            label: Both::new(&english, or(text.chinese, &english)),
-            help: Both::new(&help, or(text.chinese_help, &help)),
+            label: Bilingual::new(&english, or(text.chinese, &english)),
+            help: Bilingual::new(&help, or(text.chinese_help, &help)),
             unit,
             shape: self.shape(schema, owner),
             is_required,
@@ -138,7 +138,7 @@ impl Reader<'_> {
             example: self.notes.example(owner, name),
             refers: self.notes.refers(owner, name),
             when: self.notes.when(owner, name),
-            is_front: is_required || self.notes.place(owner, name).is_some(),
+            is_primary: is_required || self.notes.place(owner, name).is_some(),
         }
     }
 
@@ -197,9 +197,9 @@ fn only_word(schema: &Value) -> Option<&str> {
 }
 
 /// Splits a field name into its stem and the unit that its suffix indicates.
-fn unit_of(name: &str) -> (&str, Both) {
+fn unit_of(name: &str) -> (&str, Bilingual) {
     let found = UNITS.iter().find_map(|(end, english, chinese)| {
-        Some((name.strip_suffix(end)?, Both::new(*english, *chinese)))
+        Some((name.strip_suffix(end)?, Bilingual::new(*english, *chinese)))
     });
-    found.unwrap_or((name, Both::default()))
+    found.unwrap_or((name, Bilingual::default()))
 }

@@ -105,7 +105,7 @@ fn fields_txt_has_no_unused_lines() {
 fn fields_match_the_openapi_schema() {
     let forms = forms();
     let pool = forms.spec(Kind::Pool);
-    let front: Vec<_> = pool.iter().filter(|it| it.is_front).map(|it| it.name.as_str()).collect();
+    let front: Vec<_> = pool.iter().filter(|it| it.is_primary).map(|it| it.name.as_str()).collect();
     assert_eq!(front[..3], ["members", "dns_members", "monitors"]);
     assert_eq!(field(pool, "monitors").refers, Some(Kind::Monitor));
     let Shape::Choice(algorithms) = forms.resolve(&field(pool, "algorithm").shape) else {
@@ -117,7 +117,7 @@ fn fields_match_the_openapi_schema() {
         (&timeout.shape, timeout.unit.0[0].as_str()),
         (&Shape::Number { is_whole: true }, "ms")
     );
-    assert!(!timeout.is_front && !timeout.is_nullable);
+    assert!(!timeout.is_primary && !timeout.is_nullable);
     assert!(field(pool, "tls").is_nullable);
 
     let server = forms.spec(Kind::VirtualServer);

@@ -21,13 +21,13 @@ const REASON_MAX_COUNT: usize = 4;
 /// The error rate at which a warning is shown, in percent.
 const BAD_MIN_PERCENT: u64 = 1;
 /// The error rate that counts as an outage, in percent.
-const GRAVE_MIN_PERCENT: u64 = 10;
+const CRITICAL_MIN_PERCENT: u64 = 10;
 /// Minimum number of errors for a warning.
 const ERROR_MIN_COUNT: u64 = 5;
 /// The time window for recent errors, in ms.
-const LATELY_MS: u64 = 60_000;
+const RECENT_MS: u64 = 60_000;
 /// Line styles, most important first. They differ in more than just colour.
-const LOOKS: [&str; 5] = [
+const LINE_STYLES: [&str; 5] = [
     "line bad",
     "line warning dashed",
     "line accent dotted",
@@ -145,8 +145,8 @@ pub(crate) fn panels(
     of: &Subject,
     reason: &dyn Fn(&str) -> String,
 ) -> Vec<Panel> {
-    let drawing = Drawing { steps: steps(measured) };
-    let is_of_clients = matches!(of, Subject::All | Subject::VirtualServer(_));
+    let drawing = PanelBuilder { steps: steps(measured) };
+    let is_client_side = matches!(of, Subject::All | Subject::VirtualServer(_));
     let mut panels = vec![drawing.requests()];
     panels.extend(drawing.errors());
     panels.extend(drawing.failures(reason));
@@ -155,8 +155,8 @@ pub(crate) fn panels(
     panels.extend(drawing.times(connect, |point| point.connect));
     let queue = either("Queue time", "排队时间");
     panels.extend(drawing.times(queue, |point| point.queue));
-    panels.push(drawing.connections(is_of_clients));
-    if is_of_clients {
+    panels.push(drawing.connections(is_client_side));
+    if is_client_side {
         panels.push(drawing.throughput());
     }
     panels.extend(drawing.cache());
@@ -166,7 +166,7 @@ pub(crate) fn panels(
 
 /// The charts for a quick look at health: requests, errors and response time.
 pub(crate) fn vital_panels(measured: &Measurements) -> Vec<Panel> {
-    let drawing = Drawing { steps: steps(measured) };
+    let drawing = PanelBuilder { steps: steps(measured) };
     let mut panels = vec![drawing.requests()];
     panels.extend(drawing.errors());
     panels.extend(drawing.response_times());
@@ -174,11 +174,11 @@ pub(crate) fn vital_panels(measured: &Measurements) -> Vec<Panel> {
 }
 
 /// Turns points into charts.
-struct Drawing<'a> {
+struct PanelBuilder<'a> {
     steps: Vec<Option<&'a MeasuredPoint>>,
 }
 
-impl Drawing<'_> {
+impl PanelBuilder<'_> {
     fn line(
         &self,
         name: &str,
@@ -202,7 +202,7 @@ impl Drawing<'_> {
             let count = |it: &MeasuredPoint| it.responses.get(class).copied().unwrap_or_default();
             self.line(class, look, &|it| Some(rate(count(it), it)))
         };
-        let lines = vec![line("5xx", LOOKS[0]), line("4xx", LOOKS[1])];
+        let lines = vec![line("5xx", LINE_STYLES[0]), line("4xx", LINE_STYLES[1])];
         let title = either("Errors per second", "每秒错误响应数");
         Some(Panel { title, unit: Unit::PerS, lines, has_area: true })
     }
@@ -221,13 +221,13 @@ impl Drawing<'_> {
             let counts = codes.iter().filter_map(|code| it.failures.get(*code));
             Some(rate(counts.sum(), it))
         };
-        let lines = own.iter().zip(LOOKS);
+        let lines = own.iter().zip(LINE_STYLES);
         let lines =
             lines.map(|(code, look)| self.line(&reason(code), look, &|it| sum(it, &[*code])));
         let mut lines: Vec<_> = lines.collect();
         if !others.is_empty() {
             let name = either("other reasons", "其他原因");
-            lines.push(self.line(name, LOOKS[REASON_MAX_COUNT], &|it| sum(it, others)));
+            lines.push(self.line(name, LINE_STYLES[REASON_MAX_COUNT], &|it| sum(it, others)));
         }
         let title = either("Failures per second, by reason", "每秒失败数（按原因）");
         (!lines.is_empty()).then_some(Panel { title, unit: Unit::PerS, lines, has_area: true })
@@ -255,8 +255,8 @@ impl Drawing<'_> {
         Some(Panel { title, unit: Unit::Time, lines, has_area: false })
     }
 
-    fn connections(&self, is_of_clients: bool) -> Panel {
-        let title = match is_of_clients {
+    fn connections(&self, is_client_side: bool) -> Panel {
+        let title = match is_client_side {
             true => either("Open connections", "当前连接数"),
             false => either("Active requests and connections", "活动请求和连接"),
         };
@@ -345,14 +345,14 @@ pub(crate) struct ErrorsLately {
 
 /// Whether clients are currently getting errors. Members that respond with 503 may still pass their health checks.
 pub(crate) fn errors_lately(measured: &Measurements) -> Option<ErrorsLately> {
-    let since_ms = measured.points.last()?.at_ms.saturating_sub(LATELY_MS);
+    let since_ms = measured.points.last()?.at_ms.saturating_sub(RECENT_MS);
     let lately = measured.points.iter().rev().take_while(|point| point.at_ms >= since_ms);
     let (errors, requests) = lately.fold((0, 0), |(errors, requests), point| {
         let own = if has_status(point) { error_count(point) } else { 0 };
         (errors + own, requests + point.requests)
     });
     let is_told = errors >= ERROR_MIN_COUNT && errors * 100 >= requests * BAD_MIN_PERCENT;
-    let is_grave = errors * 100 >= requests * GRAVE_MIN_PERCENT;
+    let is_grave = errors * 100 >= requests * CRITICAL_MIN_PERCENT;
     is_told.then(|| ErrorsLately { share: percent(errors, requests), is_grave })
 }
 

@@ -58,10 +58,10 @@ fn time_ticks_are_round_in_local_time() {
     // 2026-12-01T00:00:00Z.
     let start = 1_796_083_200_000;
     let here = |_: u64| (HOUR + HOUR / 2).cast_signed();
-    let times = moments(start, start + HOUR, 7, &here);
+    let times = time_ticks(start, start + HOUR, 7, &here);
     let minutes: Vec<_> = times.iter().map(|(at_ms, _)| (at_ms - start) / MINUTE).collect();
     assert_eq!(minutes, [0, 10, 20, 30, 40, 50]);
-    let days = moments(start, start + 2 * DAY, 3, &here);
+    let days = time_ticks(start, start + 2 * DAY, 3, &here);
     assert!(days.iter().all(|(_, is_midnight)| *is_midnight), "{days:?}");
     assert_eq!(days[0].0, start + DAY - HOUR - HOUR / 2);
 }
@@ -71,7 +71,7 @@ fn midnight_ticks_follow_daylight_saving_time() {
     // Berlin, 2026-10-25T01:00:00Z: from 2 h ahead of UTC to 1 h.
     let change = 1_792_890_000_000;
     let berlin = |at_ms: u64| HOUR.cast_signed() * if at_ms < change { 2 } else { 1 };
-    let days = moments(change - 2 * DAY, change + 2 * DAY, 5, &berlin);
+    let days = time_ticks(change - 2 * DAY, change + 2 * DAY, 5, &berlin);
     let hours: Vec<_> = days.iter().map(|(at_ms, _)| at_ms / HOUR % 24).collect();
     assert_eq!(hours, [22, 22, 23, 23]);
     assert!(days.iter().all(|(_, is_midnight)| *is_midnight));

@@ -1,30 +1,30 @@
 use serde_json::json;
 
-use super::{Entry, Manner};
+use super::{Entry, InputFormat};
 
-const WHOLE: Manner = Manner::Number { is_whole: true };
+const WHOLE: InputFormat = InputFormat::Number { is_whole: true };
 
 #[test]
 fn unparsable_input_is_kept_as_a_string() {
     assert_eq!(WHOLE.read(" 80 "), Some(json!(80)));
     assert_eq!(WHOLE.read("80a"), Some(json!("80a")));
     assert_eq!(WHOLE.read("1.5"), Some(json!("1.5")));
-    assert_eq!(Manner::Number { is_whole: false }.read("1.5"), Some(json!(1.5)));
-    assert_eq!(Manner::Json.read("{\"a\": 1"), Some(json!("{\"a\": 1")));
-    assert_eq!(Manner::Pairs.read("team"), Some(json!("team")));
-    assert_eq!(Manner::Text.read(" \n"), None);
-    assert_eq!(Manner::Text.read(" a "), Some(json!(" a ")));
-    assert_eq!(Manner::Word.read(" a "), Some(json!("a")));
+    assert_eq!(InputFormat::Number { is_whole: false }.read("1.5"), Some(json!(1.5)));
+    assert_eq!(InputFormat::Json.read("{\"a\": 1"), Some(json!("{\"a\": 1")));
+    assert_eq!(InputFormat::Pairs.read("team"), Some(json!("team")));
+    assert_eq!(InputFormat::Text.read(" \n"), None);
+    assert_eq!(InputFormat::Text.read(" a "), Some(json!(" a ")));
+    assert_eq!(InputFormat::Word.read(" a "), Some(json!("a")));
 }
 
 #[test]
 fn lists_accept_common_separators() {
-    let ports = Manner::Lines(Entry::Number);
+    let ports = InputFormat::Lines(Entry::Number);
     assert_eq!(ports.read("80, 443\n8080 x"), Some(json!([80, 443, 8080, "x"])));
-    let texts = Manner::Lines(Entry::Text);
+    let texts = InputFormat::Lines(Entry::Text);
     assert_eq!(texts.read("a b, c\r\n\r\n d "), Some(json!(["a b, c", "d"])));
     assert_eq!(
-        Manner::Pairs.read("team = shop\n\ntier=a=b"),
+        InputFormat::Pairs.read("team = shop\n\ntier=a=b"),
         Some(json!({ "team": "shop", "tier": "a=b" }))
     );
 }
@@ -33,11 +33,11 @@ fn lists_accept_common_separators() {
 fn values_round_trip_through_text() {
     let cases = [
         (WHOLE, json!(-5)),
-        (Manner::Lines(Entry::Address), json!(["192.0.2.1", "::1"])),
-        (Manner::Lines(Entry::Number), json!([80, 443])),
-        (Manner::Pairs, json!({ "team": "shop" })),
-        (Manner::Json, json!({ "keys": [1, null] })),
-        (Manner::Text, json!("two\nlines")),
+        (InputFormat::Lines(Entry::Address), json!(["192.0.2.1", "::1"])),
+        (InputFormat::Lines(Entry::Number), json!([80, 443])),
+        (InputFormat::Pairs, json!({ "team": "shop" })),
+        (InputFormat::Json, json!({ "keys": [1, null] })),
+        (InputFormat::Text, json!("two\nlines")),
     ];
     for (manner, value) in cases {
         let written = manner.write(Some(&value));
@@ -50,7 +50,7 @@ fn pasted_values_are_read_as_their_field_expects() {
     let forms = crate::forms::tests::forms();
     let read = |owner: &str, name: &str, typed: &str| {
         let field = forms.fields(owner).iter().find(|field| field.name == name).unwrap();
-        Manner::of_field(&forms, field).unwrap().read(typed).unwrap()
+        InputFormat::of_field(&forms, field).unwrap().read(typed).unwrap()
     };
     assert_eq!(read("HttpProbe", "path", "/health "), json!("/health"));
     assert_eq!(read("HttpProbe", "expect_body", "ok "), json!("ok "));
@@ -71,13 +71,13 @@ fn pasted_values_are_read_as_their_field_expects() {
 #[test]
 fn an_address_may_have_a_prefix_length() {
     assert_eq!(super::split_prefix(" 2001:db8::1/64 "), Some(("2001:db8::1", 64)));
-    assert_eq!(Manner::Prefixed.read("10.77.0.80/24"), Some(json!("10.77.0.80")));
-    assert_eq!(Manner::Prefixed.read("10.77.0.80/x"), Some(json!("10.77.0.80/x")));
+    assert_eq!(InputFormat::Prefixed.read("10.77.0.80/24"), Some(json!("10.77.0.80")));
+    assert_eq!(InputFormat::Prefixed.read("10.77.0.80/x"), Some(json!("10.77.0.80/x")));
 }
 
 #[test]
 fn a_repeated_name_is_not_dropped() {
-    for (manner, typed) in [(Manner::Headers, "A: 1\nA: 2"), (Manner::Pairs, "a = 1\n a=2")] {
+    for (manner, typed) in [(InputFormat::Headers, "A: 1\nA: 2"), (InputFormat::Pairs, "a = 1\n a=2")] {
         assert_eq!(manner.read(typed), Some(json!(typed)));
     }
 }
@@ -85,10 +85,10 @@ fn a_repeated_name_is_not_dropped() {
 #[test]
 fn control_characters_are_shown_and_kept() {
     let (stored, shown) = (json!("PING\r\n\t\0\\n 值"), r"PING\r\n\t\x00\\n 值");
-    assert_eq!(Manner::Escaped.write(Some(&stored)), shown);
-    assert_eq!(Manner::Escaped.read(shown), Some(stored));
+    assert_eq!(InputFormat::Escaped.write(Some(&stored)), shown);
+    assert_eq!(InputFormat::Escaped.read(shown), Some(stored));
     for literal in [r"a\", r"\d", r"\x", r"\xff", r"\x1值", r"\值"] {
-        assert_eq!(Manner::Escaped.read(literal), Some(json!(literal)));
+        assert_eq!(InputFormat::Escaped.read(literal), Some(json!(literal)));
     }
 }
 
@@ -97,9 +97,9 @@ fn a_regular_expression_has_escapes_only_if_it_contains_a_line_break() {
     let forms = crate::forms::tests::forms();
     let manner = |name: &str, value: &str| {
         let field = forms.fields("UdpProbe").iter().find(|it| it.name == name).unwrap();
-        Manner::Text.with_escapes(field, "/spec/udp", Some(&json!(value)))
+        InputFormat::Text.with_escapes(field, "/spec/udp", Some(&json!(value)))
     };
-    assert_eq!(manner("send", "PING"), Manner::Escaped);
-    assert_eq!(manner("expect", r"^\x00"), Manner::Text);
-    assert_eq!(manner("expect", "OK\n"), Manner::Escaped);
+    assert_eq!(manner("send", "PING"), InputFormat::Escaped);
+    assert_eq!(manner("expect", r"^\x00"), InputFormat::Text);
+    assert_eq!(manner("expect", "OK\n"), InputFormat::Escaped);
 }

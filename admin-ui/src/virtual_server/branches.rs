@@ -79,7 +79,7 @@ pub(crate) struct Rule {
 /// All destinations of the requests to `server`, in rule order. `policies` are the server's policies, in order.
 pub(crate) fn branches(server: &Value, policies: &[Value]) -> Vec<Branch> {
     let spec = &server["spec"];
-    let mut found = Found::default();
+    let mut found = BranchBuilder::default();
     if let Some(force) = spec.pointer("/http/force_https").filter(|force| force.is_object()) {
         let status = force["status"].as_u64().unwrap_or(308);
         found.add(End::Answer(status), "", false, || setting("http.force_https", ""));
@@ -129,9 +129,9 @@ pub(crate) fn branches(server: &Value, policies: &[Value]) -> Vec<Branch> {
 }
 
 #[derive(Default)]
-struct Found(Vec<Branch>);
+struct BranchBuilder(Vec<Branch>);
 
-impl Found {
+impl BranchBuilder {
     /// The last branch if it is the same, or else a new one.
     fn branch(&mut self, end: End, pool: &str, is_unreachable: bool) -> &mut Branch {
         if !self.ends_with(end, pool, is_unreachable) {

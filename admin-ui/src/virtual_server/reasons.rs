@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::forms::Both;
+use crate::forms::Bilingual;
 
 /// The texts for each reason code.
 #[derive(Debug, Default)]
@@ -12,9 +12,9 @@ pub(crate) struct Reasons(BTreeMap<String, Reason>);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reason {
     /// What happened.
-    pub(crate) text: Both,
+    pub(crate) text: Bilingual,
     /// What to do about it.
-    pub(crate) advice: Both,
+    pub(crate) advice: Bilingual,
 }
 
 impl Reasons {
@@ -24,7 +24,7 @@ impl Reasons {
         let reason = |line: &str| {
             let mut parts = line.split('|').map(str::trim);
             let code = parts.next()?.to_owned();
-            let mut both = || Some(Both::new(parts.next()?, parts.next()?));
+            let mut both = || Some(Bilingual::new(parts.next()?, parts.next()?));
             Some((code, Reason { text: both()?, advice: both()? }))
         };
         Self(lines.filter_map(reason).collect())
@@ -32,7 +32,7 @@ impl Reasons {
 
     /// Looks up a reason. An unknown code from a newer version is used as its own description.
     pub(crate) fn find(&self, code: &str) -> Reason {
-        let unknown = || Reason { text: Both::new(code, code), advice: Both::default() };
+        let unknown = || Reason { text: Bilingual::new(code, code), advice: Bilingual::default() };
         self.0.get(code).cloned().unwrap_or_else(unknown)
     }
 }

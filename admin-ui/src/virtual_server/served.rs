@@ -194,18 +194,18 @@ impl Served {
     pub(crate) fn facts(&self) -> Vec<(String, String)> {
         let known = FIELDS.iter().filter_map(|(field, english, chinese)| {
             let value = self.record.get(*field)?;
-            Some((either(english, chinese).to_owned(), told(field, value)))
+            Some((either(english, chinese).to_owned(), format_value(field, value)))
         });
         let is_other = |field: &str| {
             !IN_ROW.contains(&field) && FIELDS.iter().all(|(known, ..)| *known != field)
         };
         let others = self.record.iter().filter(|(field, _)| is_other(field));
-        known.chain(others.map(|(field, value)| (field.clone(), told(field, value)))).collect()
+        known.chain(others.map(|(field, value)| (field.clone(), format_value(field, value)))).collect()
     }
 }
 
 /// Formats an access log value for display.
-fn told(field: &str, value: &Value) -> String {
+fn format_value(field: &str, value: &Value) -> String {
     match (value, value.as_u64()) {
         (Value::String(text), _) => text.clone(),
         (_, Some(us)) if field.ends_with("_us") => format::duration(us),

@@ -5,16 +5,16 @@ use leptos_router::NavigateOptions;
 use leptos_router::hooks::use_navigate;
 use web_sys::js_sys::Date;
 
-use super::past::Past;
+use super::history::Past;
 use crate::format::f64_of;
 use crate::live::clock;
 use crate::measured::marks::{Tick, happenings, ticks};
 use crate::measured::panels::steps;
 use crate::measured::view::{Period, View};
-use crate::plot::{gaps, moments};
+use crate::plot::{gaps, time_ticks};
 
 /// Maximum number of labels on the time axis.
-const MOMENT_MAX_COUNT: i64 = 7;
+const TIME_TICK_MAX_COUNT: i64 = 7;
 
 /// The state that all charts on a page share.
 #[derive(Clone, Copy)]
@@ -122,7 +122,7 @@ fn axis(past: Past) -> Option<Axis> {
         let (since_ms, step_ms) = (measured.since_ms, measured.step_ms.max(1));
         let until_ms = since_ms + count as u64 * step_ms;
         let place = |at_ms: u64| f64_of(at_ms.saturating_sub(since_ms)) / f64_of(step_ms);
-        let times = moments(since_ms, until_ms, MOMENT_MAX_COUNT, &offset_ms).into_iter();
+        let times = time_ticks(since_ms, until_ms, TIME_TICK_MAX_COUNT, &offset_ms).into_iter();
         let times = times.map(|(at_ms, is_midnight)| {
             (place(at_ms) * 100.0 / count.max(1) as f64, short_time(at_ms, is_midnight))
         });

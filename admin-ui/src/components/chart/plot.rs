@@ -13,14 +13,14 @@ use crate::measured::panels::Panel;
 use crate::plot::{HEIGHT, grid, line};
 
 /// Minimum length of a drag that zooms, in steps. A shorter one counts as a click.
-const DRAWN_MIN_COUNT: usize = 2;
+const DRAG_MIN_COUNT: usize = 2;
 
 /// The `pointerType` of touch input.
 const TOUCH: &str = "touch";
 
 /// The SVG paths and labels of a chart.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Picture {
+struct ChartPaths {
     summary: String,
     grid: String,
     /// The value axis labels, each with its offset from the top in percent.
@@ -106,12 +106,12 @@ fn legend(frame: Frame, panel: Memo<Option<Panel>>) -> AnyView {
     })
 }
 
-fn picture(panel: &Panel) -> Picture {
+fn picture(panel: &Panel) -> ChartPaths {
     let scale = panel.scale();
     let step_count = panel.lines.first().map_or(0, |line| line.values.len());
     let lines = panel.lines.iter().rev();
     let area = panel.lines.first().filter(|_| panel.has_area);
-    Picture {
+    ChartPaths {
         summary: panel.summary(),
         grid: grid(&scale, step_count),
         ticks: scale.ticks.iter().map(|tick| (scale.y(*tick), panel.unit.tick(*tick))).collect(),
@@ -121,7 +121,7 @@ fn picture(panel: &Panel) -> Picture {
 }
 
 /// The SVG element and its pointer handlers.
-fn drawing(frame: Frame, picture: Memo<Picture>) -> AnyView {
+fn drawing(frame: Frame, picture: Memo<ChartPaths>) -> AnyView {
     let count = Memo::new(move |_| frame.axis.with(|axis| axis.count));
     let lines = move || {
         let path = |(class, d): (&'static str, String)| view! { <path class=class d=d /> };
@@ -206,7 +206,7 @@ fn pressed(frame: Frame, event: &PointerEvent) {
 fn released(frame: Frame) {
     let Some((a, b)) = frame.drawn.get_untracked() else { return };
     frame.drawn.set(None);
-    if a.abs_diff(b) >= DRAWN_MIN_COUNT {
+    if a.abs_diff(b) >= DRAG_MIN_COUNT {
         frame.zoom(a.min(b), a.max(b));
     } else {
         frame.pin(b);

@@ -108,7 +108,7 @@ impl FormState {
         self.outlook.set(Outlook::default());
         self.planned.set(None);
         self.revision.set(newest.get("revision").and_then(Value::as_u64));
-        self.begun.set(newest.clone());
+        self.initial.set(newest.clone());
         self.base.set(newest);
         self.document.set(document);
         self.merged.set(Some(Merged::Over { author, both, rule_changes, renamed }));

@@ -3,17 +3,17 @@
 use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
 
-use super::{Collected, Drafted};
+use super::{DraftSet, ResourceDraft};
 use crate::live::Live;
 
 /// The drafts; cheap to copy.
 #[derive(Clone, Copy)]
-pub(crate) struct Drafts(RwSignal<Collected>);
+pub(crate) struct Drafts(RwSignal<DraftSet>);
 
 impl Drafts {
     /// Starts with no drafts. While there are any, the browser asks for confirmation before closing the tab.
     pub(crate) fn new() -> Self {
-        let drafts = Self(RwSignal::new(Collected::default()));
+        let drafts = Self(RwSignal::new(DraftSet::default()));
         let closing = window_event_listener(leptos::ev::beforeunload, move |event| {
             if untrack(|| drafts.count()) > 0 {
                 event.prevent_default();
@@ -30,16 +30,16 @@ impl Drafts {
 
     /// The number of drafts.
     pub(crate) fn count(self) -> usize {
-        self.0.with(Collected::len)
+        self.0.with(DraftSet::len)
     }
 
     /// A copy of all drafts.
-    pub(crate) fn all(self) -> Collected {
+    pub(crate) fn all(self) -> DraftSet {
         self.0.get()
     }
 
     /// The draft of a resource, if it has one.
-    pub(crate) fn find(self, resource: &ResourceRef) -> Option<Drafted> {
+    pub(crate) fn find(self, resource: &ResourceRef) -> Option<ResourceDraft> {
         self.0.with_untracked(|all| all.find(resource).cloned())
     }
 
@@ -49,7 +49,7 @@ impl Drafts {
     }
 
     /// Stores a draft instead of saving the resource. `before` identifies its previous draft, which is removed.
-    pub(crate) fn put(self, resource: ResourceRef, before: Option<&ResourceRef>, drafted: Drafted) {
+    pub(crate) fn put(self, resource: ResourceRef, before: Option<&ResourceRef>, drafted: ResourceDraft) {
         self.0.try_update(|all| {
             if let Some(before) = before {
                 all.remove(before);
@@ -59,12 +59,12 @@ impl Drafts {
     }
 
     /// Removes the draft of a resource.
-    pub(crate) fn remove(self, resource: &ResourceRef) -> Option<Drafted> {
+    pub(crate) fn remove(self, resource: &ResourceRef) -> Option<ResourceDraft> {
         self.0.try_update(|all| all.remove(resource)).flatten()
     }
 
     /// Replaces all drafts.
-    pub(crate) fn replace(self, all: Collected) {
+    pub(crate) fn replace(self, all: DraftSet) {
         self.0.try_set(all);
     }
 

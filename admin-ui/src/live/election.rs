@@ -14,13 +14,13 @@ use web_sys::js_sys::{Function, Promise, Reflect};
 use super::Live;
 use super::stream::Stream;
 use crate::channel::Channel;
-use crate::note::Note;
+use crate::tab_message::TabMessage;
 
 /// The name of the lock, and of the channel that its holder broadcasts on.
 const NAME: &str = "ballast-live";
 
 /// This tab's part in the election.
-pub(super) struct Turn {
+pub(super) struct TabElection {
     state: Rc<State>,
     channel: Option<Channel>,
 }
@@ -32,38 +32,38 @@ struct State {
     /// Releases the lock.
     release: RefCell<Option<Function>>,
     /// Whether the lock has been requested and not released since.
-    is_asked_for: Cell<bool>,
+    is_requested: Cell<bool>,
     /// The callback for when this tab acquires the lock. The browser keeps it alive for as long as it may call it.
     granted: JsValue,
 }
 
-impl Turn {
+impl TabElection {
     /// Joins the election.
     pub(super) fn new(live: Live) -> Self {
         let state = Rc::new_cyclic(|this| State {
             live,
             stream: RefCell::default(),
             release: RefCell::default(),
-            is_asked_for: Cell::default(),
+            is_requested: Cell::default(),
             granted: granted(this.clone()),
         });
         let channel = Channel::open(NAME, move |text| live.hear(text));
         if let Some(channel) = &channel {
-            channel.say(&Note::Hello.text());
+            channel.say(&TabMessage::Hello.text());
         }
-        let turn = Self { state, channel };
-        turn.want(!document().hidden());
-        turn
+        let election = Self { state, channel };
+        election.want(!document().hidden());
+        election
     }
 
     /// Whether this tab is the leader.
-    pub(super) fn is_ours(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         self.state.stream.borrow().is_some()
     }
 
     /// Broadcasts a message to the other tabs, if this tab is the leader.
-    pub(super) fn tell(&self, note: Note<'_>) {
-        if let Some(channel) = self.channel.as_ref().filter(|_| self.is_ours()) {
+    pub(super) fn tell(&self, note: TabMessage<'_>) {
+        if let Some(channel) = self.channel.as_ref().filter(|_| self.is_leader()) {
             channel.say(&note.text());
         }
     }
@@ -72,13 +72,13 @@ impl Turn {
     pub(super) fn want(&self, is_wanted: bool) {
         if !is_wanted {
             self.state.end();
-        } else if !self.state.is_asked_for.replace(true) {
+        } else if !self.state.is_requested.replace(true) {
             self.state.ask();
         }
     }
 }
 
-impl Drop for Turn {
+impl Drop for TabElection {
     fn drop(&mut self) {
         self.state.end();
     }
@@ -105,9 +105,9 @@ impl State {
         if self.stream.take().is_none() {
             return;
         }
-        self.is_asked_for.set(false);
+        self.is_requested.set(false);
         if let Some(release) = self.release.take() {
-            give_back(&release);
+            release_lock(&release);
         }
     }
 }
@@ -118,17 +118,17 @@ fn granted(state: Weak<State>) -> JsValue {
         Promise::new(&mut |release, _| match state.upgrade() {
             // The tab may have been hidden while it waited for the lock.
             Some(state) if document().hidden() => {
-                state.is_asked_for.set(false);
-                give_back(&release);
+                state.is_requested.set(false);
+                release_lock(&release);
             }
             Some(state) => state.begin(Some(release)),
-            None => give_back(&release),
+            None => release_lock(&release),
         })
     };
     Closure::<dyn Fn(JsValue) -> Promise>::new(begin).into_js_value()
 }
 
-fn give_back(release: &Function) {
+fn release_lock(release: &Function) {
     // A promise's resolve function never throws.
     let _ = release.call0(&JsValue::UNDEFINED);
 }

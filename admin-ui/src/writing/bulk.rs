@@ -50,12 +50,12 @@ pub(crate) struct Preview {
     pub(crate) later: Vec<Line>,
     /// Messages about concurrent changes by other users.
     pub(crate) news: Vec<String>,
-    sent: Sent,
+    sent: PreparedRequest,
 }
 
 /// The request that applies a previewed change.
 #[derive(Clone, Debug, Default)]
-enum Sent {
+enum PreparedRequest {
     Backup(Arc<BackupFile>, RestoreOptions),
     Declaration(Arc<Value>),
     #[default]
@@ -82,7 +82,7 @@ impl Wanted {
 impl Preview {
     /// Whether it can be applied as a confirmed commit, which rolls back automatically unless it is confirmed.
     pub(crate) fn can_wait(&self) -> bool {
-        !matches!(self.sent, Sent::Backup(..))
+        !matches!(self.sent, PreparedRequest::Backup(..))
     }
 }
 
@@ -96,7 +96,7 @@ impl Writer {
             }
             Wanted::Backup { file, options } => backup(&client, file, options).await,
             Wanted::Declaration(declaration) => {
-                let sent = Sent::Declaration(Arc::clone(declaration));
+                let sent = PreparedRequest::Declaration(Arc::clone(declaration));
                 let plan = client.plan(&**declaration, &PlanOptions::default()).await;
                 plan.map(|plan| Preview { plan, sent, ..Preview::default() })
             }
@@ -132,7 +132,7 @@ impl Writer {
         };
         // A rollback with an empty resource list would roll back everything.
         if confirm_within_ms.is_none() && made.value.applied && !declared.is_empty() {
-            let undo = self.way_back(index, declared);
+            let undo = self.undo_change(index, declared);
             self.toasts.undoable(title, &made.not_applied, undo);
         } else {
             self.toasts.taken(title, &made.not_applied);
@@ -173,11 +173,11 @@ impl Writer {
     }
 
     /// The undo action for a change to these resources. It fails if they have been changed since.
-    pub(super) fn way_back(self, change: u64, resources: Vec<ResourceRef>) -> Undo {
+    pub(super) fn undo_change(self, change: u64, resources: Vec<ResourceRef>) -> Undo {
         Arc::new(move || {
             let resources = resources.clone();
             spawn_local(async move {
-                match self.take_back_all(change, resources).await {
+                match self.revert_all(change, resources).await {
                     Ok(not_applied) => {
                         let title = say!("Change {change} undone", "更改 {change} 已撤销");
                         self.toasts.taken(title, &not_applied);
@@ -200,7 +200,7 @@ impl Writer {
         })
     }
 
-    async fn take_back_all(
+    async fn revert_all(
         self,
         change: u64,
         resources: Vec<ResourceRef>,
@@ -273,7 +273,7 @@ async fn rollback(
     later: Vec<Line>,
 ) -> Result<Preview, ClientError> {
     let tried = client.roll_back(&wanted, None, &WriteOptions::new().dry_run()).await?;
-    let (plan, sent) = (tried.value.plan, Sent::Rollback(wanted));
+    let (plan, sent) = (tried.value.plan, PreparedRequest::Rollback(wanted));
     Ok(Preview { plan, later, news: Vec::new(), sent })
 }
 
@@ -285,7 +285,7 @@ async fn backup(
     let mut tried = options.clone();
     tried.write.dry_run = true;
     let plan = client.restore_file(file, &tried).await?.value.plan;
-    let sent = Sent::Backup(Arc::clone(file), options.clone());
+    let sent = PreparedRequest::Backup(Arc::clone(file), options.clone());
     Ok(Preview { plan, sent, ..Preview::default() })
 }
 
@@ -340,7 +340,7 @@ async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> 
                 plan,
                 later: Vec::new(),
                 news,
-                sent: Sent::Declaration(Arc::new(declaration)),
+                sent: PreparedRequest::Declaration(Arc::new(declaration)),
             })
         }
         Err(error) => {
@@ -365,24 +365,24 @@ async fn send(
     let note = Some(note.trim()).filter(|note| !note.is_empty());
     let index = preview.plan.index;
     match &preview.sent {
-        Sent::Backup(file, options) => {
+        PreparedRequest::Backup(file, options) => {
             let mut wanted = options.clone();
             wanted.write = WriteOptions::new().wait_applied();
             (wanted.if_index, wanted.note) = (Some(index), note.map(str::to_owned));
             client.restore_file(file, &wanted).await
         }
-        Sent::Declaration(declaration) => {
+        PreparedRequest::Declaration(declaration) => {
             let mut pairs = vec![("if_index", index.to_string())];
             pairs.extend(note.map(|note| ("note", note.to_owned())));
             pairs.extend(confirm_within_ms.map(|ms| ("confirm_within_ms", ms.to_string())));
             let request = Request::api(Method::POST, ["apply"]).json(&**declaration)?;
             client.send(&request.options(&options).queries(pairs)).await?.written()
         }
-        Sent::Nothing => {
+        PreparedRequest::Nothing => {
             let report = ApplyReport { applied: false, index, plan: preview.plan.clone() };
             Ok(Written { value: report, created: false, index, not_applied: Vec::new() })
         }
-        Sent::Rollback(wanted) => {
+        PreparedRequest::Rollback(wanted) => {
             let note = note.map(str::to_owned).or_else(|| wanted.note.clone());
             let wanted = RollbackRequest { note, ..wanted.clone() };
             match confirm_within_ms {

@@ -2,7 +2,7 @@
 
 /// A message between tabs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Note<'a> {
+pub(crate) enum TabMessage<'a> {
     /// The response to `GET /status`.
     Status {
         /// How far the server's clock is ahead of the browser's.
@@ -17,7 +17,7 @@ pub(crate) enum Note<'a> {
     Hello,
 }
 
-impl<'a> Note<'a> {
+impl<'a> TabMessage<'a> {
     /// Encodes the message.
     pub(crate) fn text(self) -> String {
         match self {

@@ -7,7 +7,7 @@ use ballast_model::{PlanOptions, Problem, ResourceRef};
 use serde_json::Value;
 
 use super::Writer;
-use super::whole::changed;
+use super::bulk::changed;
 use crate::i18n::say;
 use crate::kind;
 use crate::outlook::Outlook;
@@ -42,7 +42,7 @@ impl Writer {
         }
         self.live.refresh();
         let made = tried?;
-        let undo = self.way_back(made.value.index, changed(&made.value.plan));
+        let undo = self.undo_change(made.value.index, changed(&made.value.plan));
         self.toasts.undoable(title, &made.not_applied, undo);
         Ok(made.value.index)
     }
@@ -84,7 +84,7 @@ impl Writer {
         let made = self.session.client().apply_with(declaration, &pruning(Some(index))).await;
         self.live.refresh();
         let made = made.map_err(|error| explain_write(&error))?;
-        let undo = self.way_back(made.value.index, changed(&made.value.plan));
+        let undo = self.undo_change(made.value.index, changed(&made.value.plan));
         self.toasts.undoable(title, &made.not_applied, undo);
         Ok(())
     }

@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn authorities_are_left_alone_for_longer_each_time() {
+    fn retry_backoff_grows_with_each_failure() {
         let minutes = |count, left| pause(count, left).as_secs() / 60;
         assert_eq!([0, 1, 2, 3, 9].map(|count| minutes(count, None)), [1, 10, 100, 1_440, 1_440]);
         assert_eq!(minutes(9, Some(30 * DAY)), 1_440);

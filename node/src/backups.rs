@@ -213,7 +213,7 @@ mod tests {
     const DAY: Duration = Duration::from_secs(86_400);
 
     #[test]
-    fn the_oldest_of_each_kind_go_and_files_of_others_stay() {
+    fn retention_deletes_the_oldest_of_each_kind_and_ignores_other_files() {
         let place = tempfile::tempdir().unwrap();
         let directory = place.path().join("backups");
         assert!(list(&directory).unwrap().is_empty());
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn one_is_due_after_the_interval_and_after_an_upgrade() {
+    fn backup_is_due_after_the_interval_and_after_an_upgrade() {
         let now = now_ms();
         let of = |made_at_ms, version: &str, occasion| Kept {
             made_at_ms,

@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_can_not_be_read_keeps_no_others_from_being_deleted() {
+    fn unreadable_file_does_not_block_retention() {
         let place = tempfile::tempdir().unwrap();
         let timeline = Timeline::open(place.path(), ROOM_MIN_BYTES, &[]).unwrap();
         let hour = |hour: u64| place.path().join(format!("10s/{}.blocks", hour * 3_600));
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_are_taken_where_steps_end() {
+    fn samples_are_aligned_to_step_boundaries() {
         for (now_ms, left_ms) in [(0, 10_000), (2, 9_998), (5_000, 5_000), (5_001, 14_999)] {
             assert_eq!(until_next(20_000 + now_ms), Duration::from_millis(left_ms));
         }
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_never_come_back_keep_no_others_from_being_marked() {
+    fn members_that_never_recover_do_not_block_new_markers() {
         let mut down = BTreeSet::new();
         let mut members = 0..2 * DOWN_MAX_COUNT;
         assert!(members.all(|member| is_marked(member, Health::Down, &mut down)));

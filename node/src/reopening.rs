@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_is_tried_and_left_as_it_was() {
+    fn disk_probe_leaves_no_file_behind() {
         let directory = tempfile::tempdir().unwrap();
         write_probe(directory.path()).unwrap();
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_store_that_fails_again_and_again_is_tried_less_often() {
+    async fn reopening_backs_off_when_the_store_keeps_failing() {
         let mut reopened = None;
         let mut intervals = Vec::new();
         for _ in 0..9 {

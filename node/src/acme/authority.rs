@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_authority_says_when_it_may_be_asked_again() {
+    fn retry_after_is_parsed_and_capped() {
         let at_ms = |text: &'static str| {
             let headers = HeaderMap::from_iter([(RETRY_AFTER, HeaderValue::from_static(text))]);
             retry_at_ms(&headers, 1_000_000)
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_asked_in_plain_text() {
+    async fn plain_http_urls_are_rejected() {
         let ca_pem = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
         let authority = Authority::new(Some(ca_pem)).await.unwrap();
         let asked = authority.ask(Method::GET, "http://127.0.0.1:1/order", "").await;

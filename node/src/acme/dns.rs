@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_program_gets_the_record_as_arguments_and_its_complaint_is_told() {
+    async fn hook_gets_the_record_as_arguments_and_its_stderr_is_reported() {
         let place = tempfile::tempdir().unwrap();
         let (program, called) = (place.path().join("hook"), place.path().join("called"));
         let script = format!(

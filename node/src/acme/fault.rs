@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_in_the_words_of_the_authority() {
+    fn error_messages_include_the_detail_from_the_ca() {
         let problem = |text: &str| Error::Api(serde_json::from_str(text).unwrap());
         for (text, fault) in [
             (
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_that_refuses_is_not_silent() {
+    fn error_status_counts_as_a_response() {
         let error = |error| Error::Other(Box::new(error));
         assert!(is_silence(&error(HttpError::Broken)));
         assert!(!is_silence(&error(HttpError::Status(StatusCode::NOT_FOUND))));
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_given_up_only_where_the_authority_does_not_know_it() {
+    fn order_is_abandoned_only_if_the_ca_does_not_know_it() {
         let status = |status| Error::Other(Box::new(HttpError::Status(status)));
         let problem = |kind: &str| {
             let r#type = Some(format!("{KIND_PREFIX}{kind}"));

@@ -408,7 +408,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_that_would_be_renewed_at_once_is_not_taken() {
+    fn certificate_already_due_for_renewal_is_rejected() {
         let key = KeyPair::generate().unwrap();
         let check = |params: &CertificateParams| {
             let chain_pem = params.self_signed(&key).unwrap().pem();

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_request_is_made_again_with_the_key_that_the_cluster_knows() {
+    async fn csr_is_recreated_with_the_stored_key() {
         for key_type in [
             CertificateKeyType::EcdsaP256,
             CertificateKeyType::EcdsaP384,

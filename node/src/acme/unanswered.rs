@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_authority_is_not_asked_where_nobody_could_answer_it() {
+    fn challenges_that_cannot_succeed_are_detected_before_ordering() {
         let mut account = AcmeAccountSpec::at("https://ca.test/dir");
         let programs = AcmeConfig::default();
         let why = |config: &Config, account: &AcmeAccountSpec| {

@@ -230,7 +230,7 @@ async fn entries_that_were_removed_before_the_export_are_reported_to_status_and_
 }
 
 #[test]
-fn an_entry_is_delivered_only_once_the_connection_has_outlasted_it() {
+fn entry_counts_as_delivered_only_if_the_connection_stays_up() {
     let (mut progress, start) = (Progress::new(3), Instant::now());
     progress.sent(5, start);
     progress.sent(8, start + UNSURE / 2);
@@ -243,7 +243,7 @@ fn an_entry_is_delivered_only_once_the_connection_has_outlasted_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_receiver_missed_comes_when_it_is_back() {
+async fn missed_entries_are_sent_after_reconnecting() {
     let directory = TempDir::new().unwrap();
     let store = store(&directory).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -264,7 +264,7 @@ async fn what_a_receiver_missed_comes_when_it_is_back() {
 }
 
 #[test]
-fn a_message_fits_whatever_a_change_has_touched() {
+fn long_resource_list_is_truncated_to_fit_the_message() {
     let resource = |number: usize| ballast_model::history::AuditedResource {
         resource: ballast_model::ResourceRef {
             kind: ballast_model::Kind::Pool,

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_machine_that_stood_still_has_not_watched_its_workers() {
+fn watched_time_restarts_after_the_machine_was_paused() {
     let start = Instant::now();
     let at = |ms| start + Duration::from_millis(ms);
     let mut watch = Watch::new(start);

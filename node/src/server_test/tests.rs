@@ -31,7 +31,7 @@ fn test(address: SocketAddr, is_secure: bool) -> ServerTest {
 }
 
 #[tokio::test]
-async fn an_answer_is_told_with_the_beginning_of_its_body() {
+async fn response_is_reported_with_a_truncated_body() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let body = "a".repeat(BODY_MAX_BYTES + 1);
@@ -53,7 +53,7 @@ async fn an_answer_is_told_with_the_beginning_of_its_body() {
 }
 
 #[tokio::test]
-async fn why_nothing_came_back_is_told() {
+async fn connect_and_read_errors_are_reported() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (report, _) = tokio::join!(run(test(address, false)), async {
@@ -67,7 +67,7 @@ async fn why_nothing_came_back_is_told() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_nobody_trusts_keeps_no_test_from_its_answer() {
+async fn untrusted_certificate_does_not_prevent_the_response() {
     let CertifiedKey { cert, signing_key } = self_signed();
     let key = PrivateKeyDer::try_from(signing_key.serialize_der()).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
@@ -91,7 +91,7 @@ async fn a_certificate_that_nobody_trusts_keeps_no_test_from_its_answer() {
 }
 
 #[test]
-fn browsers_would_warn_of_some_certificates() {
+fn name_mismatch_and_unknown_ca_are_detected() {
     let shown = self_signed().cert;
     let mut params = CertificateParams::new([HOST.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, "another authority");

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_wait_for_nodes_that_may_have_flows_to_tell() {
+    fn addresses_wait_for_nodes_that_may_have_flows_to_sync() {
         let is_awaited = |peer: PeerCounts| awaited(&[peer], |_| false).is_some();
         assert!(is_awaited(peer(false, false, false)), "nobody has asked it yet");
         assert!(is_awaited(peer(true, true, true)));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cookie_key_is_all_of_the_first_16_bytes() {
+    fn cookie_key_uses_the_first_16_bytes() {
         let derived: [u8; 32] = std::array::from_fn(|at| at as u8);
         assert_eq!(cookie_key(&derived), [0x0001_0203_0405_0607, 0x0809_0a0b_0c0d_0e0f]);
     }

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_has_the_name_that_stands_at_its_field() {
+    fn field_names_match_field_indexes() {
         let names = field_names();
         let name = |field: Field| names[usize::from(field)].as_str();
         assert_eq!(name(CONNECTIONS), names::CONNECTIONS);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_goes_by_its_name() {
+    fn counters_map_to_the_expected_field_names() {
         let counters = VirtualServerCounters::new("shop", 2);
         counters.shard(0).request(200, 1_000);
         counters.shard(1).request(503, 70_000_000);

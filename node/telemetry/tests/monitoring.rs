@@ -20,7 +20,7 @@ fn promtool(what: &str, file: &Path) {
 }
 
 #[test]
-fn each_alert_fires_for_what_it_is_for_and_for_nothing_else() {
+fn each_alert_fires_only_for_its_own_condition() {
     let rules = repository("packaging/monitoring/alerts.yaml");
     promtool("check", &rules);
     let cases = repository("node/telemetry/tests/monitoring/alerts.yaml");
@@ -36,7 +36,7 @@ fn each_alert_fires_for_what_it_is_for_and_for_nothing_else() {
 }
 
 #[test]
-fn the_dashboard_is_bound_to_no_data_source_and_its_queries_are_understood() {
+fn dashboard_has_no_fixed_data_source_and_its_queries_parse() {
     let text = fs::read_to_string(repository("packaging/monitoring/dashboard.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&text).unwrap();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();

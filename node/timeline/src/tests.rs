@@ -106,7 +106,7 @@ fn days_read_the_same_before_and_after_they_are_merged() {
 }
 
 #[test]
-fn a_merge_that_is_killed_counts_nothing_twice() {
+fn interrupted_merge_counts_nothing_twice() {
     let mut node = Node::new();
     (0..STEPS_PER_HOUR + 20).for_each(|requests| node.serve(requests));
     let (short, long) = (node.read(START_S, 10), node.read(START_S, 300));
@@ -127,7 +127,7 @@ fn a_merge_that_is_killed_counts_nothing_twice() {
 }
 
 #[test]
-fn what_two_processes_of_a_node_serve_adds_up() {
+fn samples_of_two_processes_are_summed() {
     let node = Node::new();
     let old = open(&node.place);
     old.depart();
@@ -142,7 +142,7 @@ fn what_two_processes_of_a_node_serve_adds_up() {
 }
 
 #[test]
-fn a_damaged_file_costs_what_it_has_damaged_and_says_so() {
+fn corruption_loses_only_the_affected_data_and_is_reported() {
     let mut node = Node::new();
     (0..STEPS_PER_HOUR + 20).for_each(|_| node.serve(1));
     let path = node.timeline.hours.path(START_S);
@@ -165,7 +165,7 @@ fn a_damaged_file_costs_what_it_has_damaged_and_says_so() {
 }
 
 #[test]
-fn the_health_of_pools_is_told_with_a_virtual_server() {
+fn virtual_server_query_includes_pool_health() {
     let place = TempDir::new().unwrap();
     let names = [names::MEMBERS, names::REQUESTS].map(str::to_owned);
     let timeline = Timeline::open(place.path(), ROOM_MIN_BYTES, &names).unwrap();

@@ -16,7 +16,7 @@ fn shares(parts: &[u8]) -> Shares {
 }
 
 #[test]
-fn sizes_follow_the_members_or_the_declaration() {
+fn table_size_depends_on_member_count_or_configuration() {
     let size = |count: usize| LookupTable::of(&pool(&vec![1; count]), None).unwrap().slot_count();
     assert_eq!((size(1), size(10), size(11), size(4_096)), (1_021, 1_021, 2_039, 524_287));
     let spec = PoolSpec {
@@ -39,7 +39,7 @@ fn an_unchanged_pool_keeps_its_table() {
 }
 
 #[test]
-fn only_the_slots_of_who_is_out_move_and_they_spread() {
+fn only_an_unavailable_members_slots_move_and_they_are_spread_out() {
     let table = LookupTable::of(&pool(&[1; 5]), None).unwrap();
     let all = table.slots(&shares(&[16; 5]));
     let some = table.slots(&shares(&[16, 16, 0, 16, 16]));
@@ -65,7 +65,7 @@ fn a_growing_share_only_adds_slots() {
 }
 
 #[test]
-fn one_that_is_left_of_many_gets_everything() {
+fn last_available_member_gets_all_slots() {
     let table = LookupTable::of(&pool(&[1; 500]), None).unwrap();
     let mut parts = vec![0; 500];
     assert!(table.slots(&shares(&parts)).is_empty());

@@ -8,7 +8,7 @@ use crate::site::{Site, member, within};
 
 /// Passive FTP and media servers send their clients a port number, so the virtual server must preserve the port.
 #[tokio::test]
-async fn each_port_of_a_range_leads_to_the_same_port_of_the_member() {
+async fn port_range_forwards_to_the_same_port_on_the_member() {
     let mut site = Site::new();
     // The member's configured port is ignored in favor of the port that the client connected to.
     site.put_pool(|pool| pool.members = vec![member("127.0.56.1:9".parse().unwrap())]).await;

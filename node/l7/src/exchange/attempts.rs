@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_policy_what_happened_decides_how_many_are_tried() {
+    fn default_attempt_count_depends_on_the_kind_of_failure() {
         assert_eq!(attempt_count(AttemptFailure::Unreached), 3);
         assert_eq!(attempt_count(AttemptFailure::Unprocessed), 3);
         assert_eq!(attempt_count(AttemptFailure::Died), 2);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_connection_that_was_closed_counts_for_nobody() {
+    fn stale_connection_does_not_count_against_the_member() {
         let mut attempts = Attempts::default();
         assert!(attempts.allows_kept());
         attempts.note("a", AttemptFailure::Stale, FailureReason::UpstreamClosedEarly.into());
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn all_are_tried_anew_by_a_policy_or_where_one_was_only_not_ready() {
+    fn new_round_requires_a_retry_policy_or_an_unprocessed_request() {
         let mut attempts = Attempts::default();
         let failure = FailureReason::UpstreamClosedEarly.into();
         attempts.note("a", AttemptFailure::Unreached, failure);

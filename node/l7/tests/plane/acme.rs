@@ -34,7 +34,7 @@ fn ordered(token: &str) -> Issuances {
 }
 
 #[tokio::test]
-async fn authorities_are_answered_before_any_rule_and_everybody_else_as_always() {
+async fn acme_challenges_bypass_rules_and_other_requests_do_not() {
     let origin = Origin::echo().await;
     let mut site = Site::start_with(&[origin.address], |server, _| {
         server.http.force_https = Some(ForceHttps { status: 308, port: 443 });

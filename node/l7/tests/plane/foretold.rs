@@ -285,7 +285,7 @@ fn compare(told: &ExplainReport, record: &Value) -> TestCaseResult {
 }
 
 #[test]
-fn a_request_gets_what_was_foretold() {
+fn explain_predicts_the_outcome_of_real_requests() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let world = RefCell::new(runtime.block_on(World::start()));
     let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };

@@ -17,7 +17,7 @@ const WINDOW: &str = r#"{"suggestedWindow": {"start": "1970-01-01T04:00:00Z", "e
     "explanationURL": "https://ca.test/why"}"#;
 
 #[test]
-fn a_moment_is_chosen_once_for_each_window() {
+fn renewal_time_is_chosen_once_per_window() {
     let told: RenewalInfo = serde_json::from_str(WINDOW).unwrap();
     let chosen = renewal(&told, None, 0).unwrap();
     assert!((4 * HOUR_MS..=5 * HOUR_MS).contains(&chosen.at_ms), "{chosen:?}");
@@ -71,7 +71,7 @@ async fn authority(answer: fn(&str) -> String) -> (String, String, CertificateDe
 }
 
 #[tokio::test]
-async fn an_authority_is_asked_for_the_window_of_a_certificate() {
+async fn renewal_window_is_fetched_from_the_ca() {
     let (address, ca_pem, certificate) = authority(|path| match path {
         "/dir" => r#"{"newNonce": "https://HOST/nonce", "newAccount": "https://HOST/account",
             "newOrder": "https://HOST/order", "renewalInfo": "https://HOST/window"}"#

@@ -53,7 +53,7 @@ fn requests() -> impl Strategy<Value = Vec<[u64; STEP_COUNT]>> {
 
 proptest! {
     #[test]
-    fn what_was_written_is_read(requests in requests()) {
+    fn blocks_round_trip(requests in requests()) {
         let blocks = requests.iter().enumerate().flat_map(|(place, it)| block(place, it));
         let (steps, lost_bytes) = read(&blocks.collect::<Vec<_>>());
         let expected: Vec<_> = requests.concat().into_iter().map(|count| (10, count)).collect();
@@ -61,7 +61,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_byte_costs_its_own_block_at_most_and_makes_nothing_up(
+    fn corrupt_byte_loses_at_most_its_block_and_yields_no_wrong_values(
         requests in requests(),
         at in any::<Index>(),
         flipped in 1..=u8::MAX,
@@ -83,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn a_block_that_was_cut_off_costs_itself_alone(requests in requests(), at in any::<Index>()) {
+    fn truncated_block_does_not_affect_other_blocks(requests in requests(), at in any::<Index>()) {
         let blocks: Vec<_> =
             requests.iter().enumerate().map(|(place, it)| block(place, it)).collect();
         let (whole, _) = read(&blocks.concat());
@@ -97,7 +97,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_are_read_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let (steps, lost_bytes) = read(&bytes);
         prop_assert_eq!(lost_bytes, bytes.len() as u64);
         prop_assert!(steps.iter().all(|step| *step == (0, 0)));
@@ -105,7 +105,7 @@ proptest! {
 }
 
 #[test]
-fn every_series_is_found_and_gone_through_in_order() {
+fn every_series_can_be_looked_up_and_iterated_in_order() {
     let grid = Grid { start_s: 0, step_s: 10, count: 1 };
     let columns = |number: u64| {
         let values = [(Arc::clone(&KNOWN), vec![10]), (Arc::from("requests"), vec![number])];
@@ -137,7 +137,7 @@ fn tidied(mut columns: Columns) -> Columns {
 }
 
 #[test]
-fn a_series_to_which_nothing_happens_takes_its_entry_alone() {
+fn idle_series_uses_only_its_index_entry() {
     let grid = Grid { start_s: 0, step_s: 10, count: 360 };
     let known = Columns { grid, values: [(Arc::clone(&KNOWN), vec![10; 360])].into() };
     let written = |series_count: u64| {

@@ -9,7 +9,7 @@ fn values() -> impl Strategy<Value = Vec<u64>> {
 
 proptest! {
     #[test]
-    fn a_column_comes_back_as_it_was_written(values in values(), after in any::<u8>()) {
+    fn column_round_trips(values in values(), after in any::<u8>()) {
         let mut bytes = Vec::new();
         put_column(&values, &mut bytes);
         bytes.push(after);
@@ -19,7 +19,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_give_as_many_values_as_are_wanted_or_none(
+    fn arbitrary_bytes_decode_to_the_requested_count_or_fail(
         bytes in prop::collection::vec(any::<u8>(), 0..200),
         count in 0..500_usize,
     ) {
@@ -30,7 +30,7 @@ proptest! {
 }
 
 #[test]
-fn what_changes_little_takes_little() {
+fn slowly_changing_values_encode_compactly() {
     let bytes = |values: &[u64]| {
         let mut bytes = Vec::new();
         put_column(values, &mut bytes);

@@ -5,7 +5,7 @@ fn columns(grid: Grid, requests: &[u64]) -> Columns {
 }
 
 #[test]
-fn steps_cover_what_is_asked_and_begin_at_multiples_of_their_length() {
+fn grid_covers_the_range_and_is_aligned_to_the_step() {
     let grid = Grid::covering(125, 361, 60);
     assert_eq!(grid, Grid { start_s: 120, step_s: 60, count: 5 });
     assert_eq!(grid.end_s(), 420);
@@ -20,7 +20,7 @@ fn steps_cover_what_is_asked_and_begin_at_multiples_of_their_length() {
 }
 
 #[test]
-fn values_add_up_in_longer_steps_and_what_lies_outside_stays_out() {
+fn downsampling_sums_values_and_ignores_those_outside_the_grid() {
     let mut sum = Columns::new(Grid { start_s: 60, step_s: 60, count: 2 });
     sum.add(&columns(Grid { start_s: 40, step_s: 10, count: 12 }, &[1; 12]));
     sum.add(&columns(Grid { start_s: 120, step_s: 60, count: 2 }, &[5, u64::MAX]));

@@ -11,7 +11,7 @@ fn files(max_bytes: u64) -> (TempDir, Files) {
 }
 
 #[test]
-fn the_oldest_go_where_there_are_too_many_or_they_take_too_much() {
+fn oldest_files_are_deleted_beyond_the_count_or_size_limit() {
     let (_place, files) = files(1_000);
     (0..9).for_each(|hour| files.append(hour * 3_600, &[0; 100]).unwrap());
     fs::write(files.unfinished_path(3_600), "x").unwrap();
@@ -24,7 +24,7 @@ fn the_oldest_go_where_there_are_too_many_or_they_take_too_much() {
 }
 
 #[test]
-fn one_file_can_not_take_more_than_all_may() {
+fn single_file_cannot_exceed_the_total_size_limit() {
     let (_place, files) = files(1_000);
     files.append(0, &[0; 900]).unwrap();
     assert!(files.append(0, &[0; 101]).is_err());
@@ -35,7 +35,7 @@ fn one_file_can_not_take_more_than_all_may() {
 
 /// A machine without a clock battery boots in 1970.
 #[test]
-fn a_wrong_clock_deletes_nothing_but_its_own() {
+fn clock_in_the_past_does_not_delete_valid_files() {
     let (_place, files) = files(1_000);
     (100..105).for_each(|hour| files.append(hour * 3_600, &[0; 10]).unwrap());
     files.append(0, &[0; 10]).unwrap();
@@ -46,7 +46,7 @@ fn a_wrong_clock_deletes_nothing_but_its_own() {
 }
 
 #[test]
-fn what_a_clock_wrote_that_was_ahead_does_not_displace_what_comes_after_it_is_set_back() {
+fn files_from_the_future_do_not_evict_current_files() {
     let (_place, files) = files(1_000);
     (900..909).for_each(|hour| files.append(hour * 3_600, &[0; 100]).unwrap());
     (100..103).for_each(|hour| files.append(hour * 3_600, &[0; 100]).unwrap());
@@ -59,7 +59,7 @@ fn what_a_clock_wrote_that_was_ahead_does_not_displace_what_comes_after_it_is_se
 }
 
 #[test]
-fn files_are_found_by_the_steps_that_they_have() {
+fn files_are_selected_by_time_range() {
     let (_place, files) = files(1_000);
     (0..4).for_each(|hour| files.append(hour * 3_600, &[0; 10]).unwrap());
     fs::write(files.folder.join("notes.txt"), "x").unwrap();

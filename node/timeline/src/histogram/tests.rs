@@ -16,7 +16,7 @@ fn columns(counts: &[(Option<u64>, u64)], sum_us: u64) -> Columns {
 }
 
 #[test]
-fn quantiles_lie_in_the_bucket_that_has_them() {
+fn quantiles_are_interpolated_within_their_bucket() {
     let columns = columns(&[(Some(1_024), 90), (Some(131_072), 9), (None, 1)], 2_000_000);
     let latency = Histogram::of(&columns, LATENCY);
     assert_eq!(latency.count(0), 100);
@@ -30,7 +30,7 @@ fn quantiles_lie_in_the_bucket_that_has_them() {
 }
 
 #[test]
-fn without_requests_there_are_no_times() {
+fn empty_histogram_has_no_mean_or_quantiles() {
     let columns = columns(&[(Some(64), 0)], 0);
     let latency = Histogram::of(&columns, LATENCY);
     assert_eq!((latency.mean_us(0), latency.quantile_us(0, 0.5)), (None, None));

@@ -21,7 +21,7 @@ fn mark(at_s: u64, reason: &str) -> Mark {
 }
 
 #[test]
-fn marks_are_read_by_their_time() {
+fn marks_are_selected_by_time_range() {
     let (_place, marks) = marks();
     let all = [mark(10, "one\ntwo"), mark(DAY_S, "ü"), mark(DAY_S + 10, "")];
     marks.append(&all[..2]).unwrap();
@@ -31,7 +31,7 @@ fn marks_are_read_by_their_time() {
 }
 
 #[test]
-fn a_damaged_line_costs_itself_alone() {
+fn corrupt_line_does_not_affect_other_lines() {
     let (_place, marks) = marks();
     let all = [mark(10, "one"), mark(20, "two"), mark(30, "three")];
     marks.append(&all[..2]).unwrap();
@@ -44,7 +44,7 @@ fn a_damaged_line_costs_itself_alone() {
 }
 
 #[test]
-fn a_day_and_their_number_are_bounded() {
+fn file_size_and_number_of_days_are_bounded() {
     let (_place, marks) = marks();
     let long = mark(10, &"x".repeat(100 * 1024));
     (0..9).for_each(|_| marks.append(std::slice::from_ref(&long)).unwrap());

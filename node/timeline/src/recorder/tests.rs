@@ -39,7 +39,7 @@ fn column(recorder: &Recorder, series: Series, name: &str) -> [u64; 4] {
 }
 
 #[test]
-fn counters_that_begin_anew_count_from_zero() {
+fn reset_counters_count_from_zero() {
     let mut recorder = recorder();
     for (at_s, requests) in [(10, 100), (20, 150), (30, 40), (40, 40)] {
         record(&mut recorder, at_s * 1_000, 10_000, 3, requests);
@@ -61,7 +61,7 @@ fn a_sample_belongs_to_the_step_that_it_covers() {
 }
 
 #[test]
-fn a_clock_that_is_set_back_leaves_rates_as_they_are() {
+fn setting_the_clock_back_does_not_change_rates() {
     let mut recorder = recorder();
     for (at_s, requests) in [(10, 100), (20, 200), (10, 300)] {
         record(&mut recorder, at_s * 1_000, 10_000, 0, requests);
@@ -71,7 +71,7 @@ fn a_clock_that_is_set_back_leaves_rates_as_they_are() {
 }
 
 #[test]
-fn a_whole_is_the_sum_of_its_parts_though_some_go() {
+fn parent_series_sums_its_children_even_if_some_are_removed() {
     let (all, pool, mut recorder) = (Series::all(), Series(9), recorder());
     let (of_all, levels_of_pool) = (Some((all, Field::MAX)), Some((pool, REQUESTS)));
     let (first, second, third) = ((10_000, 10_000), (20_000, 10_000), (30_000, 10_000));
@@ -90,7 +90,7 @@ fn a_whole_is_the_sum_of_its_parts_though_some_go() {
 }
 
 #[test]
-fn blocks_belong_to_one_hour_each_and_a_disk_that_takes_none_costs_the_oldest_samples() {
+fn blocks_are_split_by_hour_and_a_full_buffer_drops_the_oldest_samples() {
     let mut recorder = recorder();
     for step in 1..=100_u64 {
         record(&mut recorder, (3_000 + step * 10) * 1_000, 10_000, 0, step);

@@ -37,7 +37,7 @@ pub(crate) fn state(challenge: ChallengeType, name: &str, key_authorization: &st
 }
 
 #[test]
-fn a_token_is_answered_while_its_order_stands() {
+fn token_is_served_while_its_order_is_open() {
     let mut store = ChallengeStore::default();
     assert!(!store.take_up(&State::default()));
     assert!(store.take_up(&state(ChallengeType::Http01, "a.test", "token.thumb")));
@@ -57,7 +57,7 @@ fn a_token_is_answered_while_its_order_stands() {
 }
 
 #[test]
-fn names_are_asked_for_as_the_rfcs_write_them() {
+fn server_names_are_lowercase_and_addresses_use_reverse_dns() {
     for (name, asked) in [
         ("A.test", "a.test"),
         ("192.0.2.1", "1.2.0.192.in-addr.arpa"),
@@ -136,7 +136,7 @@ async fn asked(challenges: &Challenges, name: &str, protocols: &[&str]) -> (Vec<
 }
 
 #[tokio::test]
-async fn an_authority_gets_its_proof_by_tls_and_everybody_else_the_certificate() {
+async fn only_acme_tls_clients_get_the_challenge_certificate() {
     let mut store = ChallengeStore::default();
     store.take_up(&state(ChallengeType::TlsAlpn01, "a.test", "token.thumb"));
     let challenges = store.of(Protocol::Https).unwrap();

@@ -7,7 +7,7 @@ fn beats(heartbeats: &Heartbeats, worker: usize, late_ms: &[u64]) {
 }
 
 #[test]
-fn a_worker_that_was_kept_for_seconds_once_has_no_backlog() {
+fn single_long_delay_is_not_a_backlog() {
     let heartbeats = Heartbeats::new(2);
     beats(&heartbeats, 1, &[0, 0, 60_000]);
     assert_eq!(heartbeats.backlog_ms(), 0);
@@ -17,7 +17,7 @@ fn a_worker_that_was_kept_for_seconds_once_has_no_backlog() {
 }
 
 #[test]
-fn one_that_is_late_again_and_again_has() {
+fn repeatedly_late_worker_has_a_backlog() {
     let heartbeats = Heartbeats::new(2);
     beats(&heartbeats, 0, &[0, 0, 0]);
     beats(&heartbeats, 1, &[700, 600, 900]);
@@ -27,7 +27,7 @@ fn one_that_is_late_again_and_again_has() {
 }
 
 #[test]
-fn one_that_waits_for_its_turn_again_and_again_has_none_while_it_gets_done() {
+fn late_worker_has_no_backlog_while_it_still_sleeps() {
     let heartbeats = Heartbeats::new(1);
     for _ in 0..10 {
         heartbeats.beat(0, Duration::from_secs(1), true);

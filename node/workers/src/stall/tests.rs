@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn what_the_kernel_says_is_understood() {
+fn proc_stat_and_schedstat_are_parsed() {
     let state = |stat: &str| ThreadState::parse(stat, "1500000 203927 12\n");
     let used = Duration::from_micros(1_500);
     for (letter, is_ready) in [("R", true), ("D", true), ("S", false), ("t", false)] {
@@ -13,7 +13,7 @@ fn what_the_kernel_says_is_understood() {
 }
 
 #[test]
-fn it_is_asked_for_threads_of_this_process() {
+fn state_is_read_for_threads_of_this_process() {
     let own = rustix::thread::gettid().as_raw_nonzero().get();
     let state = ThreadState::of(own).expect("the kernel tells of its threads");
     assert!(state.is_ready, "it runs");
@@ -21,7 +21,7 @@ fn it_is_asked_for_threads_of_this_process() {
 }
 
 #[test]
-fn a_thread_that_waits_has_slept() {
+fn blocking_increases_the_sleep_count() {
     let before = sleep_count();
     let (_sender, nothing) = std::sync::mpsc::sync_channel::<()>(1);
     assert!(nothing.recv_timeout(Duration::from_millis(1)).is_err());

@@ -25,7 +25,7 @@ async fn send_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
 }
 
 #[tokio::test]
-async fn more_than_the_sockets_hold_arrives_whole_and_then_the_end() {
+async fn transfer_larger_than_the_socket_buffers_arrives_intact() {
     let (near, mut far) = pair().await;
     let sent: Vec<u8> = (0..251).collect::<Vec<u8>>().repeat(100_000);
     let sending = async {
@@ -46,7 +46,7 @@ async fn more_than_the_sockets_hold_arrives_whole_and_then_the_end() {
 }
 
 #[tokio::test]
-async fn an_end_that_came_with_the_last_bytes_is_seen_after_a_short_read() {
+async fn eof_is_detected_after_a_short_read() {
     let (near, mut far) = pair().await;
     send_all(&near, b"last").await.unwrap();
     drop(near);
@@ -55,7 +55,7 @@ async fn an_end_that_came_with_the_last_bytes_is_seen_after_a_short_read() {
 }
 
 #[tokio::test]
-async fn a_reset_is_an_error_both_ways() {
+async fn reset_fails_both_reads_and_writes() {
     let (near, mut far) = pair().await;
     near.set_zero_linger().unwrap();
     drop(near);

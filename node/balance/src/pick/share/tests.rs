@@ -27,7 +27,7 @@ fn parts(pool: &Pool) -> Box<[u8]> {
 }
 
 #[test]
-fn who_is_down_disabled_or_out_takes_nobody() {
+fn down_disabled_and_excluded_members_get_no_share() {
     let pool = pool_of(spec(&[0, 0, 0, 0]));
     assert_eq!(*parts(&pool), [16, 16, 16, 16]);
     let changes = pool.member_changes();
@@ -41,7 +41,7 @@ fn who_is_down_disabled_or_out_takes_nobody() {
 }
 
 #[test]
-fn backups_serve_once_too_few_of_the_others_can() {
+fn backups_serve_when_too_few_primary_members_are_available() {
     let mut spec = spec(&[2, 2, 1]);
     spec.priority_min_members = Some(1);
     let pool = pool_of(spec);
@@ -53,7 +53,7 @@ fn backups_serve_once_too_few_of_the_others_can() {
 }
 
 #[test]
-fn a_share_grows_while_the_pool_starts_slowly() {
+fn share_grows_during_slow_start() {
     let mut spec = spec(&[0, 0]);
     spec.slow_start_s = 16;
     let pool = pool_of(spec);

@@ -38,13 +38,13 @@ fn a_streamed_body_has_no_framing_field() {
 }
 
 #[test]
-fn an_asterisk_is_a_target() {
+fn asterisk_form_target_is_encoded() {
     let request = encode(&head(Method::OPTIONS, "*", &[("Host", "a")]), BodyLength::None).unwrap();
     assert_eq!(request.uri().path(), "*");
 }
 
 #[test]
-fn what_http2_cannot_express_is_an_error() {
+fn invalid_target_or_host_is_rejected() {
     let fault = |target, fields: &[_]| {
         encode(&head(Method::GET, target, fields), BodyLength::None).unwrap_err().0
     };
@@ -69,7 +69,7 @@ fn decode(
 }
 
 #[test]
-fn the_framing_of_a_response_is_never_among_its_fields() {
+fn framing_headers_are_removed_from_responses() {
     let decode = |fields: &[_], has_ended| {
         let (text, head) = decode(200, fields, Requested::default(), has_ended).unwrap();
         (text, head.body)
@@ -82,7 +82,7 @@ fn the_framing_of_a_response_is_never_among_its_fields() {
 }
 
 #[test]
-fn responses_without_a_body_have_none() {
+fn head_204_and_304_responses_have_no_body() {
     let decode = |status, fields: &[_], is_head| {
         decode(status, fields, Requested { is_head, accept: None }, true).unwrap().1
     };
@@ -95,7 +95,7 @@ fn responses_without_a_body_have_none() {
 }
 
 #[test]
-fn a_websocket_is_a_connect_with_that_protocol_and_without_its_key() {
+fn websocket_becomes_an_extended_connect_without_its_key() {
     let fields = [
         ("Host", "a"),
         ("Sec-WebSocket-Version", "13"),

@@ -22,15 +22,15 @@ use serde::{Deserialize, Serialize};
 
 pub use self::digest::Digest;
 pub use self::record::{Changed, Record};
-pub use self::returning::NotKept;
-use self::scribe::Scribe;
+pub use self::rollback::NotKept;
+use self::record_writer::RecordWriter;
 use crate::store::Change;
 
 mod digest;
 pub(crate) mod keeper;
 mod record;
-mod returning;
-pub(crate) mod scribe;
+pub(crate) mod record_writer;
+mod rollback;
 
 /// The action name that [`CommandBody::named`] gives to refused requests.
 const REFUSED: &str = "refused";
@@ -242,7 +242,7 @@ impl History {
     }
 
     /// Adds the next applied entry to the history.
-    pub(crate) fn follow(this: &mut Arc<Self>, event: &Event, scribe: &mut Scribe) {
+    pub(crate) fn follow(this: &mut Arc<Self>, event: &Event, record_writer: &mut RecordWriter) {
         let Event { change, note, named, refused, is_declared, is_kept, before, after, .. } = event;
         if !is_kept {
             // Discard the history: an older node's changes would be missing, and no rollback could cross that gap.
@@ -268,7 +268,7 @@ impl History {
             ..Record::default()
         };
         if *action == ACCESSED {
-            history.accesses.push(record.with_changes(&[], None, scribe));
+            history.accesses.push(record.with_changes(&[], None, record_writer));
             let mut count: usize = history.accesses().map(|it| it.accessed.len().max(1)).sum();
             while count > ACCESSES_KEPT_MAX_COUNT
                 && let Some(oldest) = history.accesses.pop()
@@ -278,7 +278,7 @@ impl History {
             return;
         }
         if *action == REFUSED {
-            history.refusals.push(record.with_changes(&[], None, scribe));
+            history.refusals.push(record.with_changes(&[], None, record_writer));
             while history.refusals.records.len() > REFUSALS_KEPT_MAX_COUNT {
                 history.refusals.pop();
             }
@@ -286,7 +286,7 @@ impl History {
         }
         if event.is_by_controller {
             let chain = &mut history.controllers;
-            chain.push(record.with_hashes(&change.changed, (before, after), scribe));
+            chain.push(record.with_hashes(&change.changed, (before, after), record_writer));
             while chain.records.len() > HISTORY_MAX_COUNT
                 || (chain.bytes > HISTORY_MAX_BYTES / 8 && chain.records.len() > 1)
             {
@@ -295,12 +295,12 @@ impl History {
             return;
         }
         let configs = is_declared.then_some((before, after));
-        history.changes.push(record.with_changes(&change.changed, configs, scribe));
-        history.keep_to(HISTORY_MAX_COUNT, HISTORY_MAX_BYTES);
+        history.changes.push(record.with_changes(&change.changed, configs, record_writer));
+        history.trim_to(HISTORY_MAX_COUNT, HISTORY_MAX_BYTES);
     }
 
     /// Drops the oldest records beyond `max_count`, then strips the oldest documents to fit in `max_bytes`.
-    fn keep_to(&mut self, max_count: usize, max_bytes: usize) {
+    fn trim_to(&mut self, max_count: usize, max_bytes: usize) {
         while self.changes.records.len() > max_count {
             let gone = self.changes.pop();
             self.oldest = self.oldest.max(gone.map(|record| record.index));

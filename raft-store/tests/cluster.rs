@@ -25,6 +25,8 @@ use tokio::time::{Instant, interval, timeout};
 mod copies;
 #[path = "cluster/damage.rs"]
 mod damage;
+#[path = "cluster/disk_usage.rs"]
+mod disk_usage;
 #[path = "cluster/history.rs"]
 mod history;
 #[path = "cluster/joining.rs"]
@@ -35,8 +37,6 @@ mod membership;
 mod pair;
 #[path = "cluster/provisional.rs"]
 mod provisional;
-#[path = "cluster/room.rs"]
-mod room;
 
 /// Long enough for a loaded machine; nothing waits for it where all is well.
 const PATIENCE: Duration = Duration::from_secs(60);

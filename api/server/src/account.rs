@@ -249,15 +249,15 @@ async fn confirm_factor(call: &Call) -> Answer {
         );
         return Err(Failure::new(409, "enrolment_invalid", "Invalid 2FA setup", detail));
     };
-    let code = factor::cleaned(&confirmation.code);
-    let Some(step) = totp::step_of(&secret, &code, now_ms()) else {
+    let code = factor::normalize_code(&confirmation.code);
+    let Some(step) = totp::matching_step(&secret, &code, now_ms()) else {
         return Err(factor::wrong_code(403));
     };
     // Consume the confirmation code, so that it cannot also be used to sign in.
-    factor::use_up(call, &user, step).await?;
+    factor::mark_used(call, &user, step).await?;
     call.app.throttle.succeeded(&user.name, &call.source);
     let codes: Vec<String> = (0..RECOVERY_CODE_COUNT).map(|_| factor::recovery_code()).collect();
-    let hashes = codes.iter().map(|code| sha256_hex(factor::cleaned(code).as_bytes()));
+    let hashes = codes.iter().map(|code| sha256_hex(factor::normalize_code(code).as_bytes()));
     let mut draft = user.to_draft();
     draft.spec.second_factor = Some(SecondFactor {
         enrolled_at_ms: now_ms(),

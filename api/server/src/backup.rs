@@ -53,7 +53,7 @@ const LOCK_MAX_BYTES: usize = 128 * 1024;
 pub(crate) fn routes() -> Vec<Route> {
     let (admin, viewer) = (Access::AtLeast(Role::Admin), Access::AtLeast(Role::Viewer));
     vec![
-        Route::new(Method::POST, "/api/v1/backup", admin, async |call| make(&call).await)
+        Route::new(Method::POST, "/api/v1/backup", admin, async |call| create_backup(&call).await)
             .in_turns(|app| &app.applies)
             .described(
                 "back_up",
@@ -157,7 +157,7 @@ pub fn back_up(store: &Store, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
 }
 
 /// `POST /backup`.
-async fn make(call: &Call) -> Answer {
+async fn create_backup(call: &Call) -> Answer {
     let lock: BackupLock = call.json()?;
     // Without a quorum, a possibly stale backup is better than none.
     let _newest = call.app.store.read_barrier().await;
@@ -280,7 +280,7 @@ async fn restore(call: &Call) -> Answer {
         .filter(|it| is_whole && !it.is_empty() && snapshot.state.mesh.is_empty());
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
-        let seal = |secret: &[u8], present| seal_again(&keys, secret, present);
+        let seal = |secret: &[u8], present| seal_if_changed(&keys, secret, present);
         backup.restore_keyed(&now.state.config, &choice, seal).map_err(|error| unusable(&error))
     });
     let restored = restored.await??;
@@ -389,7 +389,7 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot) -> Answer<()> {
 }
 
 /// Encrypts `secret` with the cluster key. Reuses `present` if it has the same secret: a new nonce would be a change.
-pub(crate) fn seal_again(keys: &ClusterKey, secret: &[u8], present: Option<Sealed>) -> Sealed {
+pub(crate) fn seal_if_changed(keys: &ClusterKey, secret: &[u8], present: Option<Sealed>) -> Sealed {
     let is_same = |sealed: &Sealed| keys.open(sealed).is_ok_and(|present| present == secret);
     present.filter(is_same).unwrap_or_else(|| keys.seal(secret))
 }

@@ -92,7 +92,7 @@ pub(crate) async fn plan(call: &Call) -> Answer {
         };
         let next =
             checked.map_err(|it| write::refused_for(&scope, config, body.edits(), it, &found))?;
-        outlook::tell(&mut plan, config, &next, &reports);
+        outlook::add_warnings(&mut plan, config, &next, &reports);
         plan.warn(warnings(&*node, &next, &plan));
         plan.warn(unconfirmed::warnings(&snapshot.state.cluster, &plan));
         scope::limit_plan(&scope, config, &next, &mut plan);
@@ -150,7 +150,7 @@ async fn apply_once(call: &Call, declared: &mut Declared, pruning: &Pruning) -> 
     let bytes = if is_dry_run { usize::MAX } else { call.body.len() };
     let scope = call.scope().clone();
     let warned = heavy(bytes, move || {
-        outlook::tell(&mut plan, &before, &config, &reports);
+        outlook::add_warnings(&mut plan, &before, &config, &reports);
         plan.warn(warnings(&*node, &config, &plan));
         plan.warn(unconfirmed::warnings(&cluster, &plan));
         scope::limit_plan(&scope, &before, &config, &mut plan);

@@ -25,7 +25,7 @@ use crate::app::{App, Bodies, random_id};
 use crate::auth::{self, Caller};
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
-use crate::refusals::{Refusals, Try};
+use crate::refusals::{Refusals, RefusedRequest};
 use crate::released::Release;
 use crate::route::{Access, Route};
 use crate::routes::routes;
@@ -200,7 +200,7 @@ async fn admit(app: Arc<App>, route: Arc<Route>, mut request: Request) -> Answer
             failure.problem.status == 403 || parts.headers.contains_key(header::AUTHORIZATION);
         if route.is_write() || has_tried {
             let caller = auth::authenticate(&app, &parts.headers, from).ok().flatten();
-            app.refusals.note(&Try {
+            app.refusals.note(&RefusedRequest {
                 actor: caller.as_ref().map_or("", |caller| &caller.actor),
                 source: from,
                 request: format!("{} {}", route.method, route.path),
@@ -420,7 +420,7 @@ impl Audit {
     fn note_refusal(&self, refusals: &Refusals, failure: &Failure) {
         let is_refusal = matches!(failure.problem.status, 401 | 403 | 409 | 412 | 422 | 429);
         if (is_refusal || failure.code() == "no_quorum") && !self.is_dry_run {
-            refusals.note(&Try {
+            refusals.note(&RefusedRequest {
                 actor: failure.actor.as_ref().unwrap_or(&self.tried_as),
                 source: &self.source,
                 request: self.request.clone(),

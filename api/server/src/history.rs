@@ -19,7 +19,7 @@ use ballast_model::{
 use ballast_raft_store::{ClusterKey, History, NotKept, Record};
 
 use crate::app::heavy;
-use crate::backup::{revived_for_clients, seal_again};
+use crate::backup::{revived_for_clients, seal_if_changed};
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::scope::history::View;
@@ -247,7 +247,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
     let (keys, seen) = (call.app.store.keys().clone(), call.scope().clone());
     let planned = heavy(ALWAYS_HEAVY, move || {
         let mut edits = history.edits_back_to(&snapshot, to, only.as_ref())?;
-        seal_with_present_key(&keys, &snapshot.state.config, &mut edits);
+        seal_with_current_key(&keys, &snapshot.state.config, &mut edits);
         Ok::<_, NotKept>((plan_of(&scope::seen(&seen, snapshot), &edits), edits))
     });
     let (mut plan, edits) = planned.await?.map_err(gone)?;
@@ -256,7 +256,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
     let reports = outlook::observed(call, &before, call.flag("dry_run")?).await;
     let scope = call.scope().clone();
     let warned = heavy(ALWAYS_HEAVY, move || {
-        outlook::tell(&mut plan, &before, &config, &reports);
+        outlook::add_warnings(&mut plan, &before, &config, &reports);
         plan.warn(warnings(&*node, &config, &plan));
         scope::limit_plan(&scope, &before, &config, &mut plan);
         plan
@@ -267,7 +267,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
 }
 
 /// Re-encrypts secrets from the history with the current key. Their old key may have been compromised and rotated.
-fn seal_with_present_key(keys: &ClusterKey, config: &Config, edits: &mut [Edit]) {
+fn seal_with_current_key(keys: &ClusterKey, config: &Config, edits: &mut [Edit]) {
     for edit in edits {
         let EditAction::Put { draft, .. } = &mut edit.action else { continue };
         let Some(sealed) = draft.sealed_mut().filter(|sealed| sealed.key_id != keys.id()) else {
@@ -276,7 +276,7 @@ fn seal_with_present_key(keys: &ClusterKey, config: &Config, edits: &mut [Edit])
         let present = config.resource(edit.kind, &edit.name);
         let present = present.and_then(|present| present.to_draft().sealed_mut().cloned());
         if let Ok(secret) = keys.open(sealed) {
-            *sealed = seal_again(keys, &secret, present);
+            *sealed = seal_if_changed(keys, &secret, present);
         }
     }
 }

@@ -45,7 +45,7 @@ use ldap::Attempt;
 use steps::Steps;
 
 /// Maximum number of concurrent sign-ins with identity providers.
-const TURN_MAX_COUNT: usize = 32;
+const CONCURRENT_MAX_COUNT: usize = 32;
 /// Maximum number of concurrent sign-ins from one source address.
 const PER_SOURCE_MAX_COUNT: usize = 8;
 /// Maximum length of a username, in bytes.
@@ -80,7 +80,7 @@ enum Refusal {
 
 /// An authenticated user who has a role and may open a session.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Vouched {
+struct AuthorizedUser {
     /// `name@provider`. Names of local users have no `@`.
     user: String,
     from: FromProvider,
@@ -99,7 +99,7 @@ pub(crate) struct Identities {
 impl Default for Identities {
     fn default() -> Self {
         Self {
-            turns: Semaphore::new(TURN_MAX_COUNT),
+            turns: Semaphore::new(CONCURRENT_MAX_COUNT),
             shares: Shares::default(),
             discovered: oidc::Cache::default(),
             used: Mutex::default(),
@@ -148,7 +148,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .with_parameters(&["challenge", "port"])
         .answers_with("303", "A redirect to the identity provider", None),
         Route::new(Method::GET, "/api/v1/sign-in/{name}/callback", Access::Public, async |call| {
-            oidc::come_back(&call).await
+            oidc::handle_callback(&call).await
         })
         .described(
             "end_sign_in",
@@ -250,7 +250,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
                 for dn in &refused {
                     call.app.throttle.take_back(&entry_key(dn), &call.source);
                 }
-                let vouched = vouch(provider, &person, snapshot.index)?;
+                let vouched = authorize(provider, &person, snapshot.index)?;
                 return begin_session(call, &vouched).await.map(Some);
             }
             Err(Refusal::Unknown) => {}
@@ -317,11 +317,11 @@ fn secret_of(app: &App, spec: &IdentityProviderSpec) -> Result<Option<String>, S
 }
 
 /// Maps a provider's user to a role and scope, using the configuration at `index`.
-fn vouch(
+fn authorize(
     provider: &Resource<IdentityProviderSpec>,
     person: &Person,
     index: u64,
-) -> Result<Vouched, Failure> {
+) -> Result<AuthorizedUser, Failure> {
     let Person { name, subject, groups } = person;
     let refused = |detail: Message| Failure::new(403, "no_access", "Access denied", detail);
     let is_name =
@@ -350,12 +350,12 @@ fn vouch(
     };
     let (revision, name) = (provider.revision, provider.name.clone());
     let from = FromProvider { name, revision, index, subject, role, scope };
-    Ok(Vouched { user, from, lifetime_s: provider.spec.session_lifetime_s })
+    Ok(AuthorizedUser { user, from, lifetime_s: provider.spec.session_lifetime_s })
 }
 
 /// Opens a session. Returns its description and the cookie value.
-async fn session(call: &Call, vouched: &Vouched) -> (SessionInfo, String) {
-    let Vouched { user, from, lifetime_s } = vouched;
+async fn session(call: &Call, vouched: &AuthorizedUser) -> (SessionInfo, String) {
+    let AuthorizedUser { user, from, lifetime_s } = vouched;
     let expires_at_ms = now_ms() + u64::from(*lifetime_s) * 1_000;
     let (claims, value) = call.app.sessions.open_from(user, from.clone(), expires_at_ms);
     let info = SessionInfo {
@@ -370,7 +370,7 @@ async fn session(call: &Call, vouched: &Vouched) -> (SessionInfo, String) {
     (info, value)
 }
 
-async fn begin_session(call: &Call, vouched: &Vouched) -> Answer {
+async fn begin_session(call: &Call, vouched: &AuthorizedUser) -> Answer {
     let (info, value) = session(call, vouched).await;
     let mut response = failure::json(StatusCode::CREATED, &info)?;
     keep(call, &mut response, &value)?;
@@ -418,7 +418,7 @@ async fn test(call: &Call) -> Answer {
         let password = request.password.as_deref();
         let attempt = Attempt { settings, secret: secret.as_deref(), username, password };
         match ldap::sign_in(attempt, &|_| Ok(()), &mut steps).await {
-            Ok(person) => judge(provider, &person, &mut steps, &mut report),
+            Ok(person) => report_role(provider, &person, &mut steps, &mut report),
             Err(Refusal::Credentials) => steps.failed("result", "invalid username or password"),
             Err(Refusal::Unknown) => steps.failed("result", "user not found in the directory"),
             Err(Refusal::Throttled(_)) => steps.failed("result", "too many attempts"),
@@ -442,13 +442,13 @@ async fn test(call: &Call) -> Answer {
 }
 
 /// Adds the role that the user would get to the test report.
-fn judge(
+fn report_role(
     provider: &Resource<IdentityProviderSpec>,
     person: &Person,
     steps: &mut Steps,
     report: &mut ProviderTestReport,
 ) {
-    match vouch(provider, person, provider.revision) {
+    match authorize(provider, person, provider.revision) {
         Ok(vouched) => {
             steps.done("role", vouched.from.role.as_str());
             report.ok = true;

@@ -353,7 +353,7 @@ impl Api {
         let events = tokio::spawn(events::collect(Arc::clone(&app)));
         let refusals = tokio::spawn(refusals::report(Arc::clone(&app)));
         app.writes.spawn(write::pending::report_health(Arc::clone(&app)));
-        let regions = tokio::spawn(regions::keep(Arc::clone(&app)));
+        let regions = tokio::spawn(regions::run_expiry(Arc::clone(&app)));
         let predictions = tokio::spawn(twin::follow(Arc::clone(&app)));
         Self { app, events, refusals, regions, predictions }
     }

@@ -40,7 +40,7 @@ use points::Sum;
 /// Timeout for a node to read its metrics files.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Allowance for transit time, so that a request for the last 24 hours still gets full resolution, in ms.
-const ON_THE_WAY_MS: u64 = 60 * 1_000;
+const TRANSIT_ALLOWANCE_MS: u64 = 60 * 1_000;
 /// Default length of the time range, in ms.
 const LENGTH_DEFAULT_MS: u64 = 60 * 60 * 1_000;
 
@@ -101,7 +101,7 @@ async fn show(call: &Call) -> Answer {
     if let Some(ResourceRef { kind, name }) = &resource
         && !scope::sees(call.scope(), config, *kind, name)
     {
-        return Err(nothing_known(&of));
+        return Err(subject_not_found(&of));
     }
     let grid = grid(call, now_ms())?;
     let related = Related::to(config, resource.as_ref(), &of);
@@ -132,8 +132,8 @@ async fn show(call: &Call) -> Answer {
             Err(why) => missing.push(MissingPart { node, why }),
         }
     }
-    if sum.is_empty() && missing.is_empty() && !is_there(config, &ask.of) {
-        return Err(nothing_known(&ask.of));
+    if sum.is_empty() && missing.is_empty() && !is_configured(config, &ask.of) {
+        return Err(subject_not_found(&ask.of));
     }
     let is_member = matches!(ask.of, Subject::Member { .. });
     let answer = Measurements {
@@ -193,7 +193,7 @@ fn resource_of(subject: &Subject) -> Option<ResourceRef> {
 }
 
 /// Whether the subject exists in the configuration. A deleted one may still have metrics.
-fn is_there(config: &Config, subject: &Subject) -> bool {
+fn is_configured(config: &Config, subject: &Subject) -> bool {
     match subject {
         Subject::All => true,
         Subject::Member { pool, member } => config.pools.get(pool).is_some_and(|pool| {
@@ -207,7 +207,7 @@ fn is_there(config: &Config, subject: &Subject) -> bool {
     }
 }
 
-fn nothing_known(subject: &Subject) -> Failure {
+fn subject_not_found(subject: &Subject) -> Failure {
     match subject {
         Subject::All => {
             Failure::not_found(message!("api.no_metrics", "there is no metrics history"))
@@ -234,7 +234,7 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
     // Clamp to the retention period.
     let since_ms = since_ms.max(now_ms.saturating_sub(KEPT_MS + LONG_STEP_MS));
     let length_ms = until_ms.saturating_sub(since_ms);
-    let is_old = now_ms - since_ms > SHORT_STEPS_KEPT_MS + ON_THE_WAY_MS;
+    let is_old = now_ms - since_ms > SHORT_STEPS_KEPT_MS + TRANSIT_ALLOWANCE_MS;
     let step_ms = match call.parameter("step_ms") {
         None => plain_step_ms(length_ms, POINT_DEFAULT_COUNT, is_old),
         Some(_) => call.number("step_ms", STEP_MIN_MS, STEP_MIN_MS, KEPT_MS)?,

@@ -25,7 +25,7 @@ pub(crate) async fn observed(call: &Call, config: &Config, is_dry_run: bool) -> 
 }
 
 /// Adds warnings to `plan` for the problems that it would introduce.
-pub(crate) fn tell(plan: &mut Plan, now: &Config, next: &Config, nodes: &[NodeReport]) {
+pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: &[NodeReport]) {
     if plan.is_empty() {
         return;
     }
@@ -49,7 +49,7 @@ fn unchecked(now: &Config, next: &Config) -> Vec<Diagnostic> {
     let pools = next.pools.iter().filter(|pool| {
         let Some(before) = now.pools.get(&pool.name) else { return false };
         !pool.spec.monitors.is_empty()
-            && (!is_checked_alike(now, next, &pool.name)
+            && (!has_same_monitors(now, next, &pool.name)
                 || before.revision != pool.revision && replaces_all(&before.spec, &pool.spec))
     });
     let problem = |pool: &Resource<PoolSpec>| ServingProblem::HealthUnknown {
@@ -71,7 +71,7 @@ fn replaces_all(before: &PoolSpec, after: &PoolSpec) -> bool {
     !known.is_empty() && !serving.is_empty() && serving.is_disjoint(&known)
 }
 
-fn is_checked_alike(now: &Config, next: &Config, pool: &str) -> bool {
+fn has_same_monitors(now: &Config, next: &Config, pool: &str) -> bool {
     let (Some(before), Some(after)) = (now.pools.get(pool), next.pools.get(pool)) else {
         return false;
     };
@@ -112,19 +112,19 @@ fn revocation_lists(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
 fn expected(now: &Config, next: &Config, node: &NodeReport) -> NodeReport {
     let mut node = node.clone();
     if let Some(status) = &mut node.status {
-        carry_out(now, next, status);
+        predict_status(now, next, status);
     }
     node
 }
 
 /// Updates `status` to what the node would report after the change.
-fn carry_out(now: &Config, next: &Config, status: &mut NodeStatus) {
+fn predict_status(now: &Config, next: &Config, status: &mut NodeStatus) {
     let revision = |config: &Config, pool: &str| config.pools.get(pool).map(|it| it.revision);
     let stays = |pool: &str| {
         // The members of a mesh service's pool are its workloads, whatever the pool declares.
         match [now, next].map(|config| config.mesh_service_of(pool).is_some()) {
             [false, false] => {
-                revision(now, pool) == revision(next, pool) && is_checked_alike(now, next, pool)
+                revision(now, pool) == revision(next, pool) && has_same_monitors(now, next, pool)
             }
             [was_meshed, is_meshed] => was_meshed && is_meshed,
         }
@@ -138,7 +138,7 @@ fn carry_out(now: &Config, next: &Config, status: &mut NodeStatus) {
     let known: BTreeMap<_, _> =
         seen.iter().map(|it| ((it.pool.as_str(), it.member.as_str()), it)).collect();
     for pool in &changed {
-        let is_alike = is_checked_alike(now, next, &pool.name);
+        let is_alike = has_same_monitors(now, next, &pool.name);
         let members = pool.spec.members.iter().map(|member| {
             let name = member.name().into_owned();
             let known = known.get(&(pool.name.as_str(), name.as_str())).copied();

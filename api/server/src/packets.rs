@@ -55,7 +55,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A capture request to one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct CaptureAsk {
+pub(crate) struct CaptureRequest {
     /// The `uid` of the virtual server.
     pub(crate) uid: String,
     pub(crate) count: u64,
@@ -245,12 +245,12 @@ async fn capture(call: &Call) -> Answer {
     Ok((StatusCode::OK, headers, pcap::file(&samples, has_content)).into_response())
 }
 
-fn ask(call: &Call, server: &Resource<VirtualServerSpec>) -> Answer<CaptureAsk> {
+fn ask(call: &Call, server: &Resource<VirtualServerSpec>) -> Answer<CaptureRequest> {
     if !server.spec.mode.forwards_packets() {
         return Err(not_able(proxy_mode()));
     }
     let one_of = call.number("one_of", 1, 1, ONE_OF_MAX)?;
-    Ok(CaptureAsk {
+    Ok(CaptureRequest {
         uid: server.uid.clone(),
         count: call.number("count", SAMPLE_DEFAULT_COUNT, 1, SAMPLE_MAX_COUNT)?,
         // Cannot fail: the range was checked above.
@@ -275,12 +275,12 @@ fn not_able(why: Message) -> Failure {
 async fn gather(
     app: &App,
     nodes: Vec<(String, u64)>,
-    ask: &CaptureAsk,
+    ask: &CaptureRequest,
 ) -> Answer<Vec<PacketSample>> {
     let asked = nodes.into_iter().map(|(node, id)| async move {
         let samples = match id == app.store.node_id() {
-            true => copy(&*app.node, ask).await,
-            false => copy_of_peer(app, id, ask).await,
+            true => capture_local(&*app.node, ask).await,
+            false => capture_on_peer(app, id, ask).await,
         };
         samples.map_err(|why| message!("api.node_error", "node {node}: {why}", node, why))
     });
@@ -307,7 +307,7 @@ async fn gather(
     Ok(samples)
 }
 
-async fn copy_of_peer(app: &App, id: u64, ask: &CaptureAsk) -> Result<Vec<PacketSample>, String> {
+async fn capture_on_peer(app: &App, id: u64, ask: &CaptureRequest) -> Result<Vec<PacketSample>, String> {
     let limit = Duration::from_millis(ask.wait_ms) + PEER_TIMEOUT;
     let answer: Result<Result<Vec<PacketSample>, String>, PeerError> =
         app.store.peers().call(id, PACKETS, ask, limit).await;
@@ -321,9 +321,9 @@ async fn copy_of_peer(app: &App, id: u64, ask: &CaptureAsk) -> Result<Vec<Packet
 }
 
 /// Captures packets on this node until the count or the time limit is reached.
-pub(crate) async fn copy(
+pub(crate) async fn capture_local(
     node: &dyn NodeView,
-    ask: &CaptureAsk,
+    ask: &CaptureRequest,
 ) -> Result<Vec<PacketSample>, String> {
     let deadline = Instant::now() + Duration::from_millis(ask.wait_ms.min(WAIT_MAX_MS));
     let mut packets = node.sample_packets(&ask.uid, ask.one_of)?;

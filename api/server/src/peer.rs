@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::NodeView;
 use crate::auth::token_uses::{TokenUse, TokenUses};
-use crate::packets::{self, CaptureAsk};
+use crate::packets::{self, CaptureRequest};
 use crate::status::audit::AuditExport;
 use crate::status::rule_hits::{NodeRuleHits, RuleHitsQuery};
 use crate::support::machine::{self, NodeFacts};
@@ -247,9 +247,9 @@ async fn measured(
 
 async fn copies(
     State(node): State<Arc<dyn NodeView>>,
-    Json(ask): Json<CaptureAsk>,
+    Json(ask): Json<CaptureRequest>,
 ) -> Json<Result<Vec<PacketSample>, String>> {
-    Json(packets::copy(&*node, &ask).await)
+    Json(packets::capture_local(&*node, &ask).await)
 }
 
 async fn tail(

@@ -107,7 +107,7 @@ pub(crate) async fn prepare(
                     .get(&draft.name)
                     .and_then(|it| it.spec.password_sealed.clone());
                 draft.spec.password_sealed =
-                    Some(crate::backup::seal_again(keys, password.0.as_bytes(), stored));
+                    Some(crate::backup::seal_if_changed(keys, password.0.as_bytes(), stored));
             }
         }
         AnyDraft::Region(draft) => crate::gslb::check_region(app, config, draft, errors).await,
@@ -275,7 +275,7 @@ fn monitor(
     // An invalid password is left for validation to report.
     let Some(password) = spec.password.take_if(|password| password.is_valid()) else { return };
     let stored = previous.and_then(|previous| previous.password_sealed.clone());
-    spec.password_sealed = Some(crate::backup::seal_again(keys, password.0.as_bytes(), stored));
+    spec.password_sealed = Some(crate::backup::seal_if_changed(keys, password.0.as_bytes(), stored));
 }
 
 fn certificate(

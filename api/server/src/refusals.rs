@@ -18,8 +18,8 @@ use crate::app::App;
 use crate::history::accesses;
 
 /// Shortest and longest interval between batches. The interval doubles while refusals continue.
-const SOONEST: Duration = Duration::from_secs(10);
-const LATEST: Duration = Duration::from_secs(80);
+const BATCH_INTERVAL_MIN: Duration = Duration::from_secs(10);
+const BATCH_INTERVAL_MAX: Duration = Duration::from_secs(80);
 /// The label of the overflow entry, which counts all refusals that do not fit in the batch individually.
 pub(crate) const OTHERS: &str = "(others)";
 
@@ -31,7 +31,7 @@ pub(crate) struct Refusals(Mutex<HashMap<Key, Refusal>>);
 type Key = (String, String, String, String);
 
 /// A refused request.
-pub(crate) struct Try<'a> {
+pub(crate) struct RefusedRequest<'a> {
     /// The caller, if known.
     pub(crate) actor: &'a str,
     pub(crate) source: &'a str,
@@ -43,7 +43,7 @@ pub(crate) struct Try<'a> {
 }
 
 impl Refusals {
-    pub(crate) fn note(&self, refused: &Try<'_>) {
+    pub(crate) fn note(&self, refused: &RefusedRequest<'_>) {
         let now_ms = now_ms();
         let (actor, source, code) = (refused.actor, refused.source, refused.code);
         let mut refusal = Refusal {
@@ -112,27 +112,27 @@ pub(crate) fn network_of(source: &str) -> String {
 
 /// Records this node's refusals and pending [`accesses`] in the audit trail, until the API stops.
 pub(crate) async fn report(app: Arc<App>) {
-    let refusals = in_batches(|| app.refusals.kept().is_empty(), || enter(&app));
+    let refusals = in_batches(|| app.refusals.kept().is_empty(), || flush(&app));
     let accesses = in_batches(|| app.accesses.is_empty(), || accesses::commit(&app));
     app.shutdown.run_until_cancelled(async { tokio::join!(refusals, accesses) }).await;
 }
 
 /// Calls `commit` whenever something is pending, less often the longer that lasts. Never returns.
 async fn in_batches<F: Future<Output = ()>>(is_idle: impl Fn() -> bool, commit: impl Fn() -> F) {
-    let mut pause = SOONEST;
+    let mut pause = BATCH_INTERVAL_MIN;
     loop {
         tokio::time::sleep(pause).await;
         if is_idle() {
-            pause = SOONEST;
+            pause = BATCH_INTERVAL_MIN;
         } else {
-            pause = (pause * 2).min(LATEST);
+            pause = (pause * 2).min(BATCH_INTERVAL_MAX);
             commit().await;
         }
     }
 }
 
 /// Records all pending refusals. If the proposal fails, they are kept for the next batch.
-pub(crate) async fn enter(app: &App) {
+pub(crate) async fn flush(app: &App) {
     if !app.snapshot().state.keeps_history() {
         return;
     }

@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const REGION_MAX_COUNT: usize = 1_000;
 
 /// Periodically removes expired networks, until the API stops.
-pub(crate) async fn keep(app: Arc<App>) {
+pub(crate) async fn run_expiry(app: Arc<App>) {
     let mut tick = interval(INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -31,7 +31,7 @@ pub(crate) async fn keep(app: Arc<App>) {
         let raft = app.store.status();
         if raft.has_quorum && raft.leader_id == Some(app.store.node_id()) {
             tokio::select! {
-                () = take_out(&app, now_ms()) => {}
+                () = remove_expired(&app, now_ms()) => {}
                 () = app.shutdown.cancelled() => return,
             }
         }
@@ -39,7 +39,7 @@ pub(crate) async fn keep(app: Arc<App>) {
 }
 
 /// Removes the networks that have expired by `now_ms`. Failed removals are retried at the next check.
-pub(crate) async fn take_out(app: &App, now_ms: u64) {
+pub(crate) async fn remove_expired(app: &App, now_ms: u64) {
     let mut edits = edits(&app.snapshot().state.config, now_ms);
     while !edits.is_empty() {
         let command = Command {
@@ -77,12 +77,12 @@ pub(crate) async fn take_out(app: &App, now_ms: u64) {
 }
 
 fn edits(config: &Config, now_ms: u64) -> Vec<Edit> {
-    let is_over = |until_ms: u64| until_ms <= now_ms;
+    let is_expired = |until_ms: u64| until_ms <= now_ms;
     let regions = config.regions.iter();
-    let regions = regions.filter(|it| it.spec.temporary.iter().any(|it| is_over(it.until_ms)));
+    let regions = regions.filter(|it| it.spec.temporary.iter().any(|it| is_expired(it.until_ms)));
     let edit = |region: &Arc<Resource<RegionSpec>>| {
         let mut draft = region.to_draft();
-        draft.spec.temporary.retain(|network| !is_over(network.until_ms));
+        draft.spec.temporary.retain(|network| !is_expired(network.until_ms));
         Edit::put(AnyDraft::Region(draft), region.uid.as_str())
             .only_if(Precondition::Revision(region.revision))
     };

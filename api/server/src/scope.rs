@@ -5,9 +5,9 @@
 
 mod domains;
 mod errors;
+mod escalation;
 pub(crate) mod history;
 mod listeners;
-mod made;
 mod mesh;
 mod observed;
 mod requests;
@@ -28,7 +28,7 @@ use ballast_model::{
 use crate::failure::{Answer, Failure};
 
 pub(crate) use errors::without_others;
-pub(crate) use made::check_made_by;
+pub(crate) use escalation::check_no_escalation;
 pub(crate) use observed::{
     limit_diagnostics, limit_event, limit_metrics, limit_node, limit_status, sees,
 };

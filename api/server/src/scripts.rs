@@ -11,7 +11,7 @@ use ballast_model::{
 use ballast_script::{CompileError, TestError};
 
 use crate::app::App;
-use crate::backup::seal_again;
+use crate::backup::seal_if_changed;
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::openapi::schema;
@@ -54,7 +54,7 @@ pub(crate) async fn prepare(
     let previous = config.scripts.get(&draft.name).map(|it| &it.spec);
     if let Some(secret) = draft.spec.secret.take() {
         let stored = previous.and_then(|previous| previous.secret_sealed.clone());
-        draft.spec.secret_sealed = Some(seal_again(app.store.keys(), secret.as_bytes(), stored));
+        draft.spec.secret_sealed = Some(seal_if_changed(app.store.keys(), secret.as_bytes(), stored));
     }
     let (name, spec) = (draft.name.clone(), draft.spec.clone());
     let has_secret = spec.sealed().or_else(|| previous?.sealed()).is_some();

@@ -39,7 +39,7 @@ const OWN_FIELDS: [&str; 8] = [
 
 /// A request for a traffic node to send.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct TestAsk {
+pub(crate) struct DelegatedTest {
     /// The virtual server's first socket.
     declared: SocketAddr,
     is_secure: bool,
@@ -84,7 +84,7 @@ async fn test(call: &Call) -> Answer {
     let (app, config) = (&call.app, &known.state.config);
     // Invalid input is refused here, whichever node sends the request.
     request(&wanted, declared)?;
-    let ask = TestAsk { declared, is_secure, wanted };
+    let ask = DelegatedTest { declared, is_secure, wanted };
     let sent = if delegate::is_witness(app, config) {
         let nodes = status::reports(app, config).await;
         let sent = delegate::ask(app, (&nodes, &[declared.ip()]), delegate::TEST, &ask).await;
@@ -98,7 +98,7 @@ async fn test(call: &Call) -> Answer {
 }
 
 /// Sends the request from this node.
-pub(crate) async fn send(node: &dyn NodeView, ask: &TestAsk) -> Result<ServerTestReport, String> {
+pub(crate) async fn send(node: &dyn NodeView, ask: &DelegatedTest) -> Result<ServerTestReport, String> {
     let address = reachable(node.listens_at(ask.declared));
     let (host, request) =
         request(&ask.wanted, address).map_err(|failure| failure.problem.detail)?;

@@ -26,7 +26,7 @@ const EDITOR: Access = Access::AtLeast(Role::Editor);
 /// Maximum number of resources listed for one change.
 const NAMED_MAX_COUNT: usize = 100;
 /// How long the status reports that a change was rolled back, in ms (one day).
-const UNDONE_TOLD_MS: u64 = 24 * 60 * 60 * 1_000;
+const ROLLBACK_REPORTED_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Returns the routes. `write_parameters` are the query parameters of those that write.
 pub(crate) fn routes(write_parameters: &'static [&'static str]) -> Vec<Route> {
@@ -157,7 +157,7 @@ pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
         }
     });
     let now_ms = now_ms();
-    let undone = cluster.undone.iter().filter(|undone| is_news(undone, now_ms));
+    let undone = cluster.undone.iter().filter(|undone| should_report(undone, now_ms));
     let undone = undone.map(|undone| ClusterProblem::ChangeUndone {
         change: undone.index,
         actor: undone.actor.clone(),
@@ -199,10 +199,10 @@ pub(crate) fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
 }
 
 /// Whether to report a recent rollback. A manual one is reported only if it overwrote or skipped resources.
-fn is_news(undone: &UndoneChange, now_ms: u64) -> bool {
+fn should_report(undone: &UndoneChange, now_ms: u64) -> bool {
     let is_plain = undone.overwritten.is_empty() && undone.left.is_empty();
     let is_known = is_plain && !undone.undone_by.starts_with("node/");
-    !is_known && now_ms.saturating_sub(undone.undone_at_ms) < UNDONE_TOLD_MS
+    !is_known && now_ms.saturating_sub(undone.undone_at_ms) < ROLLBACK_REPORTED_MS
 }
 
 /// Returns the reason why a change cannot currently be rolled back, if there is one.

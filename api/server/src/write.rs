@@ -148,7 +148,7 @@ async fn attempt(
     };
     scope::check_command(scope, &snapshot.state, &command.body, after)?;
     if let Some(maker) = call.caller.as_ref().and_then(|caller| caller.token.as_ref()) {
-        scope::check_made_by(maker, config, &command.body, after)?;
+        scope::check_no_escalation(maker, config, &command.body, after)?;
     }
     if let Some(after) = after {
         released::check_write(call, command.body.edits(), config, after)?;

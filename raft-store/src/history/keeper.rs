@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::scribe::Scribe;
+use super::record_writer::RecordWriter;
 use super::{Event, History};
 
 /// Maximum total weight of the queued entries (see [`Event::weight`]). A caller that exceeds it must process the queue
@@ -23,7 +23,7 @@ struct Inner {
     /// Locked only briefly.
     waiting: Mutex<Waiting>,
     /// Locked while the history is being updated.
-    made: Mutex<Made>,
+    built: Mutex<Built>,
 }
 
 #[derive(Default)]
@@ -34,17 +34,17 @@ struct Waiting {
 }
 
 #[derive(Default)]
-struct Made {
+struct Built {
     history: Arc<History>,
-    scribe: Scribe,
+    record_writer: RecordWriter,
 }
 
 impl HistoryKeeper {
     /// Replaces the history and discards the queued entries.
     pub(crate) fn replace(&self, history: History) {
-        let mut made = self.made();
+        let mut built = self.built();
         *self.waiting() = Waiting::default();
-        made.history = Arc::new(history);
+        built.history = Arc::new(history);
     }
 
     /// Queues applied entries, which must be in log order.
@@ -67,11 +67,11 @@ impl HistoryKeeper {
 
     /// Returns the history, including every entry applied so far. May block for some time after a large change.
     pub(crate) fn read(&self) -> Arc<History> {
-        let mut made = self.made();
+        let mut built = self.built();
         let waiting = std::mem::take(&mut *self.waiting());
-        let Made { history, scribe } = &mut *made;
+        let Built { history, record_writer } = &mut *built;
         for event in &waiting.events {
-            History::follow(history, event, scribe);
+            History::follow(history, event, record_writer);
         }
         Arc::clone(history)
     }
@@ -88,7 +88,7 @@ impl HistoryKeeper {
         self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn made(&self) -> MutexGuard<'_, Made> {
-        self.0.made.lock().unwrap_or_else(PoisonError::into_inner)
+    fn built(&self) -> MutexGuard<'_, Built> {
+        self.0.built.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -11,7 +11,7 @@ use flate2::read::DeflateDecoder;
 use serde::{Deserialize, Serialize};
 
 use super::digest::Digest;
-use super::scribe::Scribe;
+use super::record_writer::RecordWriter;
 
 /// Maximum number of resources that a record lists after its documents are stripped.
 const NAMED_MAX_COUNT: usize = 100;
@@ -123,15 +123,15 @@ impl Record {
         mut self,
         changed: &[ResourceRef],
         configs: Option<(&Config, &Config)>,
-        scribe: &mut Scribe,
+        record_writer: &mut RecordWriter,
     ) -> Self {
         self.changed = Vec::with_capacity(changed.len());
         for resource in changed {
             let (mut before, mut after) = (None, None);
             if let Some((earlier, later)) = configs {
-                before = scribe.hash(|line| Document::write(earlier, resource, line));
-                scribe.keep();
-                after = scribe.hash(|line| Document::write(later, resource, line));
+                before = record_writer.hash(|line| Document::write(earlier, resource, line));
+                record_writer.keep();
+                after = record_writer.hash(|line| Document::write(later, resource, line));
             }
             self.changed.push(Changed { resource: resource.clone(), before, after });
         }
@@ -139,7 +139,7 @@ impl Record {
         self.changed_sha256 = hash_of(&self.changed);
         // Member state changes cannot be rolled back, so they need no documents.
         if configs.is_some() && !changed.is_empty() {
-            self.documents = scribe.finish().map(Documents);
+            self.documents = record_writer.finish().map(Documents);
         }
         self
     }
@@ -149,11 +149,11 @@ impl Record {
         mut self,
         changed: &[ResourceRef],
         configs: (&Config, &Config),
-        scribe: &mut Scribe,
+        record_writer: &mut RecordWriter,
     ) -> Self {
         let hashed = changed.iter().map(|resource| {
             let [before, after] = [configs.0, configs.1]
-                .map(|config| scribe.hash(|line| Document::write(config, resource, line)));
+                .map(|config| record_writer.hash(|line| Document::write(config, resource, line)));
             Changed { resource: resource.clone(), before, after }
         });
         self.changed = hashed.collect();

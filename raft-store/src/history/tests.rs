@@ -19,7 +19,7 @@ use crate::storage::snapshot_file::{decode_state, encode_state};
 struct Log {
     state: State,
     history: Arc<History>,
-    scribe: Scribe,
+    record_writer: RecordWriter,
     index: u64,
 }
 
@@ -69,7 +69,7 @@ impl Log {
             is_operation: command.body.is_operation(),
         };
         let event = Event::of(Arc::new(change), &command, before, &self.state);
-        History::follow(&mut self.history, &event, &mut self.scribe);
+        History::follow(&mut self.history, &event, &mut self.record_writer);
         self.index
     }
 
@@ -241,11 +241,11 @@ fn oldest_records_are_dropped_first_and_limit_rollback() {
     let mut log = Log::begun();
     let written: Vec<u64> = (1..=9).map(|port| log.edit(vec![pool("web", &[port])])).collect();
     let history = Arc::make_mut(&mut log.history);
-    history.keep_to(5, usize::MAX);
+    history.trim_to(5, usize::MAX);
     assert_eq!(history.records().map(|record| record.index).collect::<Vec<_>>(), written[4..]);
     history.verify().unwrap();
     let half = history.changes.bytes * 9 / 10;
-    history.keep_to(5, half);
+    history.trim_to(5, half);
     assert!(history.changes.bytes <= half);
     assert_eq!(history.records().count(), 5, "what happened is still known");
     history.verify().unwrap();

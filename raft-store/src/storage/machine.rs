@@ -22,7 +22,7 @@ use super::overlay::Overlay;
 use super::snapshot_file::{SnapshotFiles, Stored, decode_state, encode_state};
 use super::{StorageError, log};
 use crate::history::keeper::HistoryKeeper;
-use crate::history::scribe::Scribe;
+use crate::history::record_writer::RecordWriter;
 use crate::history::{Event, History};
 use crate::keys::random_id;
 use crate::raft::{
@@ -177,7 +177,7 @@ impl StateMachine {
         };
         let event = Event::outside_log(Arc::new(change), "go_on_alone", before, state).noted(note);
         let mut history = self.published.history.read();
-        History::follow(&mut history, &event, &mut Scribe::default());
+        History::follow(&mut history, &event, &mut RecordWriter::default());
         let data = encode_state(state, &history)?;
         self.files.write(&meta, &data)?;
         Ok(Stored { meta, data })

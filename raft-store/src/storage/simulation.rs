@@ -50,7 +50,7 @@ enum Bug {
     ForgetsVote,
     KeepsOverwrittenEntries,
     /// A leader reports entries as committed before they are on its own disk.
-    TellsBeforeFlush,
+    ReportsCommitBeforeFlush,
 }
 
 /// Steele and others, "Fast splittable pseudorandom number generators" (2014).
@@ -211,7 +211,7 @@ struct Network {
     flushes: Flushes,
 }
 
-struct Way {
+struct Connection {
     world: Arc<World>,
     from: u64,
     to: u64,
@@ -220,7 +220,7 @@ struct Way {
 
 type Error<E = openraft::error::Infallible> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
-impl Way {
+impl Connection {
     /// Returns the target member after a random delay. One message in 50 is lost.
     async fn reach(&self) -> Result<Raft, Unreachable> {
         self.world.pause(10).await;
@@ -242,15 +242,15 @@ impl Way {
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Way;
+    type Network = Connection;
 
-    async fn new_client(&mut self, to: u64, _node: &BasicNode) -> Way {
+    async fn new_client(&mut self, to: u64, _node: &BasicNode) -> Connection {
         let (world, flushes) = (Arc::clone(&self.world), self.flushes.clone());
-        Way { world, from: self.from, to, flushes }
+        Connection { world, from: self.from, to, flushes }
     }
 }
 
-impl RaftNetwork<TypeConfig> for Way {
+impl RaftNetwork<TypeConfig> for Connection {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
@@ -340,7 +340,7 @@ impl Machine {
         let config = Arc::new(config.validate().map_err(|e| e.to_string())?);
         let running = (log.clone(), machine.published().clone());
         let flushes = match self.disk.bug {
-            Some(Bug::TellsBeforeFlush) => Flushes::default(),
+            Some(Bug::ReportsCommitBeforeFlush) => Flushes::default(),
             _ => log.flushes(),
         };
         let network = Network { world: Arc::clone(world), from: id, flushes };
@@ -519,7 +519,7 @@ async fn injected_bugs_are_detected() {
         Bug::AcknowledgesBeforeFlush,
         Bug::ForgetsVote,
         Bug::KeepsOverwrittenEntries,
-        Bug::TellsBeforeFlush,
+        Bug::ReportsCommitBeforeFlush,
     ];
     for bug in bugs {
         let mut found = None;

@@ -43,7 +43,7 @@ impl Store {
         }
         // It may have come back since the token was made.
         if let Some(replaced) = to_replace(&self.snapshot().state, &request)
-            && let Err(error) = self.check_gone(replaced).await
+            && let Err(error) = self.check_unreachable(replaced).await
         {
             return refused(error.to_string());
         }

@@ -19,7 +19,7 @@ const APPLIED_WAIT: Duration = Duration::from_secs(2);
 const HISTORY_DELAY: Duration = Duration::from_secs(5);
 
 /// Limits concurrent verifications, because each one takes memory and a CPU core.
-static TURNS: Semaphore = Semaphore::const_new(1);
+static PERMITS: Semaphore = Semaphore::const_new(1);
 
 /// The result of verifying one node's audit trail.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -54,14 +54,14 @@ impl Store {
     /// Fails if the node does not respond or its version has no audit trail.
     pub async fn audit(&self, node_id: u64, until: u64) -> Result<AuditFinding, PeerError> {
         if node_id == self.node_id() {
-            return Ok(self.audit_here(until).await);
+            return Ok(self.audit_local(until).await);
         }
         self.0.peers.call_path(node_id, AUDIT, &until, AUDIT_TIMEOUT).await
     }
 
-    pub(super) async fn audit_here(&self, until: u64) -> AuditFinding {
+    pub(super) async fn audit_local(&self, until: u64) -> AuditFinding {
         self.wait_applied(until, APPLIED_WAIT).await;
-        let _turn = TURNS.acquire().await;
+        let _turn = PERMITS.acquire().await;
         let history = self.history().await;
         let checking = tokio::task::spawn_blocking(move || {
             let records = history.trail().filter(|record| record.index <= until);

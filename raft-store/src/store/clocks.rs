@@ -25,11 +25,11 @@ impl Store {
             let told = self.0.peers.call_path(other, CLOCK, &(), ANSWER_TIMEOUT).await;
             // Skip nodes that fail, including older versions without this endpoint.
             let clock_ms: u64 = told.ok()?;
-            let way_ms = u64::try_from(asked.elapsed().as_millis()).ok()?;
-            ahead_ms(clock_ms, asked_ms.saturating_add(way_ms / 2))
+            let round_trip_ms = u64::try_from(asked.elapsed().as_millis()).ok()?;
+            ahead_ms(clock_ms, asked_ms.saturating_add(round_trip_ms / 2))
         });
         let ahead = join_all(asked).await.into_iter().flatten().collect();
-        now_ms().saturating_add_signed(middle_ms(ahead))
+        now_ms().saturating_add_signed(median_offset_ms(ahead))
     }
 }
 
@@ -39,7 +39,7 @@ fn ahead_ms(clock_ms: u64, own_ms: u64) -> Option<i64> {
 }
 
 /// Returns the median clock's offset from this node's, given the offsets of `others`. On a tie, the slower clock wins.
-fn middle_ms(mut others: Vec<i64>) -> i64 {
+fn median_offset_ms(mut others: Vec<i64>) -> i64 {
     others.push(0);
     others.sort_unstable();
     others[(others.len() - 1) / 2]

@@ -47,7 +47,7 @@ pub(super) fn queue() -> (mpsc::Sender<Queued>, mpsc::Receiver<Queued>) {
 
 impl Store {
     /// Forwards a command and returns the leader's response. Cancel-safe, but the command may still take effect.
-    pub(super) async fn ask_leader(
+    pub(super) async fn forward_to_leader(
         &self,
         leader: u64,
         body: &CommandBody,
@@ -139,15 +139,15 @@ async fn in_groups<F: Future<Output = ()>>(
     mut queue: mpsc::Receiver<Queued>,
     send: impl Fn(Vec<Queued>) -> F,
 ) {
-    let mut under_way = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     loop {
-        // Cancel-safe: requests continue in `under_way`, and `recv` loses no message.
+        // Cancel-safe: requests continue in `in_flight`, and `recv` loses no message.
         let first = tokio::select! {
-            Some(()) = under_way.next() => continue,
+            Some(()) = in_flight.next() => continue,
             first = queue.recv() => first,
         };
         let Some(first) = first else { return };
-        let answered = async { while under_way.next().await.is_some() {} };
+        let answered = async { while in_flight.next().await.is_some() {} };
         // A slow request delays the next batch by at most `GATHER_TIME`.
         let _late = timeout(GATHER_TIME, answered).await;
         let mut group = vec![first];
@@ -155,11 +155,11 @@ async fn in_groups<F: Future<Output = ()>>(
             && let Ok(next) = queue.try_recv()
         {
             if next.leader != group[0].leader {
-                under_way.push(send(std::mem::take(&mut group)));
+                in_flight.push(send(std::mem::take(&mut group)));
             }
             group.push(next);
         }
-        under_way.push(send(group));
+        in_flight.push(send(group));
     }
 }
 

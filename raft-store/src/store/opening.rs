@@ -219,11 +219,11 @@ impl Store {
         self.0.tasks.spawn(self.clone().follow_cluster());
         self.0.tasks.spawn(self.clone().reconcile_membership());
         self.0.tasks.spawn(self.clone().announce_format());
-        self.0.tasks.spawn(self.clone().tell_key_steps());
+        self.0.tasks.spawn(self.clone().report_key_steps());
         self.0.tasks.spawn(self.clone().lead_key_change());
         let stored_index = self.metrics().last_log_index.unwrap_or_default();
         self.0.tasks.spawn(self.clone().undo_unconfirmed(stored_index));
-        self.0.tasks.spawn(self.clone().clear_log(sizes));
+        self.0.tasks.spawn(self.clone().compact_log(sizes));
         self.0.tasks.spawn(self.clone().keep_history());
         self.0.tasks.spawn(self.clone().keep_merging());
         self.0.tasks.spawn(self.clone().watch_progress());

@@ -270,7 +270,7 @@ impl Store {
     async fn forward(&self, leader: u64, proposal: &Proposal) -> Answer {
         // Cancel-safe: what is cancelled is over.
         tokio::select! {
-            answer = self.ask_leader(leader, &proposal.command.body, &proposal.encoded) => answer,
+            answer = self.forward_to_leader(leader, &proposal.command.body, &proposal.encoded) => answer,
             () = self.lead_is_lost(leader) => Answer::Unknown,
         }
     }

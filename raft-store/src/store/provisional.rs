@@ -68,7 +68,7 @@ impl Store {
     /// Rolls back changes that are not confirmed in time, whenever this node is the leader.
     pub(super) async fn undo_unconfirmed(self, stored_index: u64) {
         let mut snapshots = self.watch();
-        let mut told = BTreeSet::new();
+        let mut logged = BTreeSet::new();
         loop {
             let waiting = snapshots.borrow_and_update().state.cluster.provisional.clone();
             self.0.deadlines.follow(&waiting, stored_index);
@@ -79,7 +79,7 @@ impl Store {
             };
             if leads_with_quorum(&self.metrics()) {
                 for change in due {
-                    self.undo(change, &mut told).await;
+                    self.undo(change, &mut logged).await;
                 }
             }
             tokio::select! {
@@ -90,8 +90,8 @@ impl Store {
         }
     }
 
-    /// Rolls back a change. `told` holds the changes whose failure was already logged, so that each is logged once.
-    async fn undo(&self, change: u64, told: &mut BTreeSet<u64>) {
+    /// Rolls back a change. `logged` holds the changes whose failure was already logged, so that each is logged once.
+    async fn undo(&self, change: u64, logged: &mut BTreeSet<u64>) {
         let origin = Origin { actor: format!("node/{}", self.node_name()), ..Origin::default() };
         let body = CommandBody::Undo { change };
         let note = Some(format!("change {change} was not confirmed in time"));
@@ -110,7 +110,7 @@ impl Store {
                 | Outcome::Rejected { rejection: Rejection::NotWaiting { .. } },
             ) => {}
             Ok(Outcome::Rejected { rejection }) => {
-                if told.insert(change) {
+                if logged.insert(change) {
                     let why = rejection.in_full();
                     tracing::error!(change, why, "cannot roll back an unconfirmed change");
                 }

@@ -18,9 +18,9 @@ use crate::identity::authority::Authority;
 use crate::keys::{ClusterKey, KEY_BYTES, random_bytes, random_id};
 
 /// Interval at which the leader checks whether it must advance a rotation.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay before retrying after a failure.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of resources whose secrets are re-encrypted in one entry.
 const RESEAL_MAX_COUNT: usize = 100;
 
@@ -47,7 +47,7 @@ impl Store {
                 Ok(()) => return,
                 Err(error) => {
                     tracing::error!(%error, ?step, "cannot perform this node's key rotation step");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -61,27 +61,27 @@ impl Store {
     }
 
     /// Reports each rotation step to the cluster once it is in effect in this process.
-    pub(super) async fn tell_key_steps(self) {
+    pub(super) async fn report_key_steps(self) {
         let mut snapshots = self.watch();
         loop {
-            let untold = snapshots.wait_for(|snapshot| self.untold_step(snapshot).is_some());
-            let untold = async { untold.await.is_ok() };
-            if self.0.stop.run_until_cancelled(untold).await != Some(true) {
+            let unreported = snapshots.wait_for(|snapshot| self.unreported_step(snapshot).is_some());
+            let unreported = async { unreported.await.is_ok() };
+            if self.0.stop.run_until_cancelled(unreported).await != Some(true) {
                 return;
             }
-            let Some(step) = self.untold_step(&self.snapshot()) else { continue };
-            if let Err(why) = self.tell_key_step(step).await {
+            let Some(step) = self.unreported_step(&self.snapshot()) else { continue };
+            if let Err(why) = self.report_key_step(step).await {
                 tracing::warn!(
                     why,
                     ?step,
                     "cannot report this node's key rotation progress to the cluster yet"
                 );
-                self.0.stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
+                self.0.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY)).await;
             }
         }
     }
 
-    fn untold_step(&self, snapshot: &Snapshot) -> Option<KeyStep> {
+    fn unreported_step(&self, snapshot: &Snapshot) -> Option<KeyStep> {
         let State { config, cluster, .. } = &snapshot.state;
         let change = cluster.key_change.as_ref()?;
         let node_id = self.node_id();
@@ -92,7 +92,7 @@ impl Store {
         (change.reached.get(&node_id) < Some(&step)).then_some(step)
     }
 
-    async fn tell_key_step(&self, step: KeyStep) -> Result<(), String> {
+    async fn report_key_step(&self, step: KeyStep) -> Result<(), String> {
         let public_key = match step {
             KeyStep::Announce => {
                 let key = self.identity().envelope_public_key();
@@ -115,13 +115,13 @@ impl Store {
 
     /// Performs the cluster-wide parts of a rotation, whenever this node is the leader.
     pub(super) async fn lead_key_change(self) {
-        let mut looks = interval(LOOK_INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             // Cancel-safe: both branches only wait.
             tokio::select! {
                 () = self.0.stop.cancelled() => return,
-                _ = looks.tick() => {}
+                _ = ticks.tick() => {}
             }
             let snapshot = self.snapshot();
             if snapshot.state.cluster.key_change.is_none() || !leads_with_quorum(&self.metrics()) {
@@ -134,7 +134,7 @@ impl Store {
             };
             if let Err(why) = done {
                 tracing::warn!(why, "cannot advance the cluster key rotation yet");
-                self.0.stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
+                self.0.stop.run_until_cancelled(tokio::time::sleep(RETRY_DELAY)).await;
             }
         }
     }

@@ -30,7 +30,7 @@ impl Store {
     ) -> Result<JoinToken, TokenError> {
         let snapshot = self.snapshot();
         if let Some(node) = snapshot.state.config.nodes.get(node_name) {
-            self.check_gone(node.spec.node_id).await?;
+            self.check_unreachable(node.spec.node_id).await?;
         }
         let token = Token::generate(self.identity().ca_fingerprint_sha256())
             .ok_or(TokenError::Propose(ProposeError::Stopped))?;
@@ -52,7 +52,7 @@ impl Store {
     }
 
     /// Handles a rejoin request. This grants no new access: whoever has the node's certificate has the cluster's keys.
-    pub(super) async fn let_back(&self, node_id: u64, is_store_intact: bool) -> RejoinAnswer {
+    pub(super) async fn handle_rejoin(&self, node_id: u64, is_store_intact: bool) -> RejoinAnswer {
         let snapshot = self.snapshot();
         let dropped = snapshot.state.dropped_node(node_id);
         let name = dropped.map_or_else(|| self.name_of(node_id), |node| node.name.clone());
@@ -83,7 +83,7 @@ impl Store {
     }
 
     /// Fails if any node can reach `node_id`. It may be partitioned only from this node and still be serving traffic.
-    pub(super) async fn check_gone(&self, node_id: u64) -> Result<(), TokenError> {
+    pub(super) async fn check_unreachable(&self, node_id: u64) -> Result<(), TokenError> {
         let mut others = self.0.peers.ids();
         others.retain(|other| *other != self.node_id() && *other != node_id);
         let asked = others.into_iter().map(|other| async move {
@@ -92,8 +92,8 @@ impl Store {
             // Ignore peers that are down, and older versions without this endpoint.
             reaches.is_ok_and(|reaches| reaches).then_some(other)
         });
-        let (is_there, told) = tokio::join!(self.is_there(node_id), join_all(asked));
-        let by = match is_there {
+        let (is_alive, told) = tokio::join!(self.is_alive(node_id), join_all(asked));
+        let by = match is_alive {
             true => Some(self.node_id()),
             false => told.into_iter().flatten().next(),
         };
@@ -106,14 +106,14 @@ impl Store {
         }
     }
 
-    async fn is_there(&self, node_id: u64) -> bool {
+    async fn is_alive(&self, node_id: u64) -> bool {
         // An unknown node may have joined too recently for this node to know it, so assume that it is up.
         node_id == self.node_id()
             || matches!(self.0.peers.connect(node_id).await, Ok(_) | Err(PeerError::UnknownNode(_)))
     }
 
     /// Whether this node can connect to `node_id`, however long the attempt takes.
-    pub(super) async fn hears_of(&self, node_id: u64) -> bool {
+    pub(super) async fn can_reach(&self, node_id: u64) -> bool {
         self.0.peers.connect(node_id).await.is_ok()
     }
 

@@ -306,7 +306,7 @@ async fn clock() -> Json<u64> {
 }
 
 async fn reaches(State(store): State<Store>, Json(node_id): Json<u64>) -> Json<bool> {
-    Json(store.hears_of(node_id).await)
+    Json(store.can_reach(node_id).await)
 }
 
 async fn rejoin(
@@ -315,13 +315,13 @@ async fn rejoin(
     body: Bytes,
 ) -> Json<RejoinAnswer> {
     Json(match caller.node_id() {
-        Some(node_id) => store.let_back(node_id, body == DROPPED_ONLY).await,
+        Some(node_id) => store.handle_rejoin(node_id, body == DROPPED_ONLY).await,
         None => RejoinAnswer::Refused { why: "only a cluster node can rejoin".to_owned() },
     })
 }
 
 async fn audit(State(store): State<Store>, Json(until): Json<u64>) -> Json<AuditFinding> {
-    Json(store.audit_here(until).await)
+    Json(store.audit_local(until).await)
 }
 
 async fn moved(

@@ -21,7 +21,7 @@ use crate::call::Call;
 use crate::failure::{Answer, Failure};
 
 /// How long a used code is remembered, in ms. This exceeds its validity to allow for clock skew between nodes.
-const REMEMBERED_MS: u64 = 5 * 60 * 1_000;
+const USED_CODE_TTL_MS: u64 = 5 * 60 * 1_000;
 /// Maximum number of used codes that this node remembers.
 const USED_MAX_COUNT: usize = 10_000;
 /// Length of a recovery code, in bytes. It has enough entropy to be stored as a plain hash.
@@ -73,7 +73,7 @@ impl Enrolment {
 /// `code_required` without a code, `code_invalid` for a wrong or used one.
 pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> Answer<()> {
     let Some(factor) = &user.spec.second_factor else { return Ok(()) };
-    let Some(code) = code.map(cleaned).filter(|code| !code.is_empty()) else {
+    let Some(code) = code.map(normalize_code).filter(|code| !code.is_empty()) else {
         // A missing code does not count as a failed attempt.
         call.app.throttle.take_back(&user.name, &call.source);
         let detail = message!(
@@ -100,21 +100,21 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
     let sealed = factor.secret_sealed.as_ref();
     let secret = sealed.map(|sealed| call.app.store.keys().open(sealed)).transpose();
     let secret = secret.map_err(Failure::internal)?;
-    let step = secret.and_then(|secret| totp::step_of(&secret, &code, now_ms()));
+    let step = secret.and_then(|secret| totp::matching_step(&secret, &code, now_ms()));
     let Some(step) = step else {
         // Base32 encodes 5 bits per character.
         let is_recovery_code = code.len() == RECOVERY_BYTES * 8 / 5;
         return Err(if is_recovery_code { wrong_recovery_code() } else { wrong_code(401) });
     };
-    use_up(call, user, step).await?;
+    mark_used(call, user, step).await?;
     call.app.throttle.succeeded(&counted, &user.uid);
     Ok(())
 }
 
 /// Marks the code for a time step as used on all nodes.
-pub(super) async fn use_up(call: &Call, user: &User, step: u64) -> Answer<()> {
+pub(super) async fn mark_used(call: &Call, user: &User, step: u64) -> Answer<()> {
     let now_ms = now_ms();
-    let expires_at_ms = now_ms + REMEMBERED_MS;
+    let expires_at_ms = now_ms + USED_CODE_TTL_MS;
     let id = sha256_hex(format!("totp {} {step}", user.uid).as_bytes());
     if !call.app.used_codes.use_once(&id, expires_at_ms, now_ms) {
         return Err(Rejection::AlreadyUsed.into());
@@ -136,7 +136,7 @@ pub(super) async fn use_up(call: &Call, user: &User, step: u64) -> Answer<()> {
 }
 
 /// Normalizes a code for comparison: removes whitespace and hyphens, and converts it to uppercase.
-pub(super) fn cleaned(code: &str) -> String {
+pub(super) fn normalize_code(code: &str) -> String {
     let plain = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
     plain.map(|c| c.to_ascii_uppercase()).collect()
 }

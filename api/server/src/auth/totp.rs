@@ -13,7 +13,7 @@ pub(crate) const SECRET_BYTES: usize = 20;
 const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
 /// Returns the time step that `code` matches, if it is currently valid for `secret`.
-pub(crate) fn step_of(secret: &[u8], code: &str, now_ms: u64) -> Option<u64> {
+pub(crate) fn matching_step(secret: &[u8], code: &str, now_ms: u64) -> Option<u64> {
     let now = now_ms / 1_000 / STEP_S;
     let steps = now.saturating_sub(TOLERATED_STEP_COUNT)..=now + TOLERATED_STEP_COUNT;
     let mut found = None;

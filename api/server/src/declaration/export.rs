@@ -14,7 +14,7 @@ use crate::{controlled, scope};
 const RESOURCE_BYTES: usize = 1_000;
 
 /// The options of an export request.
-struct Wanted {
+struct ExportOptions {
     /// Labels that resources must carry.
     labels: Vec<(String, String)>,
     /// Include the administrative states of members.
@@ -24,7 +24,7 @@ struct Wanted {
 }
 
 pub(crate) async fn export(call: &Call) -> Answer {
-    let wanted = Wanted {
+    let wanted = ExportOptions {
         labels: call.labels()?,
         member_states: call.flag("member_states")?,
         defaults: call.parameter("defaults").is_none() || call.flag("defaults")?,
@@ -46,10 +46,10 @@ pub(crate) async fn export(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &document.await?.map_err(Failure::internal)?)
 }
 
-fn document(config: &Config, wanted: &Wanted) -> Result<Value, serde_json::Error> {
+fn document(config: &Config, wanted: &ExportOptions) -> Result<Value, serde_json::Error> {
     let mut declaration = serde_json::to_value(Declaration::export(config))?;
     if !wanted.member_states {
-        forget_states(&mut declaration);
+        strip_member_states(&mut declaration);
     }
     let mut defaults = Defaults::default();
     for (field, list) in declaration.as_object_mut().into_iter().flatten() {
@@ -74,7 +74,7 @@ fn document(config: &Config, wanted: &Wanted) -> Result<Value, serde_json::Error
 
 /// Removes the administrative states of members from an export. Otherwise, applying the file later could cancel a
 /// drain or restart one.
-fn forget_states(declaration: &mut Value) {
+fn strip_member_states(declaration: &mut Value) {
     let pools = declaration.get_mut("pools").and_then(Value::as_array_mut);
     for pool in pools.into_iter().flatten() {
         for list in ["members", "dns_members"] {

@@ -19,11 +19,11 @@ use crate::call::Call;
 /// Maximum number of records that wait for a quorum.
 const WAITING_MAX_COUNT: usize = 64;
 /// How long the response waits for the record, so that the caller normally finds the failover in the history.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+const RESPONSE_WAIT: Duration = Duration::from_secs(1);
 /// Delay between retries while there is no quorum.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-static PLACES: Semaphore = Semaphore::const_new(WAITING_MAX_COUNT);
+static PERMITS: Semaphore = Semaphore::const_new(WAITING_MAX_COUNT);
 
 /// Records the completed moves in the history, with the caller's `note`. Retries until there is a quorum.
 pub(super) async fn record(call: &Call, moves: &[MoveReport], note: Option<String>) {
@@ -37,7 +37,7 @@ pub(super) async fn record(call: &Call, moves: &[MoveReport], note: Option<Strin
     if moves.is_empty() || !call.app.snapshot().state.keeps_history() {
         return;
     }
-    let Ok(place) = PLACES.try_acquire() else {
+    let Ok(place) = PERMITS.try_acquire() else {
         tracing::warn!(
             "planned failover not recorded in the history: too many entries are waiting for a quorum"
         );
@@ -47,14 +47,14 @@ pub(super) async fn record(call: &Call, moves: &[MoveReport], note: Option<Strin
     let command = Command { note, ..Command::new(call.origin(), now_ms(), body) };
     let app = Arc::clone(&call.app);
     let entering = call.app.writes.spawn(async move {
-        app.writes_cut.run_until_cancelled(enter(&app, command)).await;
+        app.writes_cut.run_until_cancelled(propose_with_retry(&app, command)).await;
         drop(place);
     });
     // After the timeout, the task continues in the background.
-    let _entered = timeout(ANSWER_WAIT, entering).await;
+    let _entered = timeout(RESPONSE_WAIT, entering).await;
 }
 
-async fn enter(app: &App, command: Command) {
+async fn propose_with_retry(app: &App, command: Command) {
     loop {
         match app.store.propose(command.clone()).await {
             Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return,
@@ -69,7 +69,7 @@ async fn enter(app: &App, command: Command) {
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(PAUSE) => {}
+            () = tokio::time::sleep(RETRY_DELAY) => {}
             () = app.shutdown.cancelled() => {
                 return tracing::warn!("planned failover not recorded in the history: no quorum");
             }

@@ -58,11 +58,11 @@ pub(crate) async fn verify(call: &Call) -> Answer {
             }
         }
     });
-    failure::json(StatusCode::OK, &judge(join_all(asked).await))
+    failure::json(StatusCode::OK, &compare_findings(join_all(asked).await))
 }
 
 /// Compares the verification results of the nodes.
-fn judge(findings: Vec<AuditFinding>) -> AuditReport {
+fn compare_findings(findings: Vec<AuditFinding>) -> AuditReport {
     let mut faults = Vec::new();
     for AuditFinding { node, .. } in &findings {
         if let Some(fault) = &node.fault {
@@ -105,10 +105,10 @@ mod tests {
     #[test]
     fn report_names_first_entry_where_nodes_diverge() {
         let one = || finding("lb1", &[(3, "a"), (5, "b"), (7, "c")]);
-        assert!(judge(vec![one(), finding("lb2", &[(5, "b"), (7, "c")])]).is_intact);
-        let report = judge(vec![one(), finding("lb2", &[(3, "a"), (5, "x"), (7, "y")])]);
+        assert!(compare_findings(vec![one(), finding("lb2", &[(5, "b"), (7, "c")])]).is_intact);
+        let report = compare_findings(vec![one(), finding("lb2", &[(3, "a"), (5, "x"), (7, "y")])]);
         assert_eq!(report.faults, ["lb1 and lb2 diverge at entry 5"]);
-        let report = judge(vec![one(), finding("lb2", &[(3, "a"), (5, "b")])]);
+        let report = compare_findings(vec![one(), finding("lb2", &[(3, "a"), (5, "b")])]);
         assert_eq!(report.faults, ["lb1 and lb2 have different last entries"]);
     }
 }

@@ -73,7 +73,7 @@ pub(super) async fn sign_in(
     let limit = Duration::from_millis(settings.timeout_ms.into());
     let mut failure = "no servers are configured".to_owned();
     for server in &settings.servers {
-        let trial = at_server(server, connector.as_ref(), attempt, admit, steps);
+        let trial = try_server(server, connector.as_ref(), attempt, admit, steps);
         failure = match timeout(limit, trial).await {
             Ok(Err(Refusal::Unavailable(why))) => why,
             Ok(answer) => return answer,
@@ -92,7 +92,7 @@ pub(super) fn known_dn(settings: &LdapSettings, username: &str) -> Option<String
     Some(filled(template, &[(USERNAME, name_in_dn.as_str())]))
 }
 
-async fn at_server(
+async fn try_server(
     server: &str,
     connector: Option<&TlsConnector>,
     attempt: Attempt<'_>,
@@ -190,7 +190,7 @@ impl Connection {
                 steps.done("account", format!("bound as {dn}"));
                 Ok(())
             }
-            (code, text) => Err(unavailable(format!("cannot bind as {dn}: {}", said(code, &text)))),
+            (code, text) => Err(unavailable(format!("cannot bind as {dn}: {}", describe_result(code, &text)))),
         }
     }
 
@@ -206,11 +206,11 @@ impl Connection {
             code if REFUSED_CODES.contains(&code) => {
                 steps.failed(
                     "password",
-                    format!("bind as {dn} was rejected: {}", said(code, &text)),
+                    format!("bind as {dn} was rejected: {}", describe_result(code, &text)),
                 );
                 return Err(Refusal::Credentials);
             }
-            code => return Err(unavailable(format!("cannot bind as {dn}: {}", said(code, &text)))),
+            code => return Err(unavailable(format!("cannot bind as {dn}: {}", describe_result(code, &text)))),
         }
         Ok(())
     }
@@ -290,7 +290,7 @@ impl Connection {
                 Answer::Reference => {}
                 Answer::Done { code: 0 | SIZE_LIMIT_EXCEEDED, .. } => return Ok(entries),
                 Answer::Done { code, text } => {
-                    let why = format!("search under {base} failed: {}", said(code, &text));
+                    let why = format!("search under {base} failed: {}", describe_result(code, &text));
                     return Err(unavailable(why));
                 }
             }
@@ -309,8 +309,8 @@ impl Connection {
     async fn send(&mut self, request: &[u8]) -> Result<u32, Refusal> {
         self.last_id += 1;
         let message = wire::message(self.last_id, request);
-        self.stream.write_all(&message).await.map_err(|error| broken(&error))?;
-        self.stream.flush().await.map_err(|error| broken(&error))?;
+        self.stream.write_all(&message).await.map_err(|error| connection_lost(&error))?;
+        self.stream.flush().await.map_err(|error| connection_lost(&error))?;
         Ok(self.last_id)
     }
 
@@ -323,11 +323,11 @@ impl Connection {
 /// data from the TLS session.
 async fn start_tls(mut tcp: TcpStream) -> Result<TcpStream, Refusal> {
     let id = 1;
-    tcp.write_all(&wire::message(id, &wire::start_tls())).await.map_err(|error| broken(&error))?;
+    tcp.write_all(&wire::message(id, &wire::start_tls())).await.map_err(|error| connection_lost(&error))?;
     match receive(&mut tcp, id).await? {
         Answer::Done { code: 0, .. } => Ok(tcp),
         Answer::Done { code, text } => {
-            Err(unavailable(format!("StartTLS failed: {}", said(code, &text))))
+            Err(unavailable(format!("StartTLS failed: {}", describe_result(code, &text))))
         }
         Answer::Entry(_) | Answer::Reference => Err(malformed()),
     }
@@ -335,11 +335,11 @@ async fn start_tls(mut tcp: TcpStream) -> Result<TcpStream, Refusal> {
 
 async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer, Refusal> {
     let mut head = [0_u8; 2];
-    stream.read_exact(&mut head).await.map_err(|error| broken(&error))?;
+    stream.read_exact(&mut head).await.map_err(|error| connection_lost(&error))?;
     let [tag, first] = head;
     let octets = wire::length_octets(first).filter(|_| tag == wire::SEQUENCE);
     let mut more = vec![0_u8; octets.ok_or_else(malformed)?];
-    stream.read_exact(&mut more).await.map_err(|error| broken(&error))?;
+    stream.read_exact(&mut more).await.map_err(|error| connection_lost(&error))?;
     let length = wire::length(first, &more);
     if length > MESSAGE_MAX_BYTES {
         return Err(unavailable(format!("the response exceeds {MESSAGE_MAX_BYTES} bytes")));
@@ -350,7 +350,7 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
         .take(length as u64)
         .read_to_end(&mut content)
         .await
-        .map_err(|error| broken(&error))?;
+        .map_err(|error| connection_lost(&error))?;
     if read < length {
         return Err(unavailable("the connection closed unexpectedly"));
     }
@@ -358,7 +358,7 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
         Some((answered, answer)) if answered == id => Ok(answer),
         // Notice of Disconnection (RFC 4511 §4.4.1).
         Some((0, Answer::Done { code, text })) => {
-            Err(unavailable(format!("the server closed the connection: {}", said(code, &text))))
+            Err(unavailable(format!("the server closed the connection: {}", describe_result(code, &text))))
         }
         _ => Err(malformed()),
     }
@@ -400,7 +400,7 @@ fn read_filter(text: &str) -> Result<Filter, Refusal> {
     Filter::parse(text).map_err(|error| unavailable(format!("invalid LDAP filter {text}: {error}")))
 }
 
-fn said(code: u32, text: &str) -> String {
+fn describe_result(code: u32, text: &str) -> String {
     let meaning = match code {
         SIZE_LIMIT_EXCEEDED => "sizeLimitExceeded",
         REFERRAL => "referral, which is not followed",
@@ -429,6 +429,6 @@ fn malformed() -> Refusal {
     unavailable("malformed LDAP response")
 }
 
-fn broken(error: &io::Error) -> Refusal {
+fn connection_lost(error: &io::Error) -> Refusal {
     unavailable(format!("connection lost: {error}"))
 }

@@ -18,13 +18,13 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Vouched, secret_of, session, vouch};
+use super::{AuthorizedUser, secret_of, session, authorize};
 use crate::app::{equal_in_constant_time, random_id, sha256_hex};
 use crate::auth::sealed::Carried;
 use crate::auth::session::{from_cookies, marked};
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
-use crate::refusals::Try;
+use crate::refusals::RefusedRequest;
 use crate::route::ParameterText;
 use crate::sessions::keep;
 use crate::{WebAnswer, WebRequest};
@@ -62,12 +62,12 @@ struct Flow {
     verifier: String,
     expires_at_ms: u64,
     /// The CLI that is waiting for the result, if any.
-    waiting: Option<Waiting>,
+    waiting: Option<CliListener>,
 }
 
 /// A CLI that listens on the same machine as the browser.
 #[derive(Clone, Serialize, Deserialize)]
-struct Waiting {
+struct CliListener {
     port: u16,
     challenge: String,
 }
@@ -76,7 +76,7 @@ struct Waiting {
 #[derive(Serialize, Deserialize)]
 struct Ticket {
     ticket_id: String,
-    vouched: Vouched,
+    vouched: AuthorizedUser,
     challenge: String,
     expires_at_ms: u64,
 }
@@ -138,8 +138,8 @@ async fn send_to_provider(call: &Call) -> Answer {
         id: random_id(),
         provider: provider.name.clone(),
         revision: provider.revision,
-        nonce: random_text(),
-        verifier: random_text(),
+        nonce: random_string(),
+        verifier: random_string(),
         expires_at_ms: now_ms() + FLOW_LIFETIME_MS,
         waiting,
     };
@@ -164,7 +164,7 @@ async fn send_to_provider(call: &Call) -> Answer {
 }
 
 /// Returns the CLI that started this sign-in, if any.
-fn waiting(call: &Call) -> Answer<Option<Waiting>> {
+fn waiting(call: &Call) -> Answer<Option<CliListener>> {
     if call.parameter("port").is_none() && call.parameter("challenge").is_none() {
         return Ok(None);
     }
@@ -183,22 +183,22 @@ fn waiting(call: &Call) -> Answer<Option<Waiting>> {
             message!("sso.invalid_challenge", "must be a hex-encoded SHA-256 hash"),
         ));
     }
-    Ok(Some(Waiting { port, challenge: challenge.to_owned() }))
+    Ok(Some(CliListener { port, challenge: challenge.to_owned() }))
 }
 
 /// `GET /sign-in/{name}/callback`.
-pub(super) async fn come_back(call: &Call) -> Answer {
+pub(super) async fn handle_callback(call: &Call) -> Answer {
     let flow = from_cookies(&call.headers, COOKIE, call.app.sessions.mark())
         .find_map(|value| Flow::open(call.app.store.keys(), value));
     let waiting = flow.as_ref().and_then(|flow| flow.waiting.clone());
     let answer = match flow {
         Some(flow) => finish(call, &flow).await,
-        None => Err(not_begun()),
+        None => Err(invalid_flow()),
     };
     if let Err(failure) = &answer
         && failure.problem.status == 403
     {
-        call.app.refusals.note(&Try {
+        call.app.refusals.note(&RefusedRequest {
             actor: failure.actor.as_deref().unwrap_or(""),
             source: &call.source,
             request: format!("{} {}", call.route.method, call.route.path),
@@ -227,7 +227,7 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
         && flow.expires_at_ms > now_ms()
         && equal_in_constant_time(state.as_bytes(), flow.id.as_bytes());
     if !is_ours {
-        return Err(not_begun());
+        return Err(invalid_flow());
     }
     if call.parameter("iss").is_some_and(|issuer| issuer != settings.issuer) {
         return Err(refused(message!(
@@ -255,9 +255,9 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
     let signed_in = person(call, provider, settings, flow, code).await?;
     // Consume the flow only after authentication, so that unauthenticated clients cannot fill the table of used values.
     if !call.app.identities.use_once(&flow.id, flow.expires_at_ms, now_ms()) {
-        return Err(not_begun());
+        return Err(invalid_flow());
     }
-    let vouched = vouch(provider, &signed_in.person, snapshot.index);
+    let vouched = authorize(provider, &signed_in.person, snapshot.index);
     let vouched = vouched.map_err(|refusal| signed_in.explain(provider, settings, refusal))?;
     let Some(waiting) = &flow.waiting else {
         let (_, value) = session(call, &vouched).await;
@@ -276,7 +276,7 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
 }
 
 /// Redeems a ticket and returns its user. Returns `None` if the ticket is invalid or the verifier does not match.
-pub(super) fn redeemed(call: &Call, request: &TicketRequest) -> Option<Vouched> {
+pub(super) fn redeemed(call: &Call, request: &TicketRequest) -> Option<AuthorizedUser> {
     let ticket = Ticket::open(call.app.store.keys(), &request.ticket)?;
     let challenge = sha256_hex(request.verifier.as_bytes());
     let is_good = ticket.expires_at_ms > now_ms()
@@ -443,7 +443,7 @@ fn refused(detail: Message) -> Failure {
     Failure::new(403, "sign_in_failed", "Sign-in failed", detail)
 }
 
-fn not_begun() -> Failure {
+fn invalid_flow() -> Failure {
     refused(message!(
         "sso.flow_invalid",
         "the sign-in was started in another browser, took more than 10 minutes, or was already \
@@ -494,7 +494,7 @@ fn flow_cookie(call: &Call, value: &str, max_age_s: u64) -> Answer<HeaderValue> 
     HeaderValue::from_str(&text).map_err(Failure::internal)
 }
 
-fn random_text() -> String {
+fn random_string() -> String {
     URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
 }
 

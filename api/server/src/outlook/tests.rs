@@ -63,37 +63,37 @@ fn node() -> NodeReport {
     }
 }
 
-fn told(draft: AnyDraft) -> (Vec<String>, Vec<String>) {
+fn warnings_for(draft: AnyDraft) -> (Vec<String>, Vec<String>) {
     let (now, drafts) = (config(), vec![draft]);
     let mut plan = plan::plan(&now, 1, &drafts, &PlanOptions::default());
     plan.take_warnings();
     let edits = plan::edits(&plan, drafts, || "uid".to_owned());
     let next = now.edited(&edits, 2, 2).unwrap();
-    tell(&mut plan, &now, &next, &[node()]);
+    add_warnings(&mut plan, &now, &next, &[node()]);
     let codes = plan.diagnostics.into_iter().map(|problem| problem.code);
     (plan.warnings, codes.collect())
 }
 
 #[test]
 fn plan_warns_of_predicted_outages_with_their_cause() {
-    let (warnings, codes) = told(pool("web", "alive", &[81]));
+    let (warnings, codes) = warnings_for(pool("web", "alive", &[81]));
     let expected = "after this change, virtual server shop returns 503 to all clients: no enabled member of pool web is up";
     assert_eq!(
         (warnings, codes),
         (vec![expected.to_owned()], vec!["virtual_server_unserved".to_owned()])
     );
-    let (warnings, _) = told(pool("web", "alive", &[]));
+    let (warnings, _) = warnings_for(pool("web", "alive", &[]));
     assert!(warnings[0].ends_with("pool web has no members; add one"), "{warnings:?}");
-    let (warnings, _) = told(policy("routes", "dead"));
+    let (warnings, _) = warnings_for(policy("routes", "dead"));
     assert!(warnings[0].ends_with("no enabled member of pool dead is up"), "{warnings:?}");
 }
 
 #[test]
 fn unknown_health_is_not_reported_as_an_outage() {
-    assert_eq!(told(pool("web", "alive", &[81, 90])), (vec![], vec![]));
-    let (warnings, codes) = told(pool("web", "alive", &[90]));
+    assert_eq!(warnings_for(pool("web", "alive", &[81, 90])), (vec![], vec![]));
+    let (warnings, codes) = warnings_for(pool("web", "alive", &[90]));
     assert_eq!(codes, ["health_unknown"], "all members are new: {warnings:?}");
-    let (warnings, codes) = told(pool("web", "deep", &[81]));
+    let (warnings, codes) = warnings_for(pool("web", "deep", &[81]));
     assert_eq!(codes, ["health_unknown"], "{warnings:?}");
-    assert_eq!(told(pool("dead", "alive", &[82, 83])), (vec![], vec![]));
+    assert_eq!(warnings_for(pool("dead", "alive", &[82, 83])), (vec![], vec![]));
 }

@@ -13,7 +13,7 @@ use ballast_model::server_test::ServerTestReport;
 use super::connections::{self, Listed};
 use super::delegate::{EXPLAIN, EXPLAIN_PACKET, TEST};
 use crate::NodeView;
-use crate::server_test::{self, TestAsk};
+use crate::server_test::{self, DelegatedTest};
 
 type Node = State<Arc<dyn NodeView>>;
 
@@ -41,7 +41,7 @@ async fn explain_packet(
 
 async fn test(
     State(node): Node,
-    Json(ask): Json<TestAsk>,
+    Json(ask): Json<DelegatedTest>,
 ) -> Json<Result<ServerTestReport, String>> {
     Json(server_test::send(&*node, &ask).await)
 }

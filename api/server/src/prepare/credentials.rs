@@ -8,7 +8,7 @@ use ballast_raft_store::ClusterKey;
 
 use super::is_acceptable;
 use crate::app::{App, sha256_hex};
-use crate::backup::seal_again;
+use crate::backup::seal_if_changed;
 use crate::failure::Answer;
 
 pub(super) async fn hash(
@@ -52,5 +52,5 @@ pub(super) fn seal_secret(
     let Some(hmac) = spec.hmac.as_deref_mut().filter(|_| is_valid) else { return };
     let Some(key) = hmac.key() else { return };
     let stored = previous.and_then(|previous| previous.sealed()).cloned();
-    (hmac.secret, hmac.secret_sealed) = (None, Some(seal_again(keys, &key, stored)));
+    (hmac.secret, hmac.secret_sealed) = (None, Some(seal_if_changed(keys, &key, stored)));
 }

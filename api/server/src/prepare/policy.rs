@@ -4,7 +4,7 @@ use ballast_model::spec::policy::Secrets;
 use ballast_model::{FieldErrors, PolicySpec};
 use ballast_raft_store::ClusterKey;
 
-use crate::backup::seal_again;
+use crate::backup::seal_if_changed;
 
 /// Replaces the given secrets by the encrypted values of all that the rules refer to.
 pub(super) fn seal_secrets(
@@ -18,5 +18,5 @@ pub(super) fn seal_secrets(
     let stored = opened.and_then(|opened| Secrets::from_bytes(&opened)).unwrap_or_default();
     let needed = spec.take_secrets(&stored, errors);
     spec.secrets_sealed =
-        (!needed.is_empty()).then(|| seal_again(keys, &needed.to_bytes(), sealed));
+        (!needed.is_empty()).then(|| seal_if_changed(keys, &needed.to_bytes(), sealed));
 }

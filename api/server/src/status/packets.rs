@@ -29,24 +29,24 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
         true => Vec::new(),
         false => nodes.iter().map(|node| (*node).to_owned()).collect(),
     };
-    let (mut grave, mut others) = (Vec::<Diagnostic>::new(), Vec::<Diagnostic>::new());
+    let (mut severe, mut others) = (Vec::<Diagnostic>::new(), Vec::<Diagnostic>::new());
     for ((by_workers, error, nodes), (key, virtual_servers)) in unforwarded(&kernels) {
         let nodes = where_seen(&nodes);
         let (list, problem) = match by_workers {
             true => (&mut others, PacketProblem::ServedByWorkers { virtual_servers, nodes, error }),
-            false => (&mut grave, PacketProblem::NotForwarded { virtual_servers, nodes, error }),
+            false => (&mut severe, PacketProblem::NotForwarded { virtual_servers, nodes, error }),
         };
         list.push(Diagnostic::from(problem).with_error_key(key));
     }
     for (name, nodes) in servers(&kernels, |server| server.out_of_ports) {
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
-        grave.push(PacketProblem::PortsUsedUp { virtual_server, nodes }.into());
+        severe.push(PacketProblem::PortsUsedUp { virtual_server, nodes }.into());
     }
     for (name, nodes) in servers(&kernels, |server| server.at_connection_limit) {
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
-        grave.push(PacketProblem::AtConnectionLimit { virtual_server, nodes }.into());
+        severe.push(PacketProblem::AtConnectionLimit { virtual_server, nodes }.into());
     }
-    grave.extend(failing_handshakes(config, nodes).into_iter().map(Diagnostic::from));
+    severe.extend(failing_handshakes(config, nodes).into_iter().map(Diagnostic::from));
     for (node, kernel) in &kernels {
         let node = || (*node).to_owned();
         for setting in &kernel.sysctls {
@@ -54,7 +54,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
             let mut all = kernels.iter().flat_map(|(_, kernel)| &kernel.sysctls);
             match setting.state {
                 SysctlState::SwitchedOff => {
-                    grave.push(PacketProblem::ForwardingOff { node: node(), sysctl, error }.into());
+                    severe.push(PacketProblem::ForwardingOff { node: node(), sysctl, error }.into());
                 }
                 SysctlState::Off
                     if all.any(|it| it.name == sysctl && it.state == SysctlState::On) =>
@@ -74,7 +74,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
         kernels.iter().flat_map(|(node, kernel)| own_members(node, kernel)).map(Diagnostic::from),
     );
     others.extend(
-        kernels.iter().flat_map(|(node, kernel)| of_flows(node, kernel)).map(Diagnostic::from),
+        kernels.iter().flat_map(|(node, kernel)| flow_problems(node, kernel)).map(Diagnostic::from),
     );
     for (name, nodes) in servers(&kernels, |server| server.cookies) {
         let declared = config.virtual_servers.get(name);
@@ -85,7 +85,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
         others.push(PacketProblem::CookiesOn { virtual_server, nodes }.into());
     }
-    [grave, others]
+    [severe, others]
 }
 
 fn device_errors(node: &str, kernel: &KernelStatus) -> Vec<Diagnostic> {
@@ -174,14 +174,14 @@ fn unforwarded<'a>(kernels: &[(&'a str, &'a KernelStatus)]) -> Unforwarded<'a> {
     alike
 }
 
-/// Returns the virtual servers for which `is_so` holds, each with the nodes where it does.
+/// Returns the virtual servers for which `predicate` holds, each with the nodes where it does.
 fn servers<'a>(
     kernels: &[(&'a str, &'a KernelStatus)],
-    is_so: fn(&KernelVirtualServer) -> bool,
+    predicate: fn(&KernelVirtualServer) -> bool,
 ) -> BTreeMap<&'a str, Vec<&'a str>> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for (node, kernel) in kernels {
-        for server in kernel.virtual_servers.iter().filter(|server| is_so(server)) {
+        for server in kernel.virtual_servers.iter().filter(|server| predicate(server)) {
             found.entry(server.name.as_str()).or_default().push(*node);
         }
     }
@@ -220,7 +220,7 @@ fn own_members(node: &str, kernel: &KernelStatus) -> Vec<PacketProblem> {
 }
 
 /// Returns the problems of a node's flow table and flow sync. Unreachable peers are reported elsewhere.
-fn of_flows(node: &str, kernel: &KernelStatus) -> Vec<PacketProblem> {
+fn flow_problems(node: &str, kernel: &KernelStatus) -> Vec<PacketProblem> {
     let mut problems = Vec::new();
     let (flow_count, flow_max_count) = (kernel.flow_count, kernel.flow_max_count);
     if flow_max_count > 0 && flow_count * 100 >= flow_max_count * FLOWS_MAX_PERCENT {

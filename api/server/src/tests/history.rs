@@ -87,7 +87,7 @@ async fn refused_requests_are_audited_without_possible_passwords() {
         node.post(&As::Nobody, "/api/v1/sessions", body).await.expect(401);
     }
     node.send(&viewer, Method::DELETE, "/api/v1/pools/web", &[], None).await.expect(403);
-    refusals::enter(&node.api.app).await;
+    refusals::flush(&node.api.app).await;
     let trail = node.get(&admin, "/api/v1/audit").await;
     let entries = trail.expect(200).json()["items"].as_array().unwrap().clone();
     let refused: Vec<_> = entries.iter().filter(|entry| entry["action"] == "refused").collect();
@@ -106,7 +106,7 @@ async fn refused_requests_are_audited_without_possible_passwords() {
 
 /// Flushes pending entries and returns the audit trail, oldest first.
 pub(super) async fn trail(node: &Node, who: &As) -> Vec<Value> {
-    refusals::enter(&node.api.app).await;
+    refusals::flush(&node.api.app).await;
     crate::history::accesses::commit(&node.api.app).await;
     // A commit in progress has already taken its entries. The barrier comes after it in the log, so wait for that.
     node.store.read_barrier().await.unwrap();

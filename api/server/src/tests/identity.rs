@@ -73,13 +73,13 @@ fn refusal(status: u16, error: &str) -> WebAnswer {
 }
 
 /// A sign-in that a browser has started.
-struct Begun {
+struct PendingSignIn {
     state: String,
     nonce: String,
     cookie: String,
 }
 
-impl Begun {
+impl PendingSignIn {
     async fn new(node: &Node, query: &str) -> Self {
         let reply = node.get(&As::Nobody, &format!("/api/v1/sign-in/main{query}")).await;
         let location = reply.expect(303).header("location").to_owned();
@@ -93,7 +93,7 @@ impl Begun {
     }
 
     /// Requests the callback URL, with an extra parameter that some providers add.
-    async fn comes_back(&self, node: &Node) -> Reply {
+    async fn callback(&self, node: &Node) -> Reply {
         let path =
             format!("/api/v1/sign-in/main/callback?code=abc&state={}&session_state=x", self.state);
         node.send(
@@ -136,14 +136,14 @@ async fn node_with_provider() -> (Node, Arc<Mutex<Value>>) {
 #[tokio::test]
 async fn oidc_flow_is_single_use_and_requires_a_matching_id_token() {
     let (node, claims) = node_with_provider().await;
-    let begun = Begun::new(&node, "").await;
+    let begun = PendingSignIn::new(&node, "").await;
     *claims.lock().unwrap() = begun.claims();
-    let reply = begun.comes_back(&node).await;
+    let reply = begun.callback(&node).await;
     assert_eq!(reply.expect(303).header("location"), "/");
     let ann = As::Bearer(reply.session());
     let session = node.get(&ann, CURRENT).await.json();
     assert_eq!((&session["user"], &session["role"]), (&json!("ann@main"), &json!("editor")));
-    begun.comes_back(&node).await.expect(403);
+    begun.callback(&node).await.expect(403);
 
     for (claim, value) in [
         ("nonce", json!("another")),
@@ -154,25 +154,25 @@ async fn oidc_flow_is_single_use_and_requires_a_matching_id_token() {
         ("exp", json!(1)),
         ("realm_access", json!({ "roles": ["other"] })),
     ] {
-        let begun = Begun::new(&node, "").await;
+        let begun = PendingSignIn::new(&node, "").await;
         let mut wrong = begun.claims();
         wrong[claim] = value;
         *claims.lock().unwrap() = wrong;
-        let reply = begun.comes_back(&node).await;
+        let reply = begun.callback(&node).await;
         assert!(reply.expect(403).header("content-type").starts_with("text/html"), "{claim}");
         assert!(!reply.header("set-cookie").contains("session="), "{claim}");
     }
-    let other = Begun { cookie: String::new(), ..Begun::new(&node, "").await };
-    other.comes_back(&node).await.expect(403);
+    let other = PendingSignIn { cookie: String::new(), ..PendingSignIn::new(&node, "").await };
+    other.callback(&node).await.expect(403);
 }
 
 #[tokio::test]
 async fn ticket_is_single_use_and_requires_the_verifier() {
     let (node, claims) = node_with_provider().await;
     let query = format!("?port=4711&challenge={}", sha256_hex(b"mine"));
-    let begun = Begun::new(&node, &query).await;
+    let begun = PendingSignIn::new(&node, &query).await;
     *claims.lock().unwrap() = begun.claims();
-    let reply = begun.comes_back(&node).await;
+    let reply = begun.callback(&node).await;
     let location = reply.expect(303).header("location");
     let ticket = location.strip_prefix("http://127.0.0.1:4711/?ticket=").unwrap();
     let redeem = async |verifier: &str| {
@@ -186,11 +186,11 @@ async fn ticket_is_single_use_and_requires_the_verifier() {
 
 /// Signs in with the claims of Ann, changed by a merge patch.
 async fn sign_in_with(node: &Node, claims: &Mutex<Value>, patch: Value) -> Reply {
-    let begun = Begun::new(node, "").await;
+    let begun = PendingSignIn::new(node, "").await;
     let mut said = begun.claims();
     crate::resources::merge(&mut said, &patch);
     *claims.lock().unwrap() = said;
-    begun.comes_back(node).await
+    begun.callback(node).await
 }
 
 async fn change_provider(node: &Node, admin: &As, spec: Value) -> Value {
@@ -305,9 +305,9 @@ async fn sso_user_sessions_can_be_ended_individually_or_all_at_once() {
     let (node, claims) = node_with_provider().await;
     let admin = node.admin().await;
     let sign_in = async || {
-        let begun = Begun::new(&node, "").await;
+        let begun = PendingSignIn::new(&node, "").await;
         *claims.lock().unwrap() = begun.claims();
-        As::Bearer(begun.comes_back(&node).await.expect(303).session())
+        As::Bearer(begun.callback(&node).await.expect(303).session())
     };
     let (one, two, three) = (sign_in().await, sign_in().await, sign_in().await);
     node.delete(&one, CURRENT).await.expect(204);
@@ -399,9 +399,9 @@ async fn sso_sign_ins_and_denials_are_audited_and_a_provider_outage_returns_503(
     sign_in_with(&node, &claims, json!({})).await.expect(303);
     let dan = json!({ "preferred_username": "dan", "realm_access": { "roles": ["other"] } });
     sign_in_with(&node, &claims, dan).await.expect(403);
-    let begun = Begun::new(&node, "").await;
+    let begun = PendingSignIn::new(&node, "").await;
     *node.view.web.lock().unwrap() = None;
-    let reply = begun.comes_back(&node).await;
+    let reply = begun.callback(&node).await;
     assert!(!reply.expect(503).text.contains("nobody answers"), "{}", reply.text);
 
     let entries = super::history::trail(&node, &node.admin().await).await;

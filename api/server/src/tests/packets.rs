@@ -93,7 +93,7 @@ async fn expired_networks_are_removed_from_regions() {
     let region = json!({ "spec": { "cidrs": ["192.0.2.0/24"], "temporary": temporary } });
     node.put(&admin, "/api/v1/regions/bots", region).await.expect(201);
     let left = async |at_ms: u64| {
-        regions::take_out(&node.api.app, at_ms).await;
+        regions::remove_expired(&node.api.app, at_ms).await;
         let region = node.get(&admin, "/api/v1/regions/bots").await.expect(200).json();
         assert_eq!(region["spec"]["cidrs"], json!(["192.0.2.0/24"]));
         region["spec"]["temporary"].as_array().map_or(0, Vec::len)

@@ -42,7 +42,7 @@ impl Sizes {
 
     /// Returns the last entry that can be purged while keeping about `keep_bytes` of the entries that a snapshot
     /// covers. `covered` is the snapshot's last index.
-    pub(crate) fn last_surplus(&self, covered: u64, keep_bytes: u64) -> Option<u64> {
+    pub(crate) fn last_purgeable(&self, covered: u64, keep_bytes: u64) -> Option<u64> {
         let limit = self.up_to(covered).checked_sub(keep_bytes)?;
         let count = self.ends.partition_point(|(at, end)| *at <= covered && *end <= limit);
         self.ends.get(count.checked_sub(1)?).map(|(at, _)| *at)
@@ -74,14 +74,14 @@ mod tests {
         let mut sizes = sizes(&[100, 5, 100, 5, 100]);
         assert_eq!(sizes.between(0, 5), 310);
         assert_eq!(sizes.between(2, 4), 105);
-        assert_eq!(sizes.last_surplus(4, 105), Some(2));
-        assert_eq!(sizes.last_surplus(4, 104), Some(2));
-        assert_eq!(sizes.last_surplus(4, 0), Some(4));
-        assert_eq!(sizes.last_surplus(4, 210), None);
-        assert_eq!(sizes.last_surplus(4, 1_000), None);
+        assert_eq!(sizes.last_purgeable(4, 105), Some(2));
+        assert_eq!(sizes.last_purgeable(4, 104), Some(2));
+        assert_eq!(sizes.last_purgeable(4, 0), Some(4));
+        assert_eq!(sizes.last_purgeable(4, 210), None);
+        assert_eq!(sizes.last_purgeable(4, 1_000), None);
         sizes.purge(2);
         assert_eq!(sizes.between(0, 5), 205);
-        assert_eq!(sizes.last_surplus(4, 105), None);
+        assert_eq!(sizes.last_purgeable(4, 105), None);
     }
 
     #[test]

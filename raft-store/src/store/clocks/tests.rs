@@ -5,7 +5,7 @@ fn times(clocks_ms: &[u64]) -> Vec<u64> {
     let time = |(own, own_ms): (usize, &u64)| {
         let others = clocks_ms.iter().enumerate().filter(|(other, _)| *other != own);
         let ahead = others.filter_map(|(_, clock_ms)| ahead_ms(*clock_ms, *own_ms)).collect();
-        own_ms.saturating_add_signed(middle_ms(ahead))
+        own_ms.saturating_add_signed(median_offset_ms(ahead))
     };
     clocks_ms.iter().enumerate().map(time).collect()
 }

@@ -14,13 +14,13 @@ fn codes_match_rfc_6238_test_vectors() {
     ] {
         assert_eq!(code_at(secret, time_s / STEP_S), code);
         for off_s in [0, STEP_S] {
-            let is_known = |time_s: u64| step_of(secret, code, time_s * 1_000);
+            let is_known = |time_s: u64| matching_step(secret, code, time_s * 1_000);
             assert_eq!(is_known(time_s + off_s), Some(time_s / STEP_S));
             assert_eq!(is_known(time_s - off_s), Some(time_s / STEP_S));
         }
-        assert_eq!(step_of(secret, code, (time_s + 2 * STEP_S) * 1_000), None);
+        assert_eq!(matching_step(secret, code, (time_s + 2 * STEP_S) * 1_000), None);
     }
-    assert_eq!(step_of(secret, "", 59_000), None);
+    assert_eq!(matching_step(secret, "", 59_000), None);
 }
 
 /// RFC 4648 §10.

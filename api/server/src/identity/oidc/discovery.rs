@@ -13,9 +13,9 @@ use crate::WebRequest;
 use crate::call::Call;
 
 /// How long a discovery result is cached.
-const KEPT: Duration = Duration::from_secs(10 * 60);
+const CACHE_TTL: Duration = Duration::from_secs(10 * 60);
 /// Minimum interval between key refreshes, no matter how many tokens refer to unknown keys.
-const EARLY_MIN: Duration = Duration::from_secs(10);
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// Discovery results by provider name.
 #[derive(Default)]
@@ -56,7 +56,7 @@ impl Metadata {
 impl Discovered {
     /// Whether the keys are old enough to be refreshed.
     pub(super) fn may_be_outdated(&self) -> bool {
-        self.at.elapsed() >= EARLY_MIN
+        self.at.elapsed() >= REFRESH_INTERVAL_MIN
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn discover(
 ) -> Result<Arc<Discovered>, String> {
     let cache = &call.app.identities.discovered.0;
     let known = cache.lock().unwrap_or_else(PoisonError::into_inner).get(&provider.name).cloned();
-    match known.filter(|it| it.revision == provider.revision && it.at.elapsed() < KEPT) {
+    match known.filter(|it| it.revision == provider.revision && it.at.elapsed() < CACHE_TTL) {
         Some(known) => Ok(known),
         None => discover_again(call, provider, settings).await,
     }
@@ -103,7 +103,7 @@ pub(super) async fn discover_again(
         Arc::new(Discovered { revision: provider.revision, at: Instant::now(), metadata, keys });
     let cache = &call.app.identities.discovered.0;
     let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
-    cache.retain(|_, known| known.at.elapsed() < KEPT);
+    cache.retain(|_, known| known.at.elapsed() < CACHE_TTL);
     cache.insert(provider.name.clone(), Arc::clone(&found));
     Ok(found)
 }

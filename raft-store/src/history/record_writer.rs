@@ -10,14 +10,14 @@ use flate2::write::DeflateEncoder;
 use super::digest::Digest;
 
 /// Bytes to buffer before calling the compressor. Each call has a high fixed cost.
-const PIECE_BYTES: usize = 64 * 1024;
+const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Documents up to this total size are stored uncompressed, because starting the compressor costs more than it saves.
 const PLAIN_MAX_BYTES: u16 = 2 * 1024;
 
 /// Builds the documents of a record. Its buffers take a few hundred kilobytes and are reused between records.
 #[derive(Debug)]
-pub(crate) struct Scribe {
+pub(crate) struct RecordWriter {
     line: Vec<u8>,
     /// Lines to be compressed.
     lines: Vec<u8>,
@@ -26,14 +26,14 @@ pub(crate) struct Scribe {
     has_begun: bool,
 }
 
-impl Default for Scribe {
+impl Default for RecordWriter {
     fn default() -> Self {
         let encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
         Self { line: Vec::new(), lines: Vec::new(), encoder, has_begun: false }
     }
 }
 
-impl Scribe {
+impl RecordWriter {
     /// Returns the hash of what `write` writes, or `None` if `write` returns false.
     pub(super) fn hash(&mut self, write: impl FnOnce(&mut Vec<u8>) -> bool) -> Option<Digest> {
         self.line.clear();
@@ -48,7 +48,7 @@ impl Scribe {
     pub(super) fn keep(&mut self) {
         self.lines.extend_from_slice(&self.line);
         self.lines.push(b'\n');
-        if self.lines.len() >= PIECE_BYTES {
+        if self.lines.len() >= CHUNK_BYTES {
             self.compress();
         }
     }

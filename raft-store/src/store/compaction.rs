@@ -25,7 +25,7 @@ const KEEP_BYTES: u64 = 8 * 1024 * 1024;
 
 impl Store {
     /// Triggers snapshots and purges as the log grows, until the store stops.
-    pub(super) async fn clear_log(self, sizes: SharedSizes) {
+    pub(super) async fn compact_log(self, sizes: SharedSizes) {
         let mut metrics = self.0.raft.metrics();
         let (mut asked, mut told) = (0, 0);
         let mut snapshot_at: Option<Instant> = None;
@@ -39,7 +39,7 @@ impl Store {
             let (is_long, surplus) = {
                 let sizes = sizes.lock();
                 let is_long = sizes.between(covered, applied) > SNAPSHOT_EVERY_BYTES;
-                (is_long, sizes.last_surplus(covered, KEEP_BYTES))
+                (is_long, sizes.last_purgeable(covered, KEEP_BYTES))
             };
             let now = Instant::now();
             snapshot_at = is_long.then(|| snapshot_at.unwrap_or(now + SNAPSHOT_DELAY));

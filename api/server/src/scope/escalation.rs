@@ -13,7 +13,7 @@ use crate::failure::{Answer, Failure};
 ///
 /// # Errors
 /// Returns a field error for each such account.
-pub(crate) fn check_made_by(
+pub(crate) fn check_no_escalation(
     maker: &TokenSpec,
     before: &Config,
     body: &CommandBody,

@@ -16,7 +16,7 @@ import { type Api, Appliance, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
 import { certificate } from "./support/certificate";
 import { row, shot, signIn } from "./support/console";
-import { Hand } from "./support/hand";
+import { Operator } from "./support/operator";
 import { Origin } from "./support/origin";
 import { Pebble } from "./support/pebble";
 
@@ -89,22 +89,22 @@ test("the first ACME account is created with the site, and a failed order is rep
 test("a second HTTPS site on the same port gets an ACME certificate in at most 8 clicks", async ({ page }) => {
   await put("acme-accounts", "pebble", { directory_url: pebble.directoryUrl, ca_pem: pebble.apiPem, terms_of_service_agreed: true });
   await signIn(page, appliance.url);
-  const hand = new Hand(page, "mouse");
-  await hand.press(page.getByRole("navigation").getByRole("link", { name: "Virtual servers" }));
-  await hand.press(page.getByRole("link", { name: "New site" }));
-  await hand.choose(choice(page, "Protocol"), "HTTPS");
+  const operator = new Operator(page, "mouse");
+  await operator.press(page.getByRole("navigation").getByRole("link", { name: "Virtual servers" }));
+  await operator.press(page.getByRole("link", { name: "New site" }));
+  await operator.choose(choice(page, "Protocol"), "HTTPS");
   // The test must not depend on port 80 of this machine.
-  await hand.press(page.getByLabel("Redirect HTTP to HTTPS"));
+  await operator.press(page.getByLabel("Redirect HTTP to HTTPS"));
   await fill(page, "blog", "", port);
   await expect(page.getByText("Virtual server shop already uses this port")).toBeVisible();
-  await hand.write(text(page, "Domains"), "Blog.example.test, https://bücher.example.test/");
+  await operator.write(text(page, "Domains"), "Blog.example.test, https://bücher.example.test/");
   await expect(page.getByText("The site will be added to virtual server shop")).toBeVisible();
   await expect(page.getByText("These policies will not apply to the new site: paths.")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "new-site-shared");
-  await hand.press(create(page));
+  await operator.press(create(page));
   await expect(part(page, "Certificate")).toContainText("The certificate was issued", { timeout: 60_000 });
-  expect(hand.clicks).toBeLessThanOrEqual(8);
+  expect(operator.clicks).toBeLessThanOrEqual(8);
   await expect(part(page, "Test request").getByRole("group", { name: "Body preview" })).toHaveText("blog");
   await expectAccessible(page);
   await shot(page, "new-site-issued");

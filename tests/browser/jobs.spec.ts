@@ -15,17 +15,17 @@ import { type Api, Appliance, PASSWORD, USER } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
 import { certificate } from "./support/certificate";
 import { editor, row, signIn } from "./support/console";
-import { Hand, type Way } from "./support/hand";
+import { Operator, type InputMethod } from "./support/operator";
 import { Lab } from "./support/lab";
 
 const SITE_COUNT = 300;
-const WAYS: Way[] = ["mouse", "keyboard"];
+const INPUT_METHODS: InputMethod[] = ["mouse", "keyboard"];
 
 interface Job {
   name: string;
   /** The maximum number of clicks that the task may take. */
-  most: number;
-  do(hand: Hand): Promise<void>;
+  maxClicks: number;
+  do(operator: Operator): Promise<void>;
 }
 
 let lab: Lab;
@@ -60,65 +60,65 @@ test.afterAll(async () => {
 const JOBS: Job[] = [
   {
     name: "find out why a site returns 503",
-    most: 1,
-    async do(hand) {
+    maxClicks: 1,
+    async do(operator) {
       const verdict = page.getByLabel("Cluster health");
-      await hand.press(verdict.getByRole("link", { name: "virtual server archive" }));
+      await operator.press(verdict.getByRole("link", { name: "virtual server archive" }));
       await expect(part("State")).toContainText("Service unavailable");
       await expect(part("Request path")).toContainText(/gone.*refused/is);
     },
   },
   {
     name: "create a site with a pool, two members and a monitor",
-    most: 3,
-    async do(hand) {
-      await hand.press(navigation("Virtual servers"));
-      await hand.press(page.getByRole("link", { name: "New site" }));
-      await hand.write(text("Name"), "kiosk");
-      await hand.write(text("Port"), "8090");
-      await hand.write(text("Servers"), [lab.origin("origin-1"), lab.origin("origin-2")].join("\n"));
-      await hand.press(page.getByRole("button", { name: "Create site" }));
+    maxClicks: 3,
+    async do(operator) {
+      await operator.press(navigation("Virtual servers"));
+      await operator.press(page.getByRole("link", { name: "New site" }));
+      await operator.write(text("Name"), "kiosk");
+      await operator.write(text("Port"), "8090");
+      await operator.write(text("Servers"), [lab.origin("origin-1"), lab.origin("origin-2")].join("\n"));
+      await operator.press(page.getByRole("button", { name: "Create site" }));
       await expect(part("Test request")).toContainText("200");
       expect((await api.get("pools/kiosk")).spec.monitors).toEqual(["kiosk"]);
     },
   },
   {
     name: "serve a site over HTTPS with a certificate",
-    most: 5,
-    async do(hand) {
-      await hand.press(navigation("Virtual servers"));
-      await hand.press(page.getByRole("link", { name: "New site" }));
-      await hand.write(text("Name"), "secure");
-      await hand.choose(page.getByRole("combobox", { name: "Protocol", exact: true }), "HTTPS");
+    maxClicks: 5,
+    async do(operator) {
+      await operator.press(navigation("Virtual servers"));
+      await operator.press(page.getByRole("link", { name: "New site" }));
+      await operator.write(text("Name"), "secure");
+      await operator.choose(page.getByRole("combobox", { name: "Protocol", exact: true }), "HTTPS");
       const files = certificate(folder, "secure.test").map((file) => fs.readFileSync(file, "utf8"));
-      await hand.write(text("Certificate and key"), files.join("\n"));
-      await hand.write(text("Servers"), lab.origin("origin-1"));
-      await hand.press(page.getByRole("button", { name: "Create site" }));
+      await operator.write(text("Certificate and key"), files.join("\n"));
+      await operator.write(text("Servers"), lab.origin("origin-1"));
+      await operator.press(page.getByRole("button", { name: "Create site" }));
       await expect(part("Test request")).toContainText("200");
     },
   },
   {
     name: "drain a member before a deploy, and enable it again",
-    most: 3,
-    async do(hand) {
-      await hand.find("web");
-      await hand.press(page.getByRole("button", { name: "Drain… origin-1" }));
-      await hand.press(page.getByRole("dialog").getByRole("button", { name: "Drain" }));
+    maxClicks: 3,
+    async do(operator) {
+      await operator.find("web");
+      await operator.press(page.getByRole("button", { name: "Drain… origin-1" }));
+      await operator.press(page.getByRole("dialog").getByRole("button", { name: "Drain" }));
       await expect(row(page, "origin-1")).toContainText("Draining");
-      expect(hand.clicks, "draining alone").toBeLessThanOrEqual(2);
-      await hand.press(page.getByRole("button", { name: "Enable origin-1" }));
+      expect(operator.clicks, "draining alone").toBeLessThanOrEqual(2);
+      await operator.press(page.getByRole("button", { name: "Enable origin-1" }));
       await expect(row(page, "origin-1")).toContainText("Up");
     },
   },
   {
     name: "change the weight of ten members",
-    most: 2,
-    async do(hand) {
-      await hand.find("ten");
-      await hand.tick(page.getByLabel("Select all"));
-      await hand.press(page.getByRole("button", { name: "Weight…" }));
+    maxClicks: 2,
+    async do(operator) {
+      await operator.find("ten");
+      await operator.tick(page.getByLabel("Select all"));
+      await operator.press(page.getByRole("button", { name: "Weight…" }));
       const dialog = page.getByRole("dialog", { name: "Set weight for 10 members" });
-      await hand.write(dialog.getByRole("textbox", { name: "Weight" }), "7");
+      await operator.write(dialog.getByRole("textbox", { name: "Weight" }), "7");
       await page.keyboard.press("Enter");
       await expect(dialog).toBeHidden();
       const { members } = (await api.get("pools/ten")).spec;
@@ -127,113 +127,113 @@ const JOBS: Job[] = [
   },
   {
     name: "find out which rule a request matches",
-    most: 0,
-    async do(hand) {
-      await hand.find("shop");
+    maxClicks: 0,
+    async do(operator) {
+      await operator.find("shop");
       const trial = part("Test a request");
-      await hand.write(trial.getByLabel("URL").first(), "/old");
+      await operator.write(trial.getByLabel("URL").first(), "/old");
       await page.keyboard.press("Enter");
       await expect(trial.getByRole("listitem").filter({ hasText: "routing/old" })).toContainText("matches");
     },
   },
   {
     name: "see who changed what, and when",
-    most: 1,
-    async do(hand) {
-      await hand.press(navigation("Changes"));
+    maxClicks: 1,
+    async do(operator) {
+      await operator.press(navigation("Changes"));
       const first = page.locator(".past > li").filter({ hasText: "admin" }).first();
       await expect(first).toContainText(/\d\d:\d\d/);
     },
   },
   {
     name: "undo a change",
-    most: 3,
-    async do(hand) {
+    maxClicks: 3,
+    async do(operator) {
       const pool = await api.get("pools/web");
       await api.put("pools/web", { ...pool, description: "A mistake" });
-      await hand.press(navigation("Changes"));
+      await operator.press(navigation("Changes"));
       const newest = page.locator(".past > li").filter({ hasText: "pool web" }).first();
-      await hand.press(newest.getByRole("button", { name: /^Undo change/ }));
-      await hand.press(page.getByRole("dialog").getByRole("button", { name: "Apply" }));
+      await operator.press(newest.getByRole("button", { name: /^Undo change/ }));
+      await operator.press(page.getByRole("dialog").getByRole("button", { name: "Apply" }));
       await expect.poll(async () => (await api.get("pools/web")).description).not.toBe("A mistake");
     },
   },
   {
     name: "create a user and a token",
-    most: 4,
-    async do(hand) {
-      const name = `made-by-${hand.way}`;
-      await hand.press(navigation("Users"));
-      await hand.press(page.getByRole("button", { name: "New user" }));
+    maxClicks: 4,
+    async do(operator) {
+      const name = `made-by-${operator.input}`;
+      await operator.press(navigation("Users"));
+      await operator.press(page.getByRole("button", { name: "New user" }));
       const user = await editor(page, "New user");
-      await hand.write(user.getByLabel("Name", { exact: true }), name);
-      await hand.write(user.getByLabel("Password", { exact: true }), PASSWORD);
+      await operator.write(user.getByLabel("Name", { exact: true }), name);
+      await operator.write(user.getByLabel("Password", { exact: true }), PASSWORD);
       await page.keyboard.press("Enter");
       await expect(row(page, name)).toBeVisible();
-      await hand.press(page.getByRole("button", { name: "New token" }));
-      await hand.write((await editor(page, "New token")).getByLabel("Name", { exact: true }), name);
+      await operator.press(page.getByRole("button", { name: "New token" }));
+      await operator.write((await editor(page, "New token")).getByLabel("Name", { exact: true }), name);
       await page.keyboard.press("Enter");
       const secret = page.getByRole("dialog", { name: `Secret for token ${name}` });
-      await hand.press(secret.getByRole("button", { name: "Close" }));
+      await operator.press(secret.getByRole("button", { name: "Close" }));
       expect((await api.get(`tokens/${name}`)).name).toBe(name);
     },
   },
   {
     name: "see the p99 of the last hour",
-    most: 1,
-    async do(hand) {
-      await hand.press(navigation("Metrics"));
+    maxClicks: 1,
+    async do(operator) {
+      await operator.press(navigation("Metrics"));
       const tile = page.locator(".tile").filter({ has: page.getByText("p99", { exact: true }) });
       await expect(tile).toContainText(/\d ms/);
     },
   },
   {
     name: "find one of 300 virtual servers",
-    most: 0,
-    async do(hand) {
-      await hand.find("site-217");
+    maxClicks: 0,
+    async do(operator) {
+      await operator.find("site-217");
     },
   },
   {
     name: "move an address to another node",
-    most: 3,
-    async do(hand) {
+    maxClicks: 3,
+    async do(operator) {
       const owner = async () => (await api.get("ha")).groups[0].owners;
       const before = await owner();
-      await hand.press(navigation("High availability"));
-      await hand.press(page.getByRole("button", { name: "Fail over blue" }));
+      await operator.press(navigation("High availability"));
+      await operator.press(page.getByRole("button", { name: "Fail over blue" }));
       const dialog = page.getByRole("dialog", { name: "Fail over traffic group blue" });
-      await hand.press(dialog.getByRole("button", { name: "Fail over", exact: true }));
+      await operator.press(dialog.getByRole("button", { name: "Fail over", exact: true }));
       await expect(dialog.getByRole("status")).toContainText(/blue: node-\d → node-\d in [\d.]+ ms/);
       expect(await owner()).not.toEqual(before);
     },
   },
 ];
 
-for (const way of WAYS) {
-  test(`sign in for the first time, by ${way}`, async ({ page }) => {
+for (const input of INPUT_METHODS) {
+  test(`sign in for the first time, by ${input}`, async ({ page }) => {
     const fresh = await Appliance.start();
     try {
-      const hand = new Hand(page, way);
+      const operator = new Operator(page, input);
       await page.goto(fresh.url);
-      await hand.write(page.getByLabel("Setup code"), fresh.setupCode);
-      await hand.write(page.getByLabel("New password"), PASSWORD);
-      await hand.write(page.getByLabel("Confirm password"), PASSWORD);
-      await hand.press(page.getByRole("button", { name: "Create administrator" }));
+      await operator.write(page.getByLabel("Setup code"), fresh.setupCode);
+      await operator.write(page.getByLabel("New password"), PASSWORD);
+      await operator.write(page.getByLabel("Confirm password"), PASSWORD);
+      await operator.press(page.getByRole("button", { name: "Create administrator" }));
       await expect(page.getByRole("link", { name: "Overview" })).toBeVisible();
-      expect(hand.clicks).toBeLessThanOrEqual(1);
+      expect(operator.clicks).toBeLessThanOrEqual(1);
     } finally {
       await fresh.stop();
     }
   });
   for (const job of JOBS) {
-    test(`${job.name}, by ${way}`, async () => {
+    test(`${job.name}, by ${input}`, async () => {
       const before = (await api.get("status")).index;
       await page.goto(lab.url("node-1"));
       await expect(page.getByLabel("Cluster health")).toContainText("archive");
-      const hand = new Hand(page, way);
-      await job.do(hand);
-      expect(hand.clicks).toBeLessThanOrEqual(way === "mouse" ? job.most : 0);
+      const operator = new Operator(page, input);
+      await job.do(operator);
+      expect(operator.clicks).toBeLessThanOrEqual(input === "mouse" ? job.maxClicks : 0);
       const { items } = await api.get(`diff?from=${before}`);
       if (items.length > 0) {
         await api.post("rollback?wait=applied", { to: before });

@@ -23,7 +23,7 @@ const FOLDERS: [&str; 2] = ["node/l4-packet", "node/l4-xdp"];
 /// The test model, which is in one of those directories but is not part of the program.
 const MODEL: &str = "/src/model";
 /// The directory of the committed object, in the crate that embeds it.
-const INTO: &str = "node/l4-kernel/program";
+const OUTPUT_DIR: &str = "node/l4-kernel/program";
 
 const TARGET: &str = "bpfel-unknown-none";
 const TARGET_DIR: &str = "target/xdp";
@@ -39,7 +39,7 @@ const FLAGS: [&str; 4] = [
 /// Builds the program unless the committed one is up to date.
 pub(crate) fn build() -> Result<()> {
     let sources = hash()?;
-    let committed = workspace::root().join(INTO);
+    let committed = workspace::root().join(OUTPUT_DIR);
     if stamp::is_current(&committed, &sources) {
         return Ok(());
     }
@@ -47,7 +47,7 @@ pub(crate) fn build() -> Result<()> {
     vm::run(None)
         .context("the program does not count as built before Debian's kernel has run it")?;
     stamp::write(&committed, &sources)?;
-    eprintln!("  commit {INTO} with what you changed");
+    eprintln!("  commit {OUTPUT_DIR} with what you changed");
     Ok(())
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn reproduce() -> Result<()> {
     let fresh = workspace::root().join("target/xdp/fresh");
     compile(&fresh)?;
     stamp::write(&fresh, &hash()?)?;
-    stamp::compare(&workspace::root().join(INTO), &fresh)
+    stamp::compare(&workspace::root().join(OUTPUT_DIR), &fresh)
 }
 
 /// Installs the XDP program's tools, and returns `cargo VERB` for eBPF.
@@ -101,10 +101,10 @@ fn compile(folder: &Path) -> Result<()> {
 
 /// Fails if the committed object is out of date with its sources, or was modified by hand.
 pub(crate) fn check() -> Result<()> {
-    if stamp::is_current(&workspace::root().join(INTO), &hash()?) {
+    if stamp::is_current(&workspace::root().join(OUTPUT_DIR), &hash()?) {
         return Ok(());
     }
-    bail!("{INTO} is not built from these sources; `cargo xtask fix` builds it")
+    bail!("{OUTPUT_DIR} is not built from these sources; `cargo xtask fix` builds it")
 }
 
 /// A hash of the sources and the compiler flags.

@@ -54,7 +54,7 @@ exec curl --silent --show-error --fail --data \"{{\\\"host\\\": \\\"$2.\\\", \\\
 {names}/$verb-txt
 ",
         held = held.display(),
-        names = pebble.names_url(),
+        names = pebble.dns_management_url(),
     );
     let (source, program) = (lab.dir().join("dns-hook.sh"), lab.dir().join("dns-hook"));
     fs::write(&source, script)?;
@@ -64,7 +64,7 @@ exec curl --silent --show-error --fail --data \"{{\\\"host\\\": \\\"$2.\\\", \\\
 }
 
 /// Waits until a certificate's issuance report satisfies `wanted`. On timeout, the error includes the last report.
-async fn until(
+async fn wait_for_issuance(
     client: &Client,
     certificate: &str,
     what: &str,
@@ -86,7 +86,7 @@ async fn until(
 }
 
 /// Returns the leaf certificate that a server presents for `name`, after verifying it against `root`.
-async fn shown(server: SocketAddr, name: &str, root: &Path) -> Result<String> {
+async fn served_certificate(server: SocketAddr, name: &str, root: &Path) -> Result<String> {
     let mut command = Command::new("openssl");
     command.args(["s_client", "-connect", &server.to_string(), "-servername", name]);
     command.args(["-verify_return_error", "-verify_hostname", name, "-CAfile"]).arg(root);
@@ -97,7 +97,7 @@ async fn shown(server: SocketAddr, name: &str, root: &Path) -> Result<String> {
 }
 
 /// Waits until every node serves the same certificate for `name`, and it differs from `before`.
-async fn shown_by_all(
+async fn wait_until_served_by_all(
     cluster: &Cluster,
     port: u16,
     (name, root): (&str, &Path),
@@ -107,7 +107,7 @@ async fn shown_by_all(
     let seen = wait_for_some("all nodes to show a new certificate", LIMIT, async || {
         let mut leaves = Vec::new();
         for node in &cluster.nodes {
-            match shown(node.host().socket(port), name, root).await {
+            match served_certificate(node.host().socket(port), name, root).await {
                 Ok(leaf) => leaves.push(leaf),
                 Err(error) => last = format!("{}: {error:#}", node.name()),
             }
@@ -120,11 +120,11 @@ async fn shown_by_all(
 }
 
 /// Waits until both the issuance report and the cluster status show that a certificate could not be issued.
-async fn told(cluster: &Cluster, certificate: &str, why: &str) -> Result<()> {
-    let is_told = |report: &IssuanceReport| {
+async fn wait_for_failure(cluster: &Cluster, certificate: &str, why: &str) -> Result<()> {
+    let is_reported = |report: &IssuanceReport| {
         report.failure.as_ref().is_some_and(|failure| failure.message.contains(why))
     };
-    until(cluster.client(), certificate, why, is_told).await?;
+    wait_for_issuance(cluster.client(), certificate, why, is_reported).await?;
     let is_it =
         |problem: &String| problem.contains(certificate) && problem.contains("could not be issued");
     cluster
@@ -188,7 +188,7 @@ async fn certificates_are_issued_and_renewed_and_orders_survive_leader_loss() ->
     let names = ["one.site.example", "two.site.example", "three.site.example"];
     // Each name resolves to a different node, and the last one to an address where nothing listens.
     for (name, last) in names.into_iter().zip(NODES).chain([("lost.example", 99)]) {
-        pebble.name(name, lab.address(last).into()).await?;
+        pebble.add_a_record(name, lab.address(last).into()).await?;
     }
     let account = |name: &str, more: &Value| account(&pebble, &authority, name, more);
     cluster
@@ -211,18 +211,18 @@ async fn certificates_are_issued_and_renewed_and_orders_survive_leader_loss() ->
 
     let client = cluster.client();
     let is_there = |report: &IssuanceReport| report.obtained_at_ms.is_some();
-    let site = until(client, "site", "a certificate by http-01", is_there).await?;
-    until(client, "first", "a certificate by tls-alpn-01", is_there).await?;
-    shown_by_all(&cluster, first_port, ("first.example", &root), "").await?;
-    let leaf = shown_by_all(&cluster, site_port, (names[2], &root), "").await?;
+    let site = wait_for_issuance(client, "site", "a certificate by http-01", is_there).await?;
+    wait_for_issuance(client, "first", "a certificate by tls-alpn-01", is_there).await?;
+    wait_until_served_by_all(&cluster, first_port, ("first.example", &root), "").await?;
+    let leaf = wait_until_served_by_all(&cluster, site_port, (names[2], &root), "").await?;
 
     client.renew_certificate("site").await?;
     let is_renewed = |report: &IssuanceReport| report.obtained_at_ms > site.obtained_at_ms;
-    until(client, "site", "the certificate to be renewed", is_renewed).await?;
-    shown_by_all(&cluster, site_port, (names[0], &root), &leaf).await?;
+    wait_for_issuance(client, "site", "the certificate to be renewed", is_renewed).await?;
+    wait_until_served_by_all(&cluster, site_port, (names[0], &root), &leaf).await?;
 
-    told(&cluster, "lost", "connection refused").await?;
-    told(&cluster, "refused", "externalAccountRequired").await?;
+    wait_for_failure(&cluster, "lost", "connection refused").await?;
+    wait_for_failure(&cluster, "refused", "externalAccountRequired").await?;
 
     fs::write(&held, "")?;
     let by_dns = json!({"challenge": "dns-01", "dns": {"hook": "lab", "propagation_s": 0}});
@@ -233,12 +233,12 @@ async fn certificates_are_issued_and_renewed_and_orders_survive_leader_loss() ->
         }))
         .await?;
     let is_ordered = |report: &IssuanceReport| report.order.is_some();
-    let begun = until(cluster.client(), "wild", "an order", is_ordered).await?;
+    let begun = wait_for_issuance(cluster.client(), "wild", "an order", is_ordered).await?;
     let order = begun.order.context("it has an order")?;
     let leader = cluster.leader().await?;
     cluster.nodes[leader].sigkill()?;
     fs::remove_file(&held)?;
-    until(cluster.client(), "wild", "another node to go on with the order", is_there).await?;
+    wait_for_issuance(cluster.client(), "wild", "another node to go on with the order", is_there).await?;
     ensure!(pebble.has_issued_for(&order.url), "another order was made:\n{}", pebble.log());
     Ok(())
 }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 const LIMIT: Duration = Duration::from_secs(480);
 const GUIDE: &str = include_str!("../../../docs/ansible.md");
 /// The directory layout that Ansible requires to find the collection.
-const PLACE: &str = "ansible_collections/ballast/lb";
+const COLLECTION_PATH: &str = "ansible_collections/ballast/lb";
 /// The tests of `ansible-test sanity` that only inspect source files. The others first download a program from an
 /// Ansible server; `ansible-lint`, `ruff` and `tests/documentation.py` cover the same checks.
 const SANITY_TESTS: &[&str] = &[
@@ -34,8 +34,8 @@ const SANITY_TESTS: &[&str] = &[
 ];
 
 /// Copies the collection to where Ansible finds it, and returns that path.
-async fn copied(folder: &Path) -> Result<PathBuf> {
-    let collection = folder.join(PLACE);
+async fn copy_collection(folder: &Path) -> Result<PathBuf> {
+    let collection = folder.join(COLLECTION_PATH);
     fs::create_dir_all(collection.parent().context("it lies in a folder")?)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ansible");
     let mut copy = Command::new("cp");
@@ -72,7 +72,7 @@ impl World {
         let origin = Process::start("origin", command, &host.dir()?.join("origin.log"))?;
 
         let folder = cluster.operator().dir()?;
-        let collection = copied(&folder).await?;
+        let collection = copy_collection(&folder).await?;
         write_files(&collection.join("tests/playbooks"))?;
         let authority = folder.join("ca.pem");
         fs::write(&authority, cluster.client().cluster().await?.ca_certificate_pem)?;
@@ -178,7 +178,7 @@ async fn modules_support_check_mode_are_idempotent_and_delete_cleanly() -> Resul
 #[tokio::test]
 async fn collection_passes_lint_and_sanity_tests() -> Result<()> {
     let lab = Lab::loopback()?;
-    let collection = copied(lab.dir()).await?;
+    let collection = copy_collection(lab.dir()).await?;
     let lint = programs::find("ansible-lint").context("`cargo xtask setup` installs it")?;
     let folder = lint.parent().context("it lies in a folder")?;
     let run = async |program: &str, arguments: &[&str]| {

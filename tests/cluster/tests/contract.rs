@@ -25,7 +25,7 @@ async fn every_response_conforms_to_the_openapi_document() -> Result<()> {
     let client = cluster.client();
     let answer = client.send(&Request::api(Method::GET, ["openapi.json"])).await?;
     let mut document: Value = answer.json()?;
-    leave_out_waiting(&mut document);
+    remove_wait_parameter(&mut document);
     let folder = cluster.operator().dir()?;
     let file = folder.join("openapi.json");
     std::fs::write(&file, serde_json::to_vec(&document)?)?;
@@ -55,7 +55,7 @@ async fn every_response_conforms_to_the_openapi_document() -> Result<()> {
 }
 
 /// Removes the `wait` parameter, because a write would wait for generated resources that may never be applied.
-fn leave_out_waiting(document: &mut Value) {
+fn remove_wait_parameter(document: &mut Value) {
     let paths = document["paths"].as_object_mut().into_iter().flat_map(|paths| paths.values_mut());
     let operations = paths.filter_map(Value::as_object_mut).flat_map(|path| path.values_mut());
     let parameters = operations.filter_map(|operation| operation.get_mut("parameters"));

@@ -30,7 +30,7 @@ const NODE_COUNT: usize = 3;
 /// A long run prints its progress after every this many rounds.
 const PROGRESS_ROUNDS: usize = 500;
 /// Writes requested from each store per round. The test waits for fewer, so some are in flight when a store is killed.
-const ORDERED_COUNT: u32 = 6;
+const WRITES_PER_ROUND: u32 = 6;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The value that each node has written, by node name.
@@ -48,8 +48,8 @@ struct Node {
 
 struct Running {
     child: Child,
-    orders: ChildStdin,
-    said: Lines<BufReader<ChildStdout>>,
+    stdin_pipe: ChildStdin,
+    output: Lines<BufReader<ChildStdout>>,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -80,10 +80,10 @@ async fn killed_stores_lose_no_acknowledged_write() -> Result<()> {
 /// Starts writes on all nodes, kills some nodes midway, and restarts them. They must have every acknowledged write.
 async fn kill_some(nodes: &mut [Node], round: usize) -> Result<()> {
     for node in &mut *nodes {
-        node.order(ORDERED_COUNT).await?;
+        node.request_writes(WRITES_PER_ROUND).await?;
     }
     // Kill after a different number of writes in each round.
-    let waited = round % ORDERED_COUNT as usize;
+    let waited = round % WRITES_PER_ROUND as usize;
     let witness = round % nodes.len();
     for _ in 0..waited {
         nodes[witness].next_write().await?;
@@ -105,7 +105,7 @@ async fn kill_some(nodes: &mut [Node], round: usize) -> Result<()> {
     }
     for (number, node) in nodes.iter_mut().enumerate() {
         if is_victim(number) {
-            let held = node.first_words().await?;
+            let held = node.initial_values().await?;
             for (name, value) in &acknowledged {
                 let has = held.get(name).copied().unwrap_or(0);
                 ensure!(has >= *value, "{name} was acknowledged {value}, {} has {has}", node.name);
@@ -115,7 +115,7 @@ async fn kill_some(nodes: &mut [Node], round: usize) -> Result<()> {
     // Let the surviving nodes finish, so that their writes are not mistaken for those of the next round.
     for (number, node) in nodes.iter_mut().enumerate() {
         if !is_victim(number) {
-            let left = ORDERED_COUNT as usize - if number == witness { waited } else { 0 };
+            let left = WRITES_PER_ROUND as usize - if number == witness { waited } else { 0 };
             for _ in 0..left {
                 node.next_write().await?;
             }
@@ -131,9 +131,9 @@ impl Node {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut command = tokio::process::Command::from(command);
         let mut child = command.kill_on_drop(true).spawn()?;
-        let orders = child.stdin.take().context("its input is a pipe")?;
-        let said = BufReader::new(child.stdout.take().context("its output is a pipe")?).lines();
-        self.running = Some(Running { child, orders, said });
+        let stdin_pipe = child.stdin.take().context("its input is a pipe")?;
+        let output = BufReader::new(child.stdout.take().context("its output is a pipe")?).lines();
+        self.running = Some(Running { child, stdin_pipe, output });
         Ok(())
     }
 
@@ -141,23 +141,23 @@ impl Node {
         self.running.as_mut().context("it runs")
     }
 
-    async fn order(&mut self, count: u32) -> Result<()> {
-        Ok(self.running()?.orders.write_all(format!("{count}\n").as_bytes()).await?)
+    async fn request_writes(&mut self, count: u32) -> Result<()> {
+        Ok(self.running()?.stdin_pipe.write_all(format!("{count}\n").as_bytes()).await?)
     }
 
     /// Reads the next line of output. Returns `None` once the process has exited.
     async fn line(&mut self) -> Result<Option<String>> {
         let name = self.name.clone();
-        let line = timeout(LIMIT, self.running()?.said.next_line()).await;
+        let line = timeout(LIMIT, self.running()?.output.next_line()).await;
         Ok(line.with_context(|| format!("{name} says nothing"))??)
     }
 
     async fn next_write(&mut self) -> Result<()> {
         let line = self.line().await?.context("it has ended by itself")?;
-        self.note(&line)
+        self.record_write(&line)
     }
 
-    fn note(&mut self, line: &str) -> Result<()> {
+    fn record_write(&mut self, line: &str) -> Result<()> {
         let value = line.strip_prefix("wrote ").with_context(|| format!("it said {line:?}"))?;
         self.acknowledged = value.parse()?;
         Ok(())
@@ -167,14 +167,14 @@ impl Node {
     async fn kill(&mut self) -> Result<()> {
         self.running()?.child.kill().await?;
         while let Some(line) = self.line().await? {
-            self.note(&line)?;
+            self.record_write(&line)?;
         }
         self.running = None;
         Ok(())
     }
 
     /// Reads the first line of output, which lists all values in the cluster.
-    async fn first_words(&mut self) -> Result<Values> {
+    async fn initial_values(&mut self) -> Result<Values> {
         let line = self.line().await?.context("it did not start")?;
         let words = line.strip_prefix("has").with_context(|| format!("it said {line:?}"))?;
         let words: Vec<_> = words.split_whitespace().collect();
@@ -233,7 +233,7 @@ async fn form() -> Result<Vec<Node>> {
         node.start()?;
     }
     for node in &mut nodes {
-        node.first_words().await?;
+        node.initial_values().await?;
     }
     Ok(nodes)
 }

@@ -19,7 +19,7 @@ async fn leave(node: &Node) -> Result<String> {
 }
 
 /// Waits until the process exits on its own, and returns whether it exited successfully.
-async fn ended(node: &mut Node) -> Result<bool> {
+async fn wait_for_exit(node: &mut Node) -> Result<bool> {
     wait_for("the process to end", LIMIT, async || !node.is_running()).await?;
     Ok(node.first_ended().context("it was not started")?.success())
 }
@@ -34,14 +34,14 @@ async fn a_node_changes_its_role_and_leaves_without_disrupting_the_cluster() -> 
     for role in [NodeRole::Witness, NodeRole::Traffic] {
         client.set_node_role("node-2", role).await?;
         // In production the service manager restarts the node. Here the test has to.
-        ensure!(!ended(&mut cluster.nodes[1]).await?, "it would not be started again");
+        ensure!(!wait_for_exit(&mut cluster.nodes[1]).await?, "it would not be started again");
         cluster.nodes[1].start()?;
         cluster.nodes[1].wait_ready(LIMIT).await?;
-        let works_so = |status: &ballast_model::status::ClusterStatus| {
+        let has_role = |status: &ballast_model::status::ClusterStatus| {
             let mut reports = status.nodes.iter().filter(|report| report.name == "node-2");
             reports.any(|report| report.status.as_ref().is_some_and(|it| it.role == role))
         };
-        cluster.wait_for_status("node-2 in its new role", LIMIT, works_so).await?;
+        cluster.wait_for_status("node-2 in its new role", LIMIT, has_role).await?;
     }
 
     let mut group = TrafficGroupSpec::new(51, ["10.99.0.100".parse()?]);
@@ -53,7 +53,7 @@ async fn a_node_changes_its_role_and_leaves_without_disrupting_the_cluster() -> 
 
     let said = leave(&cluster.nodes[1]).await?;
     ensure!(said.contains("node-2 has left cluster"), "{said}");
-    ensure!(ended(&mut cluster.nodes[1]).await?, "{}", cluster.nodes[1].log_tail(20));
+    ensure!(wait_for_exit(&mut cluster.nodes[1]).await?, "{}", cluster.nodes[1].log_tail(20));
     write_value(&client, "after", 1).await?;
     let info = client.cluster().await?;
     let names: Vec<_> = info.nodes.iter().map(|node| node.name.as_str()).collect();

@@ -34,7 +34,7 @@ const CALLS_PER_FAULT: u64 = 60;
 enum Fault {
     Kill,
     Pause,
-    CutOff,
+    Partition,
 }
 
 /// State shared by the clients of a round.
@@ -83,16 +83,16 @@ async fn run_round(lab: &Lab, cluster: &mut Cluster, number: u64) -> Result<()> 
     for client in 0..CLIENT_COUNT {
         tasks.spawn(Arc::clone(&round).run_client(client));
     }
-    for fault in [Fault::Kill, Fault::Pause, Fault::CutOff] {
+    for fault in [Fault::Kill, Fault::Pause, Fault::Partition] {
         // Partitions require network namespaces.
-        if matches!(fault, Fault::CutOff) && lab.kind() == lab::Kind::Loopback {
+        if matches!(fault, Fault::Partition) && lab.kind() == lab::Kind::Loopback {
             continue;
         }
-        round.get_on().await.context("before a fault")?;
-        suffer(lab, cluster, fault, &round).await.with_context(|| format!("{fault:?}"))?;
+        round.wait_for_progress().await.context("before a fault")?;
+        inject_fault(lab, cluster, fault, &round).await.with_context(|| format!("{fault:?}"))?;
         wait_writable(&clients).await.with_context(|| format!("after {fault:?}"))?;
     }
-    round.get_on().await.context("after the last fault")?;
+    round.wait_for_progress().await.context("after the last fault")?;
     round.stop.store(true, Ordering::Relaxed);
     while let Some(ended) = tasks.join_next().await {
         ended?;
@@ -106,36 +106,36 @@ async fn run_round(lab: &Lab, cluster: &mut Cluster, number: u64) -> Result<()> 
 }
 
 /// Injects a fault into the leader, and ends it once the other nodes have made progress.
-async fn suffer(lab: &Lab, cluster: &mut Cluster, fault: Fault, round: &Round) -> Result<()> {
+async fn inject_fault(lab: &Lab, cluster: &mut Cluster, fault: Fault, round: &Round) -> Result<()> {
     let leader = cluster.leader().await?;
     match fault {
         Fault::Kill => {
             cluster.nodes[leader].sigkill()?;
-            round.get_on().await?;
+            round.wait_for_progress().await?;
             cluster.nodes[leader].start()?;
             cluster.nodes[leader].wait_ready(READY_LIMIT).await
         }
         Fault::Pause => {
             cluster.nodes[leader].sigstop()?;
-            let went_on = round.get_on().await;
+            let progress = round.wait_for_progress().await;
             cluster.nodes[leader].sigcont()?;
-            went_on
+            progress
         }
-        Fault::CutOff => {
+        Fault::Partition => {
             let hosts: Vec<&Host> = cluster.nodes.iter().map(Node::host).collect();
             let others: Vec<&Host> =
                 (0..hosts.len()).filter(|at| *at != leader).map(|at| hosts[at]).collect();
             lab.partition(Segment::Clients, &[hosts[leader]], &others)?;
-            let went_on = round.get_on().await;
+            let progress = round.wait_for_progress().await;
             lab.heal()?;
-            went_on
+            progress
         }
     }
 }
 
 impl Round {
     /// Waits until another [`CALLS_PER_FAULT`] calls have completed.
-    async fn get_on(&self) -> Result<()> {
+    async fn wait_for_progress(&self) -> Result<()> {
         let wanted = self.answered_count.load(Ordering::Relaxed) + CALLS_PER_FAULT;
         wait_for("clients to be answered", ELECTION_LIMIT, async || {
             self.answered_count.load(Ordering::Relaxed) >= wanted
@@ -217,7 +217,7 @@ impl Round {
                 Action::Refuse(old)
             }
             // This error means that nothing changed. If something did, a read returns a value that was never recorded.
-            (Ok(Err(error)), _) if is_certainly_not_done(error) => return,
+            (Ok(Err(error)), _) if is_definite_failure(error) => return,
             _ => return recorder.unanswered(begun, action),
         };
         recorder.answered(begun, seen);
@@ -225,7 +225,7 @@ impl Round {
     }
 }
 
-fn is_certainly_not_done(error: &ClientError) -> bool {
+fn is_definite_failure(error: &ClientError) -> bool {
     match error {
         ClientError::Transport { source, .. } => source.is_connect(),
         _ => error.code() == Some("no_quorum"),

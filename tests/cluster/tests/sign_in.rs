@@ -49,16 +49,16 @@ async fn ldap_users_sign_in_and_an_ldap_outage_does_not_block_local_users() -> R
 
     // Test StartTLS first, and LDAPS below.
     admin.put(&corp(format!("ldap://{}", directory.plain), &authority), &options).await?;
-    let whom = |password: &str| ProviderTestRequest {
+    let credentials = |password: &str| ProviderTestRequest {
         username: Some("ann".to_owned()),
         password: Some(password.to_owned()),
     };
     wait_for("the directory", READY_LIMIT, async || {
-        let report = admin.test_identity_provider("corp", &whom("ann-secret")).await;
+        let report = admin.test_identity_provider("corp", &credentials("ann-secret")).await;
         report.is_ok_and(|report| report.ok && report.role == Some(Role::Admin))
     })
     .await?;
-    let report = admin.test_identity_provider("corp", &whom("wrong")).await?;
+    let report = admin.test_identity_provider("corp", &credentials("wrong")).await?;
     let failed = report.steps.iter().find(|step| !step.ok).context("a step that failed")?;
     ensure!(!report.ok && failed.step == "password", "{report:?}");
     let shown = admin.get::<IdentityProviderSpec>("corp").await?;
@@ -123,7 +123,7 @@ fn curl(lab: &Lab, arguments: &[&str]) -> Result<String> {
 }
 
 /// Sends a request and returns the URL that the response redirects to.
-fn sent_to(lab: &Lab, arguments: &[&str]) -> Result<String> {
+fn redirect_target(lab: &Lab, arguments: &[&str]) -> Result<String> {
     let printed: &[&str] = &["--output", "/dev/null", "--write-out", "%{redirect_url}"];
     let url = curl(lab, &[printed, arguments].concat())?;
     ensure!(!url.is_empty(), "{arguments:?}: {}", curl(lab, arguments)?);
@@ -161,10 +161,10 @@ async fn a_browser_signs_in_with_an_oidc_provider() -> Result<()> {
 
     let options = admin.sign_in_options().await?;
     let start = options.providers.first().and_then(|it| it.url.clone()).context("a provider")?;
-    let login = sent_to(&lab, &[&start])?;
-    let callback = sent_to(&lab, &["--data", "sub=7", &login])?;
+    let login = redirect_target(&lab, &[&start])?;
+    let callback = redirect_target(&lab, &["--data", "sub=7", &login])?;
     ensure!(callback.starts_with(&public_url), "{callback}");
-    ensure!(sent_to(&lab, &[&callback])? == format!("{public_url}/"), "not signed in");
+    ensure!(redirect_target(&lab, &[&callback])? == format!("{public_url}/"), "not signed in");
     let session = curl(&lab, &[&format!("{public_url}/api/v1/sessions/current")])?;
     let session: Value = serde_json::from_str(&session)?;
     ensure!(session["user"] == "ann@main" && session["role"] == "operator", "{session}");

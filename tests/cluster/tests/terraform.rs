@@ -55,16 +55,16 @@ fn read(variables: &Value) -> Result<Vec<Declared>> {
 }
 
 /// Reduces an API response to the declared fields.
-fn of_declared(declared: &Value, answer: &Value) -> Value {
+fn declared_fields(declared: &Value, answer: &Value) -> Value {
     match (declared, answer) {
         (Value::Object(declared), Value::Object(answer)) => {
             let field = |(name, value): (&String, &Value)| {
-                (name.clone(), answer.get(name).map_or(Value::Null, |it| of_declared(value, it)))
+                (name.clone(), answer.get(name).map_or(Value::Null, |it| declared_fields(value, it)))
             };
             declared.iter().map(field).collect()
         }
         (Value::Array(declared), Value::Array(answer)) if declared.len() == answer.len() => {
-            declared.iter().zip(answer).map(|(value, it)| of_declared(value, it)).collect()
+            declared.iter().zip(answer).map(|(value, it)| declared_fields(value, it)).collect()
         }
         _ => answer.clone(),
     }
@@ -97,7 +97,7 @@ impl Declared {
     /// Whether a plan would change nothing.
     async fn is_as_declared(&self, client: &Client) -> Result<bool> {
         let found = self.found(client).await?;
-        Ok(found.is_some_and(|found| of_declared(&self.body, &found) == self.body))
+        Ok(found.is_some_and(|found| declared_fields(&self.body, &found) == self.body))
     }
 
     /// Creates or updates it, reads it again, and returns its revision.

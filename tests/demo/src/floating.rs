@@ -107,9 +107,9 @@ pub(crate) async fn run(topology: &mut Topology, stage: &Stage) -> Result<()> {
     let mut by_packets = packets::begin(topology, addresses[0], stage).await?;
     let mut audience = Audience::gather(topology, addresses).await?;
     move_by_hand(topology, &mut audience, owner, stage).await?;
-    packets::expect_all_there(by_packets.as_mut(), "after the planned failover", stage).await?;
+    packets::expect_no_losses(by_packets.as_mut(), "after the planned failover", stage).await?;
     kill_owner(topology, &mut audience, 1 - owner, stage).await?;
-    packets::expect_all_there(
+    packets::expect_no_losses(
         by_packets.as_mut(),
         "after the owner was killed and restarted",
         stage,

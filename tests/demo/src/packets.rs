@@ -67,7 +67,7 @@ pub(crate) async fn begin(
         ..LoadOptions::new(format!("http://{shop}/"))
     };
     let mut load = Load::start(client, &options).await?;
-    expect_all_there(Some(&mut load), "before any failover", stage).await?;
+    expect_no_losses(Some(&mut load), "before any failover", stage).await?;
     Ok(Some(load))
 }
 
@@ -94,7 +94,7 @@ async fn seen_by_members(topology: &Topology, shop: SocketAddr) -> Result<String
 }
 
 /// Reports whether every client still has its original connection and has received every response.
-pub(crate) async fn expect_all_there(
+pub(crate) async fn expect_no_losses(
     load: Option<&mut Load>,
     when: &str,
     stage: &Stage,

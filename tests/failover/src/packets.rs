@@ -155,7 +155,7 @@ impl PacketWorld {
     ///
     /// # Errors
     /// If the load generator cannot be started.
-    pub async fn stay(&self, mode: Mode, shop: SocketAddr, clients: u16) -> Result<Load> {
+    pub async fn start_persistent_clients(&self, mode: Mode, shop: SocketAddr, clients: u16) -> Result<Load> {
         let options = LoadOptions {
             connections: clients,
             rate: Some(f64::from(clients) * 5.0),
@@ -168,7 +168,7 @@ impl PacketWorld {
     ///
     /// # Errors
     /// If the load generator cannot be started.
-    pub async fn come_and_go(&self, mode: Mode, shop: SocketAddr) -> Result<Load> {
+    pub async fn start_short_connections(&self, mode: Mode, shop: SocketAddr) -> Result<Load> {
         let options = LoadOptions {
             rate: Some(100.0),
             requests_per_connection: Some(1),
@@ -181,7 +181,7 @@ impl PacketWorld {
     ///
     /// # Errors
     /// If no member responds.
-    pub async fn seen_by_shop(&self, mode: Mode, shop: SocketAddr) -> Result<IpAddr> {
+    pub async fn client_ip_seen_by_shop(&self, mode: Mode, shop: SocketAddr) -> Result<IpAddr> {
         let mut curl = self.client_of(mode).command("curl");
         curl.args(["--silent", "--show-error", "--fail", "--max-time", "5"]);
         curl.args(["--output", "/dev/null", "--write-out", "%header{x-peer}"]);
@@ -339,7 +339,7 @@ pub async fn write_until_applied(
 ///
 /// # Errors
 /// If a request failed or a connection was lost. The error contains the load report.
-pub async fn go_on(load: &mut Load, clients: u16) -> Result<LoadReport> {
+pub async fn expect_connections_survive(load: &mut Load, clients: u16) -> Result<LoadReport> {
     let report = load.wait_for_calm(3 * u64::from(clients), RETURN_LIMIT).await?;
     let is_lossless = report.failed_count() == 0 && report.closed_between_requests == 0;
     ensure!(is_lossless && report.connections == u64::from(clients), "{report:?}");

@@ -13,21 +13,21 @@ use ballast_tests_failover::LIMIT;
 use ballast_tests_failover::packets::{DIRECT, DIRECT_PORTS, GATEWAY, PacketWorld, SOURCE};
 
 const PORT: u16 = 8_500;
-const HIDING_PORT: u16 = 8_501;
+const SNAT_PORT: u16 = 8_501;
 
 /// Datagram sizes for which the second IPv4 fragment is almost empty.
 const BARELY_TOO_LARGE_BYTES: [u64; 4] = [1_473, 1_474, 1_480, 1_481];
 
 /// Source ports of long-lived UDP sockets, such as those of DNS resolvers.
-const FIRST_KEPT_PORT: u16 = 40_000;
-const KEPT_COUNT: u16 = 16;
+const FIRST_FIXED_PORT: u16 = 40_000;
+const FIXED_PORT_COUNT: u16 = 16;
 
 /// Virtual servers with a short idle timeout: name, port, whether they use source NAT, and the expected exit code of
 /// the client below. Without source NAT, the client reaches its member again after its flow has expired.
-const FORGOTTEN: [(&str, u16, bool, i32); 2] =
+const SHORT_TIMEOUT_SERVERS: [(&str, u16, bool, i32); 2] =
     [("impatient", 8_502, false, 0), ("impatient-hiding", 8_503, true, 1)];
 /// Prints the greeting, stays idle until a file exists, and then sends a line and checks the echo.
-const SILENT_CLIENT: &str = r#"exec 3<>"/dev/tcp/$1"; head -n 1 <&3
+const IDLE_CLIENT: &str = r#"exec 3<>"/dev/tcp/$1"; head -n 1 <&3
 until [ -e "$2" ]; do sleep 0.05; done
 echo again >&3; read -r word <&3 && [ "$word" = again ]"#;
 
@@ -41,18 +41,18 @@ async fn client_edge_cases_are_forwarded_correctly() -> Result<()> {
     let source_addresses = world.addresses(SOURCE)?.to_vec();
     let streams = VirtualServerSpec {
         packets: Some(PacketSettings { source_addresses, ..PacketSettings::default() }),
-        ..world.server(Mode::Nat, Protocol::Tcp, (GATEWAY, HIDING_PORT), "members")?
+        ..world.server(Mode::Nat, Protocol::Tcp, (GATEWAY, SNAT_PORT), "members")?
     };
     world.declare("streams", streams).await?;
-    barely_in_fragments(&world).await?;
-    kept_sockets(&world).await.context("sockets that outlive their member")?;
-    neighbours(&world).await?;
-    forgotten(&world).await.context("clients that were silent for too long")?;
-    pulled_cable(&world).await.context("after the node's cable was pulled")
+    tiny_fragments(&world).await?;
+    fixed_source_ports(&world).await.context("sockets that outlive their member")?;
+    hairpin(&world).await?;
+    expired_flows(&world).await.context("clients that were silent for too long")?;
+    link_flap(&world).await.context("after the node's cable was pulled")
 }
 
 /// A client sends data after its flow has expired. The connection continues or is reset immediately, but never hangs.
-async fn forgotten(world: &PacketWorld) -> Result<()> {
+async fn expired_flows(world: &PacketWorld) -> Result<()> {
     let members = world.world.origins.iter().map(|origin| MemberSpec::new(origin.tcp()));
     let pool = PoolSpec { members: members.collect(), ..PoolSpec::default() };
     let wait = WriteOptions::new().wait_applied();
@@ -60,14 +60,14 @@ async fn forgotten(world: &PacketWorld) -> Result<()> {
     let (host, vip) = (world.client_of(Mode::Nat), world.world.address(GATEWAY));
     let go_on = host.dir()?.join("go-on");
     let mut clients = Vec::new();
-    for (name, port, hides, end) in FORGOTTEN {
+    for (name, port, hides, end) in SHORT_TIMEOUT_SERVERS {
         let mut spec = VirtualServerSpec::new(Protocol::Tcp, (vip, port).into(), "echo");
         (spec.mode, spec.tcp.idle_timeout_ms) = (Mode::Nat, 1_000);
         let source_addresses = vec![world.world.address(SOURCE).into()];
         spec.packets = hides.then(|| PacketSettings { source_addresses, ..Default::default() });
         world.declare(name, spec).await?;
         let mut command = host.command("bash");
-        command.args(["-c", SILENT_CLIENT, "client", &format!("{vip}/{port}")]).arg(&go_on);
+        command.args(["-c", IDLE_CLIENT, "client", &format!("{vip}/{port}")]).arg(&go_on);
         let log = host.dir()?.join(format!("{name}.log"));
         clients.push((name, end, Process::start_ready(name, command, &log).await?));
     }
@@ -86,7 +86,7 @@ async fn forgotten(world: &PacketWorld) -> Result<()> {
 }
 
 /// The kernel flushes MAC addresses when a link loses carrier. The node resolves them again before a client needs them.
-async fn pulled_cable(world: &PacketWorld) -> Result<()> {
+async fn link_flap(world: &PacketWorld) -> Result<()> {
     let node = world.world.cluster.nodes[0].host();
     let knows = async |count: usize| {
         let known = node.ip_command("-4 neighbour show").await.unwrap_or_default();
@@ -103,7 +103,7 @@ async fn pulled_cable(world: &PacketWorld) -> Result<()> {
     world.world.wait_for_holder(world.world.address(GATEWAY), 0).await
 }
 
-async fn barely_in_fragments(world: &PacketWorld) -> Result<()> {
+async fn tiny_fragments(world: &PacketWorld) -> Result<()> {
     for (mode, last, port) in [(Mode::Nat, GATEWAY, PORT), (Mode::Dr, DIRECT, DIRECT_PORTS[0])] {
         let target = SocketAddr::from((world.world.address(last), port));
         for bytes in BARELY_TOO_LARGE_BYTES {
@@ -115,10 +115,10 @@ async fn barely_in_fragments(world: &PacketWorld) -> Result<()> {
 }
 
 /// A client that always uses the same source port moves to another member as soon as its own is forced offline.
-async fn kept_sockets(world: &PacketWorld) -> Result<()> {
+async fn fixed_source_ports(world: &PacketWorld) -> Result<()> {
     let options = ExchangeOptions {
-        count: KEPT_COUNT,
-        source_port: Some(FIRST_KEPT_PORT),
+        count: FIXED_PORT_COUNT,
+        source_port: Some(FIRST_FIXED_PORT),
         ..ExchangeOptions::udp((world.world.address(GATEWAY), PORT).into())
     };
     let before = world.exchange(Mode::Nat, &options).await?;
@@ -133,8 +133,8 @@ async fn kept_sockets(world: &PacketWorld) -> Result<()> {
 }
 
 /// A member can be a client of its own virtual server, even if it is balanced to itself. The node can be a client too.
-async fn neighbours(world: &PacketWorld) -> Result<()> {
-    let target = SocketAddr::from((world.world.address(GATEWAY), HIDING_PORT));
+async fn hairpin(world: &PacketWorld) -> Result<()> {
+    let target = SocketAddr::from((world.world.address(GATEWAY), SNAT_PORT));
     let options = ExchangeOptions { count: 16, bytes: 10_000, ..ExchangeOptions::tcp(target) };
     let member = world.world.origins[0].host();
     let report = exchange(member, &options).await.context("from a member")?;

@@ -12,7 +12,7 @@ use ballast_model::{
 use ballast_test_support::{
     ExchangeOptions, Flood, FloodOptions, Host, Load, LoadOptions, Segment, process, wait_for,
 };
-use ballast_tests_failover::packets::{GATEWAY, PacketWorld, go_on};
+use ballast_tests_failover::packets::{GATEWAY, PacketWorld, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT};
 
 /// Ports that always use SYN cookies. The client sends first, the server sends first, or both send at once.
@@ -28,7 +28,7 @@ const HALF_OPEN_COUNT: u32 = 64;
 /// test could not detect whether more get through.
 const FLOOD_RATE: u32 = 1_000;
 /// Allowance for legitimate clients that are in the middle of a handshake when half-open connections are counted.
-const HONEST_COUNT: usize = 100;
+const HANDSHAKE_ALLOWANCE: usize = 100;
 
 const CLIENT_COUNT: u16 = 8;
 
@@ -66,8 +66,8 @@ async fn flood(world: &PacketWorld) -> Result<()> {
         origin.host().route("198.18.0.0/15", vip.into())?;
     }
     let shop = SocketAddr::from((vip, FLOODED_PORT));
-    let mut staying = world.stay(Mode::Nat, shop, CLIENT_COUNT).await?;
-    let mut new = world.come_and_go(Mode::Nat, shop).await?;
+    let mut persistent = world.start_persistent_clients(Mode::Nat, shop, CLIENT_COUNT).await?;
+    let mut new = world.start_short_connections(Mode::Nat, shop).await?;
     ensure!(!world.server_status(0, "flooded").await?.cookies, "cookies in times of calm");
 
     let attacker = world.world.lab.host("attacker", 33)?;
@@ -78,9 +78,9 @@ async fn flood(world: &PacketWorld) -> Result<()> {
     let before = half_open_count(world).await?;
     new.wait_for_requests(200).await?;
     let after = half_open_count(world).await?;
-    let is_over = after < before + HONEST_COUNT;
+    let is_over = after < before + HANDSHAKE_ALLOWANCE;
     ensure!(is_over, "members still hear of them: {before} half-open, then {after}");
-    go_on(&mut staying, CLIENT_COUNT).await?;
+    expect_connections_survive(&mut persistent, CLIENT_COUNT).await?;
     drop(flood);
     let report = new.stop().await?;
     ensure!(report.failed_count() == 0, "{report}");
@@ -166,7 +166,7 @@ async fn declare_echo(world: &PacketWorld) -> Result<()> {
 /// Checks that both ends of each connection use window scaling, timestamps and selective acknowledgements.
 async fn expect_options(world: &PacketWorld, vip: Ipv4Addr) -> Result<()> {
     let shop = SocketAddr::from((vip, SHOP_PORT));
-    let _staying = world.stay(Mode::Nat, shop, CLIENT_COUNT).await?;
+    let _persistent = world.start_persistent_clients(Mode::Nat, shop, CLIENT_COUNT).await?;
     let client = &world.world.client;
     let mut ends = sockets(client, &["dst", &shop.to_string()]).await?;
     ensure!(ends.len() >= usize::from(CLIENT_COUNT), "{ends:?}");

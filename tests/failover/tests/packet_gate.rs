@@ -7,7 +7,7 @@ use ballast_client::WriteOptions;
 use ballast_model::status::{KernelDriver, ServedBy};
 use ballast_model::{Draft, Mode, Protocol, RegionSpec, VirtualServerSpec};
 use ballast_test_support::{process, wait_for};
-use ballast_tests_failover::packets::{GATEWAY, PacketWorld, go_on};
+use ballast_tests_failover::packets::{GATEWAY, PacketWorld, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT};
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ async fn xdp_enforces_bans_and_server_names() -> Result<()> {
     bans(&world).await.context("bans")?;
 
     let shop = SocketAddr::from((world.world.address(GATEWAY), NAT_PORT));
-    let mut older = world.stay(Mode::Nat, shop, 2).await?;
+    let mut older = world.start_persistent_clients(Mode::Nat, shop, 2).await?;
     let lists = json!({"allow": ["*.shop.test"], "deny": ["old.shop.test"]});
     for cookies in ["never", "always"] {
         patch(&world, "nat", json!({"packets": {"syn_cookies": cookies, "server_names": lists}}))
@@ -38,7 +38,7 @@ async fn xdp_enforces_bans_and_server_names() -> Result<()> {
         wait_for("the SYN cookie setting", RETURN_LIMIT, is_set).await?;
         names(&world).await.context(cookies)?;
     }
-    go_on(&mut older, 2).await?;
+    expect_connections_survive(&mut older, 2).await?;
     drop(older);
     for (name, reason) in [("old.shop.test", "server_name"), ("", "no_server_name")] {
         world.expect_drops(0, "nat", reason).await?;

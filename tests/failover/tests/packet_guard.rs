@@ -11,7 +11,7 @@ use ballast_model::{
     VirtualServerSpec,
 };
 use ballast_test_support::{ExchangeOptions, Host, Load, LoadOptions, process, wait_for};
-use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, go_on};
+use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT};
 use serde_json::json;
 
@@ -25,7 +25,7 @@ const CLIENT_PORT: u16 = 50_000;
 const CLIENT_COUNT: u16 = 8;
 
 /// Runs a command without the capabilities that are required to load eBPF programs.
-const WITHOUT_RIGHTS: [&str; 2] = ["setpriv", "--bounding-set=-bpf,-sys_admin"];
+const WITHOUT_CAPABILITIES: [&str; 2] = ["setpriv", "--bounding-set=-bpf,-sys_admin"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_kernel_enforces_access_lists_and_rate_limits_and_explains_packets() -> Result<()> {
@@ -35,13 +35,13 @@ async fn the_kernel_enforces_access_lists_and_rate_limits_and_explains_packets()
     world.declare("open", open).await?;
     lists(&world).await.context("lists of networks")?;
     rates(&world).await.context("rates")?;
-    foretold(&world).await.context("what becomes of a packet")?;
-    captured(&world).await.context("copies of packets")?;
-    without_rights(&mut world).await.context("a node that may load no program")
+    predictions(&world).await.context("what becomes of a packet")?;
+    captures(&world).await.context("copies of packets")?;
+    without_capabilities(&mut world).await.context("a node that may load no program")
 }
 
 /// Source NAT to [`SOURCE`], so that responses to clients on the members' own network also pass through the node.
-fn hidden(world: &PacketWorld) -> Result<PacketSettings> {
+fn snat_settings(world: &PacketWorld) -> Result<PacketSettings> {
     let source_addresses = vec![world.addresses(SOURCE)?[0]];
     Ok(PacketSettings { source_addresses, ..PacketSettings::default() })
 }
@@ -66,7 +66,7 @@ async fn lists(world: &PacketWorld) -> Result<()> {
     for (name, cidrs) in [("bad", vec![]), ("friends", vec![friend])] {
         client.put(&Draft::new(name, RegionSpec::new(cidrs)), &wait).await?;
     }
-    let packets = PacketSettings { deny_regions: vec!["bad".to_owned()], ..hidden(world)? };
+    let packets = PacketSettings { deny_regions: vec!["bad".to_owned()], ..snat_settings(world)? };
     let spec = world.shop(Mode::Nat, GATEWAY, GUARDED_PORT);
     world.declare("guarded", VirtualServerSpec { packets: Some(packets), ..spec }).await?;
     let shop = SocketAddr::from((world.world.address(GATEWAY), GUARDED_PORT));
@@ -83,7 +83,7 @@ async fn lists(world: &PacketWorld) -> Result<()> {
     wait_until_served(one, shop, false).await?;
     ensure!(is_served(other, shop).await, "others are turned away too");
     world.expect_drops(0, "guarded", "denied").await?;
-    let told = ask(world, "guarded", one.ip().into(), CLIENT_PORT).await?;
+    let told = explain(world, "guarded", one.ip().into(), CLIENT_PORT).await?;
     let is_told = told.verdict.drop.as_deref() == Some("denied");
     ensure!(is_told && told.verdict.fate == PacketFate::Dropped, "{told:?}");
     wait_until_served(one, shop, true).await?;
@@ -103,7 +103,7 @@ async fn regions_with_pools(world: &PacketWorld, shop: SocketAddr) -> Result<()>
     client.put(&Draft::new("for-friends", pool), &wait).await?;
     let region_pools =
         vec![RegionPool { region: "friends".to_owned(), pool: "for-friends".to_owned() }];
-    let packets = PacketSettings { region_pools, ..hidden(world)? };
+    let packets = PacketSettings { region_pools, ..snat_settings(world)? };
     let spec = world.shop(Mode::Nat, GATEWAY, GUARDED_PORT);
     world.declare("guarded", VirtualServerSpec { packets: Some(packets), ..spec }).await?;
     for (host, is_friend) in [(&world.world.client, false), (&world.world.observer, true)] {
@@ -142,12 +142,12 @@ async fn rates(world: &PacketWorld) -> Result<()> {
     };
     let spec = world.shop(Mode::Nat, GATEWAY, SLOW_PORT);
     world.declare("few", VirtualServerSpec { source_limits, ..spec }).await?;
-    let mut new = world.come_and_go(Mode::Nat, target).await?;
+    let mut new = world.start_short_connections(Mode::Nat, target).await?;
     new.wait_for_requests(20).await?;
     world.expect_drops(0, "few", "flow_rate").await
 }
 
-async fn ask(
+async fn explain(
     world: &PacketWorld,
     virtual_server: &str,
     source: IpAddr,
@@ -166,11 +166,11 @@ async fn ask(
 }
 
 /// Clients reach the members that `explain_packet` predicted, and the predictions are not counted as flows.
-async fn foretold(world: &PacketWorld) -> Result<()> {
+async fn predictions(world: &PacketWorld) -> Result<()> {
     let before = world.server_status(0, "open").await?.flows;
     let mut members = Vec::new();
     for port in CLIENT_PORT..CLIENT_PORT + CLIENT_COUNT {
-        let told = ask(world, "open", world.world.client.ip().into(), port).await?;
+        let told = explain(world, "open", world.world.client.ip().into(), port).await?;
         ensure!(told.verdict.fate == PacketFate::Forwarded, "{told:?}");
         members.push((port, told.verdict.member.context("no member is named")?));
     }
@@ -192,11 +192,11 @@ async fn foretold(world: &PacketWorld) -> Result<()> {
 }
 
 /// Packet captures can be read with third-party tools.
-async fn captured(world: &PacketWorld) -> Result<()> {
+async fn captures(world: &PacketWorld) -> Result<()> {
     let spec = world.shop(Mode::Nat, GATEWAY, OPEN_PORT + 1);
     world.declare("seen", spec).await?;
     let shop = SocketAddr::from((world.world.address(GATEWAY), OPEN_PORT + 1));
-    let mut staying = world.stay(Mode::Nat, shop, CLIENT_COUNT).await?;
+    let mut persistent = world.start_persistent_clients(Mode::Nat, shop, CLIENT_COUNT).await?;
     let query = CaptureQuery { count: Some(20), ..CaptureQuery::default() };
     let bytes = world.world.cluster.client().capture_packets("seen", &query).await?;
     let file = world.world.lab.dir().join("seen.pcap");
@@ -208,20 +208,20 @@ async fn captured(world: &PacketWorld) -> Result<()> {
     let to_shop = format!("> {}.{}:", shop.ip(), shop.port());
     let count = text.lines().filter(|line| line.contains(&to_shop)).count();
     ensure!(text.lines().count() == 20 && count > 0, "{text}");
-    go_on(&mut staying, CLIENT_COUNT).await.map(drop)
+    expect_connections_survive(&mut persistent, CLIENT_COUNT).await.map(drop)
 }
 
 /// Without eBPF, workers serve the virtual servers that they can. The status explains why the others are not served.
-async fn without_rights(world: &mut PacketWorld) -> Result<()> {
+async fn without_capabilities(world: &mut PacketWorld) -> Result<()> {
     world
         .declare("direct", world.server(Mode::Dr, Protocol::Tcp, (DIRECT, 7_001), "members")?)
         .await?;
     let shop = SocketAddr::from((world.world.address(GATEWAY), OPEN_PORT + 1));
-    ensure!(world.seen_by_shop(Mode::Nat, shop).await? == world.world.client.ip());
+    ensure!(world.client_ip_seen_by_shop(Mode::Nat, shop).await? == world.world.client.ip());
     let node = &mut world.world.cluster.nodes[0];
     // SIGKILL would leave the XDP program attached.
     node.sigterm(LIMIT).await?;
-    node.start_through(&WITHOUT_RIGHTS, &[])?;
+    node.start_through(&WITHOUT_CAPABILITIES, &[])?;
     node.wait_ready(RETURN_LIMIT).await?;
     world.world.wait_for_one_holder(world.world.address(GATEWAY)).await?;
     for (name, by) in [("seen", ServedBy::Workers), ("direct", ServedBy::Nobody)] {
@@ -231,7 +231,7 @@ async fn without_rights(world: &mut PacketWorld) -> Result<()> {
     let status = world.kernel_status(0).await?;
     ensure!(!status.available && status.problem.is_some(), "{status:?}");
     wait_until_served(&world.world.client, shop, true).await?;
-    let (seen, node) = (world.seen_by_shop(Mode::Nat, shop).await?, &world.world.cluster.nodes[0]);
+    let (seen, node) = (world.client_ip_seen_by_shop(Mode::Nat, shop).await?, &world.world.cluster.nodes[0]);
     ensure!(seen == node.host().ip(), "members see {seen}");
     Ok(())
 }

@@ -22,7 +22,7 @@ const STREAM_BYTES: u64 = 600_000;
 const LARGE_DATAGRAM_BYTES: u64 = 4_000;
 
 /// A forwarding mode and its settings.
-struct Way {
+struct Variant {
     name: &'static str,
     mode: Mode,
     /// The last octet of the virtual address, and the port.
@@ -30,43 +30,43 @@ struct Way {
     pool: &'static str,
     packets: PacketSettings,
     /// Whether members see [`SOURCE`] instead of clients.
-    hides_clients: bool,
+    uses_snat: bool,
     /// The outer protocol of tunneled packets.
-    comes_in: Option<&'static str>,
+    outer_protocol: Option<&'static str>,
 }
 
-impl Way {
+impl Variant {
     fn new(name: &'static str, mode: Mode, at: (u8, u16), pool: &'static str) -> Self {
         let packets = PacketSettings::default();
-        Self { name, mode, at, pool, packets, hides_clients: false, comes_in: None }
+        Self { name, mode, at, pool, packets, uses_snat: false, outer_protocol: None }
     }
 
-    fn tunnel(name: &'static str, port: u16, pool: &'static str, comes_in: &'static str) -> Self {
-        let comes_in = Some(comes_in);
-        Self { comes_in, ..Self::new(name, Mode::Tunnel, (DIRECT, port), pool) }
+    fn tunnel(name: &'static str, port: u16, pool: &'static str, outer_protocol: &'static str) -> Self {
+        let outer_protocol = Some(outer_protocol);
+        Self { outer_protocol, ..Self::new(name, Mode::Tunnel, (DIRECT, port), pool) }
     }
 }
 
-fn ways(world: &PacketWorld) -> Result<Vec<Way>> {
+fn variants(world: &PacketWorld) -> Result<Vec<Variant>> {
     let [direct, by_ipv4, by_ipv6, gue_by_ipv4, gue_by_ipv6] = DIRECT_PORTS;
     let source_addresses = world.addresses(SOURCE)?.to_vec();
     let gue = || PacketSettings { tunnel: Tunnel::Gue, ..PacketSettings::default() };
     Ok(vec![
-        Way::new("nat", Mode::Nat, (GATEWAY, 8_101), "members"),
-        Way {
+        Variant::new("nat", Mode::Nat, (GATEWAY, 8_101), "members"),
+        Variant {
             packets: PacketSettings { source_addresses, ..PacketSettings::default() },
-            hides_clients: true,
-            ..Way::new("full-nat", Mode::Nat, (GATEWAY, 8_102), "members")
+            uses_snat: true,
+            ..Variant::new("full-nat", Mode::Nat, (GATEWAY, 8_102), "members")
         },
-        Way::new("dr", Mode::Dr, (DIRECT, direct), "members"),
-        Way::tunnel("tunnel-by-ipv4", by_ipv4, "members-v4", "IPv4"),
-        Way::tunnel("tunnel-by-ipv6", by_ipv6, "members-v6", "IPv6"),
-        Way { packets: gue(), ..Way::tunnel("gue-by-ipv4", gue_by_ipv4, "members-v4", "UDP") },
-        Way { packets: gue(), ..Way::tunnel("gue-by-ipv6", gue_by_ipv6, "members-v6", "UDP") },
+        Variant::new("dr", Mode::Dr, (DIRECT, direct), "members"),
+        Variant::tunnel("tunnel-by-ipv4", by_ipv4, "members-v4", "IPv4"),
+        Variant::tunnel("tunnel-by-ipv6", by_ipv6, "members-v6", "IPv6"),
+        Variant { packets: gue(), ..Variant::tunnel("gue-by-ipv4", gue_by_ipv4, "members-v4", "UDP") },
+        Variant { packets: gue(), ..Variant::tunnel("gue-by-ipv6", gue_by_ipv6, "members-v6", "UDP") },
     ])
 }
 
-async fn every_way(driver: KernelDriver) -> Result<()> {
+async fn check_all_variants(driver: KernelDriver) -> Result<()> {
     let world = PacketWorld::of_one_node(driver).await?;
     let mut ends = Vec::new();
     for origin in &world.world.origins {
@@ -75,20 +75,20 @@ async fn every_way(driver: KernelDriver) -> Result<()> {
     }
     let status = world.kernel_status(0).await;
     ensure!(status.is_err(), "a program is loaded that nobody needs: {status:?}");
-    for way in ways(&world)? {
+    for variant in variants(&world)? {
         for protocol in [Protocol::Tcp, Protocol::Udp] {
-            let name = format!("{}-{}", way.name, protocol.as_str());
-            let spec = world.server(way.mode, protocol, way.at, way.pool)?;
-            let spec = VirtualServerSpec { packets: Some(way.packets.clone()), ..spec };
+            let name = format!("{}-{}", variant.name, protocol.as_str());
+            let spec = world.server(variant.mode, protocol, variant.at, variant.pool)?;
+            let spec = VirtualServerSpec { packets: Some(variant.packets.clone()), ..spec };
             world.declare(&name, spec).await?;
-            for address in world.addresses(way.at.0)? {
-                let target = SocketAddr::new(address, way.at.1);
-                try_way(&world, &way, protocol, target).await.context(name.clone())?;
+            for address in world.addresses(variant.at.0)? {
+                let target = SocketAddr::new(address, variant.at.1);
+                check_variant(&world, &variant, protocol, target).await.context(name.clone())?;
             }
-            expect_counts(&world, &name, way.mode).await?;
+            expect_counts(&world, &name, variant.mode).await?;
         }
-        if let Some(outside) = way.comes_in {
-            expect_tunnels(&ends, outside).context(way.name)?;
+        if let Some(outside) = variant.outer_protocol {
+            expect_tunnels(&ends, outside).context(variant.name)?;
         }
     }
     let interfaces = world.kernel_status(0).await?.interfaces;
@@ -100,9 +100,9 @@ async fn every_way(driver: KernelDriver) -> Result<()> {
 }
 
 /// Clients of `target` get every byte from several members, and the members see the expected source address.
-async fn try_way(
+async fn check_variant(
     world: &PacketWorld,
-    way: &Way,
+    variant: &Variant,
     protocol: Protocol,
     target: SocketAddr,
 ) -> Result<()> {
@@ -110,17 +110,17 @@ async fn try_way(
     let datagrams = ExchangeOptions::udp(target);
     let options = if protocol == Protocol::Tcp { streams } else { datagrams };
     let options = ExchangeOptions { count: CONNECTION_COUNT, ..options };
-    let report = world.exchange(way.mode, &options).await?;
+    let report = world.exchange(variant.mode, &options).await?;
     ensure!(report.members().len() > 1, "one member got all: {report:?}");
-    if way.hides_clients {
+    if variant.uses_snat {
         let source = world.addresses(SOURCE)?[usize::from(target.is_ipv6())];
         ensure!(report.seen() == BTreeSet::from([source]), "members saw others: {report:?}");
     } else {
         ensure!(report.is_transparent(), "members did not see the clients: {report:?}");
     }
-    if protocol == Protocol::Udp && way.mode != Mode::Tunnel {
+    if protocol == Protocol::Udp && variant.mode != Mode::Tunnel {
         let large = ExchangeOptions { bytes: LARGE_DATAGRAM_BYTES, datagrams: 10, ..options };
-        world.exchange(way.mode, &large).await.context("datagrams in fragments")?;
+        world.exchange(variant.mode, &large).await.context("datagrams in fragments")?;
     }
     Ok(())
 }
@@ -130,13 +130,13 @@ async fn expect_counts(world: &PacketWorld, name: &str, mode: Mode) -> Result<()
     let mut last = Err(anyhow!("it was not asked"));
     // A node aggregates its per-CPU counters a few times per second.
     let waited = wait_for("counts that fit", LIMIT, async || {
-        last = world.server_status(0, name).await.and_then(|server| fits(&server, mode));
+        last = world.server_status(0, name).await.and_then(|server| check_counters(&server, mode));
         last.is_ok()
     });
     if waited.await.is_err() { last } else { Ok(()) }
 }
 
-fn fits(server: &KernelVirtualServer, mode: Mode) -> Result<()> {
+fn check_counters(server: &KernelVirtualServer, mode: Mode) -> Result<()> {
     // One set of connections for each address family.
     ensure!(server.flows >= 2 * u64::from(CONNECTION_COUNT), "{server:?}");
     ensure!(server.packets_in >= server.flows && server.bytes_in > server.packets_in, "{server:?}");
@@ -187,10 +187,10 @@ async fn all_ports(world: &PacketWorld) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_mode_carries_every_byte_in_the_driver() -> Result<()> {
-    every_way(KernelDriver::Native).await
+    check_all_variants(KernelDriver::Native).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_mode_carries_every_byte_with_generic_xdp() -> Result<()> {
-    every_way(KernelDriver::Generic).await
+    check_all_variants(KernelDriver::Generic).await
 }

@@ -14,7 +14,7 @@ use ballast_model::{
 use ballast_test_support::flood::{Flood, FloodOptions};
 use ballast_test_support::{ExchangeOptions, Host, Load, LoadOptions, Segment, process, wait_for};
 use ballast_tests_failover::packets::{
-    DIRECT, DIRECT_PORTS, FREE, GATEWAY, PacketWorld, SOURCE, go_on,
+    DIRECT, DIRECT_PORTS, FREE, GATEWAY, PacketWorld, SOURCE, expect_connections_survive,
 };
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 use serde_json::json;
@@ -256,8 +256,8 @@ async fn a_witness_lists_connections_and_explains() -> Result<()> {
     let (cluster, address) = (&world.world.cluster, world.world.address(GATEWAY));
     world.declare_shop().await?;
     world.declare("shop", world.shop(Mode::Nat, GATEWAY, 8_101)).await?;
-    let mut load = world.stay(Mode::Nat, (address, 8_101).into(), 12).await?;
-    go_on(&mut load, 12).await?;
+    let mut load = world.start_persistent_clients(Mode::Nat, (address, 8_101).into(), 12).await?;
+    expect_connections_survive(&mut load, 12).await?;
     let owner = cluster.nodes[world.world.wait_for_one_holder(address).await?].name();
     let witness = cluster.client_of(WITNESS);
     let list = async |filter: &dyn Fn(&mut ConnectionQuery)| {

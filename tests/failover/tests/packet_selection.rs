@@ -14,7 +14,7 @@ use ballast_model::{
 };
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Load, Process, process, programs, wait_for};
-use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, go_on};
+use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 use serde_json::json;
 
@@ -67,8 +67,8 @@ async fn entries_expire_or_are_evicted_unless_a_connection_is_open() -> Result<(
     let small = PoolSpec { persistence_table: Some(settings), ..pool(&world, &[1, 1]) };
     put_pool(&world, "sticky", small.clone()).await?;
     world.declare("nat", persistent(&world, Mode::Nat, 1_800)?).await?;
-    let mut open = world.stay(Mode::Nat, target(&world, Mode::Nat), 1).await?;
-    go_on(&mut open, 1).await?;
+    let mut open = world.start_persistent_clients(Mode::Nat, target(&world, Mode::Nat), 1).await?;
+    expect_connections_survive(&mut open, 1).await?;
     let staying = world.client_of(Mode::Nat).ip();
     members(&world, Mode::Nat).await?;
     let evicted = CLIENTS.len() as u64 + 1 - 10;
@@ -95,7 +95,7 @@ async fn least_connections_counts_the_connections_from_before_a_failover() -> Re
         world
             .declare(name, VirtualServerSpec { pool: name.to_owned(), ..server(&world, mode) })
             .await?;
-        loads.push(world.stay(mode, target(&world, mode), BURST_COUNT).await?);
+        loads.push(world.start_persistent_clients(mode, target(&world, mode), BURST_COUNT).await?);
         expect_connections(&world, mode, [10, 20, 0]).await?;
         put_pool(&world, name, least(pool(&world, &[1, 2, 3]))).await?;
     }
@@ -110,7 +110,7 @@ async fn least_connections_counts_the_connections_from_before_a_failover() -> Re
     world.world.cluster.nodes[0].power_off()?;
     world.world.wait_for_holder(world.world.address(GATEWAY), 1).await?;
     for load in &mut loads {
-        go_on(load, BURST_COUNT).await?;
+        expect_connections_survive(load, BURST_COUNT).await?;
     }
     // Copies are listed as soon as they are synced, but counted only by the next round of ageing.
     wait_for("the new owner to count all connections", LIMIT, async || {
@@ -119,7 +119,7 @@ async fn least_connections_counts_the_connections_from_before_a_failover() -> Re
     })
     .await?;
     for mode in MODES {
-        loads.push(world.stay(mode, target(&world, mode), BURST_COUNT).await?);
+        loads.push(world.start_persistent_clients(mode, target(&world, mode), BURST_COUNT).await?);
         expect_connections(&world, mode, [10, 20, 30]).await?;
     }
     Ok(())
@@ -165,7 +165,7 @@ async fn a_member_with_slow_health_checks_gets_fewer_new_connections() -> Result
         })
     })
     .await?;
-    let _load = world.come_and_go(Mode::Nat, target(&world, Mode::Nat)).await?;
+    let _load = world.start_short_connections(Mode::Nat, target(&world, Mode::Nat)).await?;
     let flows = wait_for_some("300 connections", LIMIT, async || {
         let flows: Vec<u64> =
             world.server_status(0, "nat").await.ok()?.members.iter().map(|it| it.flows).collect();

@@ -13,7 +13,7 @@ use ballast_model::{
 };
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Decapsulator, Load, Process, Segment, process, wait_for};
-use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, GROUP, PacketWorld, SOURCE, go_on};
+use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, GROUP, PacketWorld, SOURCE, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 
 const NODES: [(&str, NodeRole); 3] =
@@ -60,32 +60,32 @@ async fn connections_survive_failover_and_failback() -> Result<()> {
     let vip = world.world.address(GATEWAY);
     world.world.wait_for_holder(vip, 0).await?;
     world.declare_shop().await?;
-    let _tunnel_ends = tunnel_ends(&world).await?;
+    let _tunnel_endpoints = tunnel_endpoints(&world).await?;
     let mut loads = Vec::new();
     for (name, mode, spec) in servers(&world)? {
         let shop = SocketAddr::new(spec.addresses[0], spec.ports[0]);
         world.declare(name, spec).await?;
-        loads.push((name, world.stay(mode, shop, CLIENT_COUNT).await?));
+        loads.push((name, world.start_persistent_clients(mode, shop, CLIENT_COUNT).await?));
     }
     expect_equal_tables(&world).await?;
     for (loss, port) in [Loss::Process, Loss::Power].into_iter().zip(WAITING_PORTS) {
-        all_go_on(&mut loads).await.context("before")?;
+        expect_all_survive(&mut loads).await.context("before")?;
         world.world.wait_for_standby(1).await?;
-        let mut waiting = wait_silently(&world, port).await?;
-        wait_until_told(&world).await?;
+        let mut waiting = start_synced_waiting_client(&world, port).await?;
+        wait_until_synced(&world).await?;
         match loss {
             Loss::Process => world.world.cluster.nodes[0].sigkill()?,
             Loss::Power => world.world.cluster.nodes[0].power_off()?,
         }
         world.world.wait_for_holder(vip, 1).await?;
-        all_go_on(&mut loads).await.with_context(|| format!("{loss:?}: at the other node"))?;
+        expect_all_survive(&mut loads).await.with_context(|| format!("{loss:?}: at the other node"))?;
         let is_answered = waiting.wait(RETURN_LIMIT).await.is_ok_and(|status| status.success());
         ensure!(is_answered, "{loss:?}: the client that waits got no answer");
         world.world.cluster.nodes[0].host().plug_in()?;
         world.world.bring_back(0).await?;
         // The first node is preferred, so it takes the group back.
         world.world.wait_for_holder(vip, 0).await?;
-        all_go_on(&mut loads).await.with_context(|| format!("{loss:?}: back at the first node"))?;
+        expect_all_survive(&mut loads).await.with_context(|| format!("{loss:?}: back at the first node"))?;
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ async fn a_response_follows_a_client_that_has_changed_its_mac_address() -> Resul
     send.args(["-c", &format!("echo > /dev/udp/{vip}/9")]);
     process::run(send, LIMIT).await?;
     world.declare("nat", world.shop(Mode::Nat, GATEWAY, NAT_PORT)).await?;
-    let mut waiting = ask_and_wait(&world, WAITING_PORTS[0]).await?;
+    let mut waiting = start_waiting_client(&world, WAITING_PORTS[0]).await?;
     let device = Segment::Clients.interface();
     let mut change = client.command("sh");
     change.args(["-e", "-c"]).arg(format!(
@@ -119,7 +119,7 @@ async fn idle_connections_survive_member_changes_and_a_move_and_are_counted_once
     let (api, wait) = (world.world.cluster.client(), WriteOptions::new().wait_applied());
     let (origins, vip) = (&world.world.origins, world.world.address(DIRECT));
     world.world.wait_for_holder(vip, 0).await?;
-    let _tunnel_ends = tunnel_ends(&world).await?;
+    let _tunnel_endpoints = tunnel_endpoints(&world).await?;
     let members = origins.iter().zip(1..).map(|(origin, number)| MemberSpec {
         name: Some(format!("m{number}")),
         ..MemberSpec::new(origin.tcp())
@@ -190,15 +190,15 @@ async fn expect_in_flight(world: &PacketWorld, wanted: [u64; 2]) -> Result<()> {
 }
 
 /// Starts a tunnel endpoint on each origin.
-async fn tunnel_ends(world: &PacketWorld) -> Result<Vec<Decapsulator>> {
-    let mut tunnel_ends = Vec::new();
+async fn tunnel_endpoints(world: &PacketWorld) -> Result<Vec<Decapsulator>> {
+    let mut tunnel_endpoints = Vec::new();
     for origin in &world.world.origins {
         let gue_port = PacketSettings::DEFAULT.gue_port;
-        tunnel_ends.push(Decapsulator::start(origin.host(), gue_port).await?);
+        tunnel_endpoints.push(Decapsulator::start(origin.host(), gue_port).await?);
         let address = format!("{}/32", world.world.address(TUNNELLED));
         origin.host().ip_command(&format!("address add {address} dev lo")).await?;
     }
-    Ok(tunnel_ends)
+    Ok(tunnel_endpoints)
 }
 
 /// One virtual server for each forwarding mode: NAT, NAT with a source address of the group, DSR and tunneling.
@@ -217,7 +217,7 @@ fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServer
 }
 
 /// Starts a client that sends a request and then only waits, as in a download or a long poll.
-async fn ask_and_wait(world: &PacketWorld, port: u16) -> Result<Process> {
+async fn start_waiting_client(world: &PacketWorld, port: u16) -> Result<Process> {
     let client = world.client_of(Mode::Nat);
     let shop = SocketAddr::from((world.world.address(GATEWAY), NAT_PORT));
     let mut curl = client.command("curl");
@@ -235,9 +235,10 @@ async fn ask_and_wait(world: &PacketWorld, port: u16) -> Result<Process> {
     Ok(waiting)
 }
 
-/// Like [`ask_and_wait`], but waits until the flow is synced to the other node, which has never talked to the client.
-async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
-    let (client, waiting) = (world.client_of(Mode::Nat), ask_and_wait(world, port).await?);
+/// Like [`start_waiting_client`], but also waits until the flow is synced to the other node, which has never talked to
+/// the client.
+async fn start_synced_waiting_client(world: &PacketWorld, port: u16) -> Result<Process> {
+    let (client, waiting) = (world.client_of(Mode::Nat), start_waiting_client(world, port).await?);
     // A flow that is younger than the sync interval is not queued for syncing yet, so ask the other node about it.
     // That query must not change where the flow's responses are sent.
     let (virtual_server, source) = ("nat".to_owned(), client.ip().into());
@@ -259,9 +260,9 @@ async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
     Ok(waiting)
 }
 
-async fn all_go_on(loads: &mut [(&'static str, Load)]) -> Result<()> {
+async fn expect_all_survive(loads: &mut [(&'static str, Load)]) -> Result<()> {
     for (name, load) in loads {
-        go_on(load, CLIENT_COUNT).await.context(*name)?;
+        expect_connections_survive(load, CLIENT_COUNT).await.context(*name)?;
     }
     Ok(())
 }
@@ -275,7 +276,7 @@ async fn expect_equal_tables(world: &PacketWorld) -> Result<()> {
 }
 
 /// Waits until the traffic nodes have synced every connection, which takes at most one sync interval.
-async fn wait_until_told(world: &PacketWorld) -> Result<()> {
+async fn wait_until_synced(world: &PacketWorld) -> Result<()> {
     let mut last = Vec::new();
     let waited = wait_for("both nodes to know every connection", LIMIT, async || {
         last.clear();
@@ -283,8 +284,8 @@ async fn wait_until_told(world: &PacketWorld) -> Result<()> {
             let peers = world.kernel_status(node).await.map(|status| status.flow_peers);
             last.extend(peers.unwrap_or_default());
         }
-        let is_told = |peer: &FlowPeerStatus| peer.in_step && peer.pending_count == 0;
-        last.len() == 2 && last.iter().all(is_told)
+        let is_synced = |peer: &FlowPeerStatus| peer.in_step && peer.pending_count == 0;
+        last.len() == 2 && last.iter().all(is_synced)
     })
     .await;
     waited.with_context(|| format!("{last:?}"))

@@ -15,7 +15,7 @@ use ballast_model::{
 use ballast_test_support::{
     Host, Lab, Load, LoadOptions, NodeOptions, Origin, Probe, Segment, probe, process, wait_for,
 };
-use ballast_tests_failover::packets::{GROUP, PacketWorld, go_on};
+use ballast_tests_failover::packets::{GROUP, PacketWorld, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID, World, fetch};
 
 use Segment::{Clients, Members};
@@ -81,7 +81,7 @@ async fn expect_service(traffic: &mut [Traffic], after: &str, since_us: u64) -> 
     for Traffic { server, established, probe } in traffic {
         let what = format!("{server} after {after}");
         probe.wait_for_answers(20, RETURN_LIMIT).await.context(what.clone())?;
-        go_on(established, CLIENT_COUNT).await.context(what.clone())?;
+        expect_connections_survive(established, CLIENT_COUNT).await.context(what.clone())?;
         println!("{what}: no new connection for {:.0} ms", probe.longest_gap_ms(since_us));
     }
     Ok(())
@@ -137,7 +137,7 @@ async fn a_two_armed_nat_pair_loses_no_connection_when_its_group_moves() -> Resu
             ..LoadOptions::new(format!("http://{server}/"))
         };
         let mut established = Load::start(&packets.world.client, &options).await?;
-        go_on(&mut established, CLIENT_COUNT).await?;
+        expect_connections_survive(&mut established, CLIENT_COUNT).await?;
         traffic.push(Traffic { server, established, probe });
     }
 

@@ -20,10 +20,10 @@ use crate::procfs::{Usage, idle_us};
 use crate::report::{Bar, Report};
 use crate::statistics::median;
 
-mod bed;
+mod testbed;
 mod forwarding;
 
-use bed::{Bed, Subject};
+use testbed::{Testbed, Subject};
 
 /// The CPU for ballastd, and the CPU for everything else.
 const NODE_CPU: &[&str] = &["taskset", "-c", "0"];
@@ -72,23 +72,23 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
     ensure!(rounds > 0, "no rounds");
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     ensure!(cpus >= 2, "two CPUs are needed: one for the node, one for everybody else");
-    let bed = Bed::start().await?;
+    let testbed = Testbed::start().await?;
     let wants = |row: &str| options.only.is_empty() || options.only.iter().any(|only| only == row);
     let mut report = Report::new("l4", rounds);
     // This row runs first, while the node has no flows from other rows to clean up.
     if wants("forwarding") {
-        report.add_row(forwarding::run(&bed, rounds).await.context("forwarding")?);
+        report.add_row(forwarding::run(&testbed, rounds).await.context("forwarding")?);
     }
     if wants("packets") {
-        report.add_row(packets(&bed, rounds).await.context("packets")?);
+        report.add_row(packets(&testbed, rounds).await.context("packets")?);
     }
     for (name, closes) in [("connections", true), ("exchanges", false)] {
         if wants(name) {
-            report.add_row(beside_peers(&bed, name, closes, rounds).await.context(name)?);
+            report.add_row(compare_with_peers(&testbed, name, closes, rounds).await.context(name)?);
         }
     }
     if wants("flood") {
-        report.add_row(flood(&bed, rounds).await.context("flood")?);
+        report.add_row(flood(&testbed, rounds).await.context("flood")?);
     }
     ensure!(!report.rows.is_empty(), "no row has such a name");
     if let Some(path) = &options.document {
@@ -98,9 +98,9 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
 }
 
 /// Measures the XDP program's cost per packet, without a network.
-async fn packets(bed: &Bed, rounds: u32) -> Result<Report> {
-    let mut command = bed.node.command_with(LOAD_CPU, programs::find("ballast-perf")?);
-    command.args(["drive", "packets", "--interface", "eth0"]).args(bed.packets());
+async fn packets(testbed: &Testbed, rounds: u32) -> Result<Report> {
+    let mut command = testbed.node.command_with(LOAD_CPU, programs::find("ballast-perf")?);
+    command.args(["drive", "packets", "--interface", "eth0"]).args(testbed.packets());
     command.arg(format!("--turns={rounds}"));
     let output = process::run(command, SLACK * rounds.max(1)).await?;
     let costs: Costs = serde_json::from_slice(&output.stdout).context("the driver's costs")?;
@@ -119,42 +119,42 @@ async fn packets(bed: &Bed, rounds: u32) -> Result<Report> {
 }
 
 /// Sends the same load through each subject in turn. With `closes`, each request uses a new connection.
-async fn beside_peers(bed: &Bed, name: &str, closes: bool, rounds: u32) -> Result<Report> {
+async fn compare_with_peers(testbed: &Testbed, name: &str, closes: bool, rounds: u32) -> Result<Report> {
     let mut costs: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     let mut ratios: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     // Warm up, and discard the results.
-    for subject in &bed.subjects {
+    for subject in &testbed.subjects {
         cost_us(subject, closes).await.context(subject.name)?;
     }
     for round in 0..rounds as usize {
         let mut added = BTreeMap::new();
-        for place in 0..bed.subjects.len() {
+        for place in 0..testbed.subjects.len() {
             // Rotate the order in each round.
-            let subject = &bed.subjects[(round + place) % bed.subjects.len()];
+            let subject = &testbed.subjects[(round + place) % testbed.subjects.len()];
             let cost = cost_us(subject, closes).await.context(subject.name)?;
             added.insert(subject.name, cost);
             costs.entry(subject.name).or_default().push(cost);
         }
-        let direct = added.remove(bed::DIRECT).context("the way without a balancer")?;
+        let direct = added.remove(testbed::DIRECT).context("the way without a balancer")?;
         added.values_mut().for_each(|cost| *cost -= direct);
         eprintln!("{name} {}: {direct:.1} µs, and {added:.1?}", round + 1);
-        for peer in bed::PEERS {
-            ratios.entry(peer).or_default().push(added[bed::BALLAST] / added[peer]);
+        for peer in testbed::PEERS {
+            ratios.entry(peer).or_default().push(added[testbed::BALLAST] / added[peer]);
         }
     }
     let mut report = Report::new(name, rounds);
-    let direct = median(&costs[bed::DIRECT]);
+    let direct = median(&costs[testbed::DIRECT]);
     for (subject, costs) in &costs {
         let cost = median(costs);
         let mut metrics = BTreeMap::from([("cpu_us".to_owned(), cost)]);
-        if *subject != bed::DIRECT {
+        if *subject != testbed::DIRECT {
             metrics.insert("added_cpu_us".to_owned(), cost - direct);
             metrics.insert("per_added_cpu_s".to_owned(), 1e6 / (cost - direct));
         }
         report.subjects.insert((*subject).to_owned(), metrics);
     }
     // No targets: veth costs more than the load balancing itself.
-    for peer in bed::PEERS {
+    for peer in testbed::PEERS {
         report.ratios.insert(format!("added_cpu_vs_{peer}"), median(&ratios[peer]));
     }
     Ok(report)
@@ -178,23 +178,23 @@ async fn cost_us(subject: &Subject, closes: bool) -> Result<f64> {
 }
 
 /// Measures a legitimate client's response rate with and without a SYN flood.
-async fn flood(bed: &Bed, rounds: u32) -> Result<Report> {
+async fn flood(testbed: &Testbed, rounds: u32) -> Result<Report> {
     let options = LoadOptions {
         connections: 64,
         rate: Some(CLIENT_RATE),
         requests_per_connection: Some(1),
-        ..LoadOptions::new(format!("http://{}/", bed.flooded))
+        ..LoadOptions::new(format!("http://{}/", testbed.flooded))
     };
-    let client = &bed.subject(bed::BALLAST)?.client;
+    let client = &testbed.subject(testbed::BALLAST)?.client;
     let mut load = Load::start(client, &options).await?;
     let mut answered: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     let mut losses = Vec::new();
     for round in 0..rounds {
         let calm = answered_per_s(&mut load).await?;
-        let target = bed.flooded;
+        let target = testbed.flooded;
         let flood = FloodOptions { target, rate: FLOOD_RATE };
-        let flood = Flood::start_through(&bed.attacker, NODE_CPU, flood).await?;
-        wait_for("cookies", SLACK, async || bed.asks_for_cookies().await).await?;
+        let flood = Flood::start_through(&testbed.attacker, NODE_CPU, flood).await?;
+        wait_for("cookies", SLACK, async || testbed.uses_syn_cookies().await).await?;
         let flooded = answered_per_s(&mut load).await?;
         drop(flood);
         eprintln!("flood {}: {calm:.0} a second, under the flood {flooded:.0}", round + 1);
@@ -215,13 +215,13 @@ async fn flood(bed: &Bed, rounds: u32) -> Result<Report> {
 /// Measures successful responses per second for the length of one turn.
 async fn answered_per_s(load: &mut Load) -> Result<f64> {
     let before = load.snapshot().await?;
-    let_pass(Duration::from_secs(TURN_S.into())).await;
+    wait_fixed(Duration::from_secs(TURN_S.into())).await;
     let after = load.snapshot().await?;
     Ok((after.ok - before.ok) as f64 * 1e3 / (after.elapsed_ms - before.elapsed_ms) as f64)
 }
 
 /// Waits for a fixed time, as part of a measurement.
-async fn let_pass(time: Duration) {
+async fn wait_fixed(time: Duration) {
     let _passed = tokio::time::timeout(time, std::future::pending::<()>()).await;
 }
 

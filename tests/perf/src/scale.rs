@@ -28,7 +28,7 @@ const LEFT_LIMIT: f64 = 0.5;
 
 const READY_LIMIT: Duration = Duration::from_secs(120);
 /// How long a node may take to release memory.
-const GIVE_BACK_LIMIT: Duration = Duration::from_secs(30);
+const RELEASE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Runs the benchmark once, with `edits` edits.
 pub(crate) async fn run(edits: u32) -> Result<Report> {
@@ -65,12 +65,12 @@ pub(crate) async fn run(edits: u32) -> Result<Report> {
     cluster.client().apply(&nothing, &prune, &options).await.context("deleting all of it")?;
     let left = |mib: f64| (mib - empty_mib).max(0.0) / (full_mib - empty_mib).max(1.0);
     let mut left_share = 1.0;
-    let gives_back = wait_for("memory to be given back", GIVE_BACK_LIMIT, async || {
+    let released = wait_for("memory to be given back", RELEASE_LIMIT, async || {
         left_share = largest_mib(&cluster).map_or(1.0, left);
         left_share <= LEFT_LIMIT
     });
     // A timeout is not an error here. It shows up as a missed target in the report.
-    drop(gives_back.await);
+    drop(released.await);
 
     let mut report = Report::new("scale", 1);
     let figures = [

@@ -54,7 +54,7 @@ impl Decapsulator {
 }
 
 /// Raw sockets for delivering the inner packets.
-struct Inside {
+struct InnerSockets {
     ipv4: OwnedFd,
     ipv6: OwnedFd,
 }
@@ -67,7 +67,7 @@ pub fn run(gue_port: u16) -> Result<()> {
     let raw = |family, protocol: Protocol| {
         socket(family, SocketType::RAW, Some(protocol)).context("a raw socket, which needs root")
     };
-    let inside = Arc::new(Inside {
+    let inside = Arc::new(InnerSockets {
         ipv4: raw(AddressFamily::INET, ipproto::RAW)?,
         ipv6: raw(AddressFamily::INET6, ipproto::RAW)?,
     });
@@ -82,7 +82,7 @@ pub fn run(gue_port: u16) -> Result<()> {
     println!("ready");
     let threads = ends.map(|(outside, end)| {
         let inside = Arc::clone(&inside);
-        std::thread::spawn(move || take_apart(outside, &end, &inside))
+        std::thread::spawn(move || decapsulate(outside, &end, &inside))
     });
     for thread in threads {
         // The threads only exit on errors.
@@ -91,7 +91,7 @@ pub fn run(gue_port: u16) -> Result<()> {
     Ok(())
 }
 
-fn take_apart(outside: &str, end: &OwnedFd, inside: &Inside) -> Result<()> {
+fn decapsulate(outside: &str, end: &OwnedFd, inside: &InnerSockets) -> Result<()> {
     let mut storage = vec![0; PACKET_MAX_BYTES];
     let mut seen = BTreeSet::new();
     loop {

@@ -98,7 +98,7 @@ impl std::error::Error for Violation {}
 
 /// A search state: the calls that have been linearized so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Placed {
+struct SearchState {
     /// All completed calls below this index are linearized.
     next: usize,
     /// Linearized completed calls above that index, in ascending order.
@@ -118,8 +118,8 @@ pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     operations.sort_unstable_by_key(|operation| operation.begun);
     let (answered, unanswered): (Vec<_>, Vec<_>) =
         operations.into_iter().partition(|operation| operation.ended.is_some());
-    let mut pending = vec![Placed::default()];
-    let mut tried = HashSet::from([Placed::default()]);
+    let mut pending = vec![SearchState::default()];
+    let mut tried = HashSet::from([SearchState::default()]);
     let mut longest: Option<Violation> = None;
     while let Some(placed) = pending.pop() {
         if placed.next == answered.len() {
@@ -154,7 +154,7 @@ pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     longest.map_or(Ok(()), Err)
 }
 
-impl Placed {
+impl SearchState {
     /// The completed calls that may come next: those that began before any other remaining call ended.
     fn candidates(&self, answered: &[Operation]) -> Vec<usize> {
         let mut first_end = u64::MAX;

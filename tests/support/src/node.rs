@@ -495,7 +495,7 @@ impl Node {
 /// named.
 fn kernel_section(host: &Host, driver: KernelDriver) -> Result<String> {
     if driver == KernelDriver::Native {
-        host.take_frames_of_drivers()?;
+        host.enable_native_xdp_transmit()?;
     }
     let arms = [Segment::Clients, Segment::Members].into_iter().filter(|it| host.lab().has(*it));
     Ok(format!(

@@ -197,7 +197,7 @@ async fn cables_take_programs_and_lose_what_they_are_told_to() -> Result<()> {
     let (one, two) = (lab.host("one", 11)?, lab.host("two", 12)?);
     for host in [&one, &two] {
         host.compute_checksums()?;
-        host.take_frames_of_drivers()?;
+        host.enable_native_xdp_transmit()?;
     }
     assert!(two.bpf_dir()?.is_dir());
     let target = two.socket(two.free_port()?);

@@ -47,7 +47,7 @@ pub(super) fn fix() -> Result<()> {
 /// Files with something that the code no longer says, and their new text.
 fn stale_pages() -> Result<Vec<(PathBuf, String)>> {
     let mut printed = build::printed_by("--example", "manual")?;
-    let monitoring = Monitoring::made()?;
+    let monitoring = Monitoring::generate()?;
     printed += &monitoring.guide;
     for (name, language, path) in FILES {
         let text = fs::read_to_string(workspace::root().join(path)).context(path)?;

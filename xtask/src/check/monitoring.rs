@@ -22,7 +22,7 @@ pub(super) struct Monitoring {
 
 impl Monitoring {
     /// Runs the generator.
-    pub(super) fn made() -> Result<Self> {
+    pub(super) fn generate() -> Result<Self> {
         let printed: Value = serde_json::from_str(&build::printed_by("--example", "monitoring")?)?;
         let text = |value: &Value| value.as_str().map(str::to_owned).context("a text is no text");
         let folder = workspace::root().join(FOLDER);

@@ -10,7 +10,7 @@ use ballast_telemetry::FailureReason::{
 };
 
 /// Failure reasons that are neither caused by the client nor intended by a rule. Queries use them as `$turned_away`.
-pub(crate) const TURNED_AWAY: &[FailureReason] = &[
+pub(crate) const REJECTION_REASONS: &[FailureReason] = &[
     AuthUnavailable,
     CircuitOpen,
     ConcurrencyLimit,

@@ -5,8 +5,8 @@
 
 use serde_json::{Value, json};
 
-use crate::panels::{Alarm, Form, Panel, ROWS};
-use crate::query::Asked;
+use crate::panels::{Threshold, PanelKind, Panel, ROWS};
+use crate::query::QueryRefs;
 use crate::rules::{checked, record_names};
 
 /// Number of columns in Grafana's grid.
@@ -31,13 +31,13 @@ pub(crate) fn file() -> Result<String, String> {
         top += 1;
         let (mut x, mut y, mut start) = (0, top, 0);
         for panel in row.panels {
-            let height = if panel.form == Form::Number { NUMBER_HEIGHT } else { HEIGHT };
+            let height = if panel.kind == PanelKind::Number { NUMBER_HEIGHT } else { HEIGHT };
             if x + panel.width > COLUMN_COUNT {
                 (x, y) = (start, y + height);
             }
-            panels.push(shown(panel, panels.len() + 1, [x, y, height])?);
+            panels.push(panel_json(panel, panels.len() + 1, [x, y, height])?);
             x += panel.width;
-            if panel.form == Form::Table {
+            if panel.kind == PanelKind::Table {
                 // Stat panels are placed next to the table, in two rows.
                 start = x;
             }
@@ -65,51 +65,51 @@ pub(crate) fn file() -> Result<String, String> {
     Ok(format!("{document:#}\n"))
 }
 
-fn shown(panel: &Panel, id: usize, [x, y, height]: [u32; 3]) -> Result<Value, String> {
+fn panel_json(panel: &Panel, id: usize, [x, y, height]: [u32; 3]) -> Result<Value, String> {
     let mut targets = Vec::new();
-    let mut made_from = Vec::new();
+    let mut descriptions = Vec::new();
     for (letter, (query, legend)) in ('A'..='Z').zip(panel.queries) {
         let query = checked(panel.title, &[*query], &legend.replace("{{", "$labels."))?;
-        for family in Asked::read(&query, &record_names())?.families {
+        for family in QueryRefs::read(&query, &record_names())?.families {
             let line = format!("`{}`: {}", family.name, family.help);
-            if !made_from.contains(&line) {
-                made_from.push(line);
+            if !descriptions.contains(&line) {
+                descriptions.push(line);
             }
         }
-        let is_now = panel.form != Form::Lines;
+        let is_now = panel.kind != PanelKind::Lines;
         targets.push(json!({
             "datasource": source(), "expr": query, "legendFormat": legend, "refId": letter.to_string(),
-            "format": if panel.form == Form::Table { "table" } else { "time_series" },
+            "format": if panel.kind == PanelKind::Table { "table" } else { "time_series" },
             "instant": is_now, "range": !is_now,
         }));
     }
     let mut document = json!({
         "datasource": source(),
-        "description": made_from.join("\n\n"),
+        "description": descriptions.join("\n\n"),
         "fieldConfig": { "defaults": {
-            "unit": panel.unit, "thresholds": { "mode": "absolute", "steps": steps(panel.alarm) },
+            "unit": panel.unit, "thresholds": { "mode": "absolute", "steps": steps(panel.threshold) },
         }, "overrides": [] },
         "gridPos": { "h": height, "w": panel.width, "x": x, "y": y },
         "id": id,
         "options": {},
         "targets": targets,
         "title": panel.title,
-        "type": match panel.form {
-            Form::Lines => "timeseries",
-            Form::Number => "stat",
-            Form::Table => "table",
+        "type": match panel.kind {
+            PanelKind::Lines => "timeseries",
+            PanelKind::Number => "stat",
+            PanelKind::Table => "table",
         },
     });
-    match panel.form {
-        Form::Lines => {
+    match panel.kind {
+        PanelKind::Lines => {
             document["options"] = json!({ "tooltip": { "mode": "multi", "sort": "desc" } });
         }
-        Form::Number => {
+        PanelKind::Number => {
             let calculation = json!({ "calcs": ["lastNotNull"], "fields": "", "values": false });
             document["options"] =
                 json!({ "colorMode": "background", "reduceOptions": calculation });
         }
-        Form::Table => {
+        PanelKind::Table => {
             let hidden =
                 json!({ "Time": true, "Value": true, "__name__": true, "alertstate": true });
             let organize = json!({ "id": "organize", "options": { "excludeByName": hidden } });
@@ -120,15 +120,15 @@ fn shown(panel: &Panel, id: usize, [x, y, height]: [u32; 3]) -> Result<Value, St
 }
 
 /// The threshold steps that color a panel by its value.
-fn steps(alarm: Alarm) -> Value {
-    match alarm {
-        Alarm::From(value) => {
+fn steps(threshold: Threshold) -> Value {
+    match threshold {
+        Threshold::From(value) => {
             json!([{ "color": "green", "value": null }, { "color": "red", "value": value }])
         }
-        Alarm::Below(value) => {
+        Threshold::Below(value) => {
             json!([{ "color": "red", "value": null }, { "color": "green", "value": value }])
         }
-        Alarm::Never => json!([{ "color": "green", "value": null }]),
+        Threshold::Never => json!([{ "color": "green", "value": null }]),
     }
 }
 

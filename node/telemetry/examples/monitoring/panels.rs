@@ -2,7 +2,7 @@
 
 /// How a panel shows its results.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum PanelKind {
     /// A time series graph.
     Lines,
     /// A stat panel with the current value.
@@ -13,7 +13,7 @@ pub(crate) enum Form {
 
 /// The threshold at which a value turns red.
 #[derive(Clone, Copy)]
-pub(crate) enum Alarm {
+pub(crate) enum Threshold {
     /// At or above this value.
     From(f64),
     /// Below this value.
@@ -25,12 +25,12 @@ pub(crate) enum Alarm {
 /// The definition of a panel.
 pub(crate) struct Panel {
     pub(crate) title: &'static str,
-    pub(crate) form: Form,
+    pub(crate) kind: PanelKind,
     /// Width in grid columns, out of 24.
     pub(crate) width: u32,
     /// Grafana's ID of the unit.
     pub(crate) unit: &'static str,
-    pub(crate) alarm: Alarm,
+    pub(crate) threshold: Threshold,
     /// Pairs of a PromQL query and its legend.
     pub(crate) queries: &'static [(&'static str, &'static str)],
 }
@@ -44,10 +44,10 @@ pub(crate) struct Row {
 const fn number(
     title: &'static str,
     unit: &'static str,
-    alarm: Alarm,
+    threshold: Threshold,
     queries: &'static [(&'static str, &'static str)],
 ) -> Panel {
-    Panel { title, form: Form::Number, width: 3, unit, alarm, queries }
+    Panel { title, kind: PanelKind::Number, width: 3, unit, threshold, queries }
 }
 
 const fn lines(
@@ -55,7 +55,7 @@ const fn lines(
     unit: &'static str,
     queries: &'static [(&'static str, &'static str)],
 ) -> Panel {
-    Panel { title, form: Form::Lines, width: 8, unit, alarm: Alarm::Never, queries }
+    Panel { title, kind: PanelKind::Lines, width: 8, unit, threshold: Threshold::Never, queries }
 }
 
 /// All rows of the dashboard.
@@ -65,10 +65,10 @@ pub(crate) const ROWS: &[Row] = &[
         panels: &[
             Panel {
                 title: "Alerts",
-                form: Form::Table,
+                kind: PanelKind::Table,
                 width: 12,
                 unit: "none",
-                alarm: Alarm::Never,
+                threshold: Threshold::Never,
                 queries: &[(
                     r#"ALERTS{alertname=~"Ballast.*", alertstate="firing", cluster=~"$cluster"}"#,
                     "",
@@ -77,7 +77,7 @@ pub(crate) const ROWS: &[Row] = &[
             number(
                 "Rejected clients",
                 "reqps",
-                Alarm::From(0.1),
+                Threshold::From(0.1),
                 &[(
                     r#"sum(rate(ballast_virtual_server_failures_total{cluster=~"$cluster", reason=~"$turned_away"}[$__rate_interval])) or vector(0)"#,
                     "",
@@ -86,7 +86,7 @@ pub(crate) const ROWS: &[Row] = &[
             number(
                 "Pools down",
                 "none",
-                Alarm::From(1.0),
+                Threshold::From(1.0),
                 &[(
                     r#"count(min by (job, cluster, pool) (ballast_pool_available_members{cluster=~"$cluster"}) == 0 and on (job, cluster, pool) ballast_member_enabled == 1) or vector(0)"#,
                     "",
@@ -95,7 +95,7 @@ pub(crate) const ROWS: &[Row] = &[
             number(
                 "Members down",
                 "none",
-                Alarm::From(1.0),
+                Threshold::From(1.0),
                 &[(
                     r#"count(min by (job, cluster, pool, member) (ballast_member_up{cluster=~"$cluster"} unless ballast_member_standby == 1) == 0 and on (job, cluster, pool, member) ballast_member_enabled == 1) or vector(0)"#,
                     "",
@@ -104,7 +104,7 @@ pub(crate) const ROWS: &[Row] = &[
             number(
                 "Unowned or split groups",
                 "none",
-                Alarm::From(1.0),
+                Threshold::From(1.0),
                 &[(
                     r#"count(sum by (job, cluster, group) (ballast_ha_group_state{cluster=~"$cluster", state="active"}) != 1) or vector(0)"#,
                     "",
@@ -113,13 +113,13 @@ pub(crate) const ROWS: &[Row] = &[
             number(
                 "Nodes up",
                 "none",
-                Alarm::Below(1.0),
+                Threshold::Below(1.0),
                 &[(r#"count(ballast_build_info{cluster=~"$cluster"}) or vector(0)"#, "")],
             ),
             number(
                 "Clusters without quorum",
                 "none",
-                Alarm::From(1.0),
+                Threshold::From(1.0),
                 &[(
                     r#"count(max by (job, cluster) (ballast_raft_has_quorum{cluster=~"$cluster"}) == 0) or vector(0)"#,
                     "",
@@ -128,13 +128,13 @@ pub(crate) const ROWS: &[Row] = &[
             number(
                 "Failing components",
                 "none",
-                Alarm::From(1.0),
+                Threshold::From(1.0),
                 &[(r#"count(ballast_plane_error{cluster=~"$cluster"} == 1) or vector(0)"#, "")],
             ),
             number(
                 "Next certificate expiry",
                 "s",
-                Alarm::Below(86_400.0),
+                Threshold::Below(86_400.0),
                 &[(
                     r#"min(ballast_certificate_not_after_timestamp_seconds{cluster=~"$cluster"}) - time()"#,
                     "",

@@ -12,26 +12,26 @@ const LISTS: &[&str] = &["by", "group_left", "group_right", "ignoring", "on", "w
 
 /// The metrics and labels that a query refers to.
 #[derive(Default)]
-pub(crate) struct Asked<'a> {
+pub(crate) struct QueryRefs<'a> {
     /// Metric families, in order of appearance.
     pub(crate) families: Vec<&'static FamilyDescription>,
     /// Label names.
     labels: Vec<&'a str>,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> QueryRefs<'a> {
     /// Parses a query. `records` are the names of the series that recording rules produce.
     ///
     /// # Errors
     /// If the query refers to an unknown metric or label, or uses a metric in a way that does not fit its type.
     pub(crate) fn read(query: &'a str, records: &[&str]) -> Result<Self, String> {
-        let mut asked = Self::default();
+        let mut refs = Self::default();
         let (mut rest, mut before) = (query, "");
         let (mut is_in_braces, mut is_in_list) = (false, false);
         while let Some(first) = rest.chars().next() {
             let length = match first {
                 '"' => 2 + rest[1..].find('"').ok_or("a text does not end")?,
-                c if is_of_word(c) => rest.find(|c: char| !is_of_word(c)).unwrap_or(rest.len()),
+                c if is_word_char(c) => rest.find(|c: char| !is_word_char(c)).unwrap_or(rest.len()),
                 c => c.len_utf8(),
             };
             let (token, after) = rest.split_at(length);
@@ -41,12 +41,12 @@ impl<'a> Asked<'a> {
                 '(' => is_in_list = LISTS.contains(&before),
                 ')' => is_in_list = false,
                 'a'..='z' | 'A'..='Z' | '_' if is_in_braces || is_in_list => {
-                    asked.labels.push(token);
+                    refs.labels.push(token);
                 }
                 'a'..='z' | 'A'..='Z' => {
                     let read = &query[..query.len() - rest.len()];
-                    let is_of_rate = read.ends_with("rate(") || read.ends_with("increase(");
-                    asked.note(token, is_of_rate, records)?;
+                    let is_in_rate = read.ends_with("rate(") || read.ends_with("increase(");
+                    refs.note(token, is_in_rate, records)?;
                 }
                 _ => {}
             }
@@ -55,18 +55,18 @@ impl<'a> Asked<'a> {
             }
             rest = after;
         }
-        asked.check_labels()?;
-        Ok(asked)
+        refs.check_labels()?;
+        Ok(refs)
     }
 
     /// Checks and records a word outside of strings and label lists, if it is a metric name.
-    fn note(&mut self, word: &str, is_of_rate: bool, records: &[&str]) -> Result<(), String> {
+    fn note(&mut self, word: &str, is_in_rate: bool, records: &[&str]) -> Result<(), String> {
         let is_series = word.starts_with("ballast_") || word.starts_with("process_");
         if records.contains(&word) || !(is_series || word.contains(':')) {
             return Ok(());
         }
         let family = family_of(word).ok_or_else(|| format!("there is no metric {word}"))?;
-        if (family.kind == MetricKind::Gauge) == is_of_rate {
+        if (family.kind == MetricKind::Gauge) == is_in_rate {
             let kind = family.kind.as_str();
             return Err(format!(
                 "{word} is a {kind}: counters and histograms are asked for their rate, gauges are not"
@@ -93,7 +93,7 @@ impl<'a> Asked<'a> {
 }
 
 /// Whether `c` can be part of a word. Names may contain colons, and Grafana variables start with a dollar sign.
-fn is_of_word(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '_' | ':' | '$' | '.')
 }
 
@@ -112,7 +112,7 @@ fn family_of(series: &str) -> Option<&'static FamilyDescription> {
 ///
 /// # Errors
 /// Names the missing label.
-pub(crate) fn check_text(text: &str, query: &str, asked: &Asked<'_>) -> Result<(), String> {
+pub(crate) fn check_text(text: &str, query: &str, refs: &QueryRefs<'_>) -> Result<(), String> {
     // An aggregation keeps the labels that it lists.
     let list = ["sum by (", "min by (", "max by (", "count by ("]
         .iter()
@@ -120,14 +120,14 @@ pub(crate) fn check_text(text: &str, query: &str, asked: &Asked<'_>) -> Result<(
     let kept: Vec<&str> = match list {
         Some(list) => list.split(", ").collect(),
         None => {
-            let of_families = asked.families.iter().flat_map(|family| family.labels).copied();
+            let of_families = refs.families.iter().flat_map(|family| family.labels).copied();
             of_families.chain(TARGET_LABELS.iter().copied()).collect()
         }
     };
     for rest in text.split("$labels.").skip(1) {
-        let label = rest.split(|c: char| !is_of_word(c)).next().unwrap_or_default();
+        let label = rest.split(|c: char| !is_word_char(c)).next().unwrap_or_default();
         // The labels of recorded series are not declared anywhere.
-        if !asked.families.is_empty() && !kept.contains(&label) {
+        if !refs.families.is_empty() && !kept.contains(&label) {
             return Err(format!("its text names the label {label}, which its results don't have"));
         }
     }

@@ -1,7 +1,7 @@
 //! Generates the Prometheus rule file and the manual's description of each alert.
 
-use crate::alerts::{ALERTS, Alert, RECORDS, TURNED_AWAY};
-use crate::query::{Asked, check_text};
+use crate::alerts::{ALERTS, Alert, RECORDS, REJECTION_REASONS};
+use crate::query::{QueryRefs, check_text};
 
 /// Where the package installs the runbooks.
 const GUIDE: &str = "file:///usr/share/doc/ballast/docs/monitoring.md";
@@ -67,11 +67,11 @@ pub(crate) fn guide() -> String {
 /// # Errors
 /// Names the unknown metric or label.
 pub(crate) fn checked(name: &str, lines: &[&str], text: &str) -> Result<String, String> {
-    let codes: Vec<_> = TURNED_AWAY.iter().map(|reason| reason.code()).collect();
+    let codes: Vec<_> = REJECTION_REASONS.iter().map(|reason| reason.code()).collect();
     let query = lines.join("\n").replace("$turned_away", &codes.join("|"));
     let fault = |fault: String| format!("{name}: {fault}");
-    let asked = Asked::read(&query, &record_names()).map_err(fault)?;
-    check_text(text, &query, &asked).map_err(fault)?;
+    let refs = QueryRefs::read(&query, &record_names()).map_err(fault)?;
+    check_text(text, &query, &refs).map_err(fault)?;
     Ok(query)
 }
 

@@ -42,9 +42,9 @@ async fn main() -> Result<()> {
     let name = store.node_name().to_owned();
     let written = snapshot.state.config.pools.get(&name);
     let mut value = written.and_then(|pool| value_of(pool)).unwrap_or(0);
-    let mut orders = BufReader::new(tokio::io::stdin()).lines();
-    while let Some(order) = orders.next_line().await? {
-        let mut left: u32 = order.parse()?;
+    let mut requests = BufReader::new(tokio::io::stdin()).lines();
+    while let Some(request) = requests.next_line().await? {
+        let mut left: u32 = request.parse()?;
         while left > 0 {
             // An unacknowledged write may still be applied later, so each attempt uses a new value.
             value += 1;

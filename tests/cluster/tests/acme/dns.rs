@@ -85,7 +85,7 @@ async fn records_outlast_a_proxy_outage_and_orders_for_the_same_names_take_turns
     wait_for("the hook", LIMIT, async || calls() == "present\n").await?;
     proxy.kill()?;
     fs::remove_file(&held)?;
-    told(&cluster, "a", &format!("proxy {address}")).await?;
+    wait_for_failure(&cluster, "a", &format!("proxy {address}")).await?;
     ensure!(calls() == "present\n", "{}", calls());
     ensure!(client.issuance("a").await?.order.is_some(), "the order was given up");
     ensure!(client.issuance("b").await?.order.is_none(), "both orders are open");
@@ -97,7 +97,7 @@ async fn records_outlast_a_proxy_outage_and_orders_for_the_same_names_take_turns
 
     proxy = start_proxy(&host, address.port()).await?;
     client.renew_certificate("a").await?;
-    until(client, "b", "the second certificate", is_issued).await?;
+    wait_for_issuance(client, "b", "the second certificate", is_issued).await?;
     ensure!(is_issued(&client.issuance("a").await?));
     let done = "present\npresent\ncleanup\npresent\ncleanup\n";
     ensure!(calls() == done, "{}", calls());
@@ -110,7 +110,7 @@ async fn records_outlast_a_proxy_outage_and_orders_for_the_same_names_take_turns
     wait_for("the hook", LIMIT, async || calls() == format!("{done}present\n")).await?;
     proxy.kill()?;
     fs::remove_file(&held)?;
-    told(&cluster, "c", "proxy").await?;
+    wait_for_failure(&cluster, "c", "proxy").await?;
     client.delete(Kind::Certificate, "c", &WriteOptions::default()).await?;
     wait_for("the cleanup", LIMIT, async || calls() == format!("{done}present\ncleanup\n")).await
 }
@@ -197,10 +197,10 @@ async fn dynamic_updates_prove_names_and_a_playbook_waits_for_the_certificate() 
     ensure!(is_ok && is_issued(&client.issuance("shop").await?), "{output}");
     let (is_ok, output) = ansible_wait(&cluster, "refused").await?;
     ensure!(!is_ok && output.contains("externalAccountRequired"), "{output}");
-    until(client, "alias", "a certificate through a CNAME", is_issued).await?;
-    until(client, "fixed", "a certificate through record_name", is_issued).await?;
-    told(&cluster, "unsigned", "rejected TSIG key").await?;
-    told(&cluster, "foreign", "primary").await?;
+    wait_for_issuance(client, "alias", "a certificate through a CNAME", is_issued).await?;
+    wait_for_issuance(client, "fixed", "a certificate through record_name", is_issued).await?;
+    wait_for_failure(&cluster, "unsigned", "rejected TSIG key").await?;
+    wait_for_failure(&cluster, "foreign", "primary").await?;
     let is_clean = async || {
         let zone = knot.zone();
         zone.matches("TXT").count() == 1 && zone.contains("keep-me")

@@ -60,8 +60,8 @@ async fn activated_sockets_are_used_if_configured_and_refuse_clients_otherwise()
     let closed =
         log.lines().filter(|line| line.contains("inherited socket that no virtual server uses"));
     let closed: Vec<_> = closed.collect();
-    let is_told = |line: &&str| line.contains(&unwanted.to_string());
-    ensure!(closed.len() == 1 && closed.iter().all(is_told), "{closed:?}");
+    let names_port = |line: &&str| line.contains(&unwanted.to_string());
+    ensure!(closed.len() == 1 && closed.iter().all(names_port), "{closed:?}");
     nothing_failed(loads).await?;
     let trust = Trust::CaFingerprint(world.cluster.identity.ca_fingerprint_sha256.clone());
     let client: Client = world.node().client(trust)?;
@@ -85,7 +85,7 @@ async fn activated_sockets_are_used_if_configured_and_refuse_clients_otherwise()
         wait_for("others to be refused", LIMIT, async || is_refused(unwanted).await).await?;
         wait_for("it to be enabled", LIMIT, async || enable(true).await).await?;
         wait_for("clients to be served", LIMIT, async || {
-            ask(served).await.is_some_and(|answer| answer.is_ok_and(|it| it.contains(" 200 ")))
+            send_request(served).await.is_some_and(|answer| answer.is_ok_and(|it| it.contains(" 200 ")))
         })
         .await?;
     }
@@ -93,7 +93,7 @@ async fn activated_sockets_are_used_if_configured_and_refuse_clients_otherwise()
 }
 
 /// Sends a request and returns the response. Returns `None` on timeout.
-async fn ask(address: SocketAddr) -> Option<io::Result<String>> {
+async fn send_request(address: SocketAddr) -> Option<io::Result<String>> {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").await?;
@@ -105,7 +105,7 @@ async fn ask(address: SocketAddr) -> Option<io::Result<String>> {
 }
 
 async fn is_refused(address: SocketAddr) -> bool {
-    ask(address).await.is_some_and(|answer| answer.is_err())
+    send_request(address).await.is_some_and(|answer| answer.is_err())
 }
 
 /// A fake service manager that receives a node's sd_notify(3) messages.
@@ -127,7 +127,7 @@ impl Manager {
     }
 
     /// Receives the next notification and returns its lines, sorted and without the timestamp.
-    async fn told(&self) -> Result<Vec<String>> {
+    async fn next_notification(&self) -> Result<Vec<String>> {
         let mut datagram = [0; 4_096];
         let received = tokio::time::timeout(LIMIT, self.socket.recv(&mut datagram)).await;
         let length = received.context("the service manager is told nothing")??;
@@ -138,8 +138,8 @@ impl Manager {
         Ok(words)
     }
 
-    async fn is_told(&self, words: &[&str]) -> Result<()> {
-        let told = self.told().await?;
+    async fn expect_notification(&self, words: &[&str]) -> Result<()> {
+        let told = self.next_notification().await?;
         ensure!(told == words, "the service manager is told {told:?} instead of {words:?}");
         Ok(())
     }
@@ -150,7 +150,7 @@ async fn the_service_manager_is_notified_of_successful_and_failed_upgrades() -> 
     let mut world = World::start().await?;
     let manager = Manager::start(&mut world).await?;
     let first = format!("MAINPID={}", world.node().pid().context("it runs")?);
-    manager.is_told(&[&first, "READY=1", "STATUS=serving"]).await?;
+    manager.expect_notification(&[&first, "READY=1", "STATUS=serving"]).await?;
     // These clients keep the old processes alive.
     let mut streams = Vec::new();
     let mut mains = vec![first.clone()];
@@ -160,25 +160,25 @@ async fn the_service_manager_is_notified_of_successful_and_failed_upgrades() -> 
         stream.wait_for_requests(50).await?;
         streams.push(stream);
         let main = format!("MAINPID={}", world.node().upgrade(LIMIT).await?);
-        manager.is_told(&["RELOADING=1", "STATUS=upgrading"]).await?;
-        manager.is_told(&[&main, "READY=1", "STATUS=serving"]).await?;
+        manager.expect_notification(&["RELOADING=1", "STATUS=upgrading"]).await?;
+        manager.expect_notification(&[&main, "READY=1", "STATUS=serving"]).await?;
         mains.push(main);
     }
     for (program, why) in
         [("#!/bin/sh\nexit 3\n", "status: 3"), ("none", "cannot start the new process")]
     {
         upgrade_to(&mut world, program, why).await?;
-        manager.is_told(&["RELOADING=1", "STATUS=upgrading"]).await?;
+        manager.expect_notification(&["RELOADING=1", "STATUS=upgrading"]).await?;
         let failed = "STATUS=serving; the last upgrade failed";
-        manager.is_told(&[&mains[2], "READY=1", failed]).await?;
+        manager.expect_notification(&[&mains[2], "READY=1", failed]).await?;
     }
 
     // The second process has already been replaced, so killing it has no effect.
     world.node().sigkill_heir(0)?;
     world.node().link_program(&ballast_test_support::programs::find("ballastd")?)?;
     let last = format!("MAINPID={}", world.node().upgrade(LIMIT).await?);
-    manager.is_told(&["RELOADING=1", "STATUS=upgrading"]).await?;
-    manager.is_told(&[&last, "READY=1", "STATUS=serving"]).await?;
+    manager.expect_notification(&["RELOADING=1", "STATUS=upgrading"]).await?;
+    manager.expect_notification(&[&last, "READY=1", "STATUS=serving"]).await?;
     ensure!(world.node().first_ended().is_none(), "the first process has clients, and has ended");
     drop(streams);
     Ok(())
@@ -193,11 +193,11 @@ async fn the_old_process_exits_with_an_error_when_the_new_one_dies() -> Result<(
     let old = format!("MAINPID={}", world.node().pid().context("it runs")?);
     world.node().upgrade(LIMIT).await?;
     for _ in 0..3 {
-        manager.told().await?;
+        manager.next_notification().await?;
     }
     world.node().sigkill_heir(0)?;
     // The old process becomes the main process again and exits with an error, so the service manager restarts ballastd.
-    manager.is_told(&[&old]).await?;
+    manager.expect_notification(&[&old]).await?;
     let node = world.node();
     wait_for("the old process to end", LIMIT, async || node.first_ended().is_some()).await?;
     let status = world.node().first_ended().context("it has ended")?;

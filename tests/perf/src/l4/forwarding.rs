@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use ballast_test_support::{Host, process, programs};
 
-use super::bed::{BALLAST, Bed, HAPROXY, NFTABLES};
-use super::{HAPROXY_LIMIT, LOAD_CPU, NFTABLES_LIMIT, SLACK, let_pass};
+use super::testbed::{BALLAST, Testbed, HAPROXY, NFTABLES};
+use super::{HAPROXY_LIMIT, LOAD_CPU, NFTABLES_LIMIT, SLACK, wait_fixed};
 use crate::driver::replay::{CONNECTION_COUNT, Costs};
 use crate::procfs::ThreadTimes;
 use crate::report::{Bar, Report};
@@ -23,12 +23,12 @@ const IDLE: Duration = Duration::from_secs(6);
 const CLEARED: Duration = Duration::from_secs(18);
 
 /// Replays the same connections through each subject in turn.
-pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
-    let node = bed.subject(BALLAST)?.pid.context("the node runs")?;
-    let proxy = bed.haproxy.1.id();
-    let subjects = [(BALLAST, &bed.node), (NFTABLES, &bed.nftables), (HAPROXY, &bed.haproxy.0)];
+pub(super) async fn run(testbed: &Testbed, rounds: u32) -> Result<Report> {
+    let node = testbed.subject(BALLAST)?.pid.context("the node runs")?;
+    let proxy = testbed.haproxy.1.id();
+    let subjects = [(BALLAST, &testbed.node), (NFTABLES, &testbed.nftables), (HAPROXY, &testbed.haproxy.0)];
     // Give the node time to finish loading its XDP program.
-    let_pass(IDLE).await;
+    wait_fixed(IDLE).await;
     let idle_before_ns = idle_ns(node).await?;
     let (began, at_start) = (Instant::now(), ThreadTimes::of(node)?);
 
@@ -47,7 +47,7 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
             costs[at].extend((turn > 0).then_some(cost));
         }
     }
-    let_pass(CLEARED).await;
+    wait_fixed(CLEARED).await;
     let (took, all_ns) = (began.elapsed(), ns_since(node, &at_start)?);
     let idle_ns = idle_before_ns.midpoint(idle_ns(node).await?);
     let node_ns = all_ns - idle_ns * took.div_duration_f64(IDLE);
@@ -86,7 +86,7 @@ async fn replay(host: &Host, turn: u32, has_program: bool) -> Result<Costs> {
 /// The CPU time that an idle process uses during [`IDLE`].
 async fn idle_ns(pid: u32) -> Result<f64> {
     let before = ThreadTimes::of(pid)?;
-    let_pass(IDLE).await;
+    wait_fixed(IDLE).await;
     ns_since(pid, &before)
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
     let mut samples: Vec<_> = rows.iter().map(|row| (*row, Vec::new())).collect();
     let has_recent = rows.iter().any(|row| row.listener.is_recent());
     for number in 0..rounds * PAIR_MAX_COUNT {
-        let open: Vec<_> = samples.iter_mut().filter(|(_, ratios)| is_open(ratios)).collect();
+        let open: Vec<_> = samples.iter_mut().filter(|(_, ratios)| is_inconclusive(ratios)).collect();
         if open.is_empty() {
             break;
         }
@@ -59,7 +59,7 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
 }
 
 /// Whether the result is inconclusive: the median could be on its side of the limit by chance.
-fn is_open(ratios: &[f64]) -> bool {
+fn is_inconclusive(ratios: &[f64]) -> bool {
     median_interval(ratios).is_none_or(|(low, high)| (low..=high).contains(&LIMIT))
 }
 
@@ -111,9 +111,9 @@ mod tests {
 
     #[test]
     fn a_row_is_inconclusive_until_its_samples_agree_on_one_side_of_the_limit() {
-        assert!(is_open(&[1.0; 5]));
-        assert!(!is_open(&[1.0; 6]));
-        assert!(!is_open(&[1.03; 6]));
-        assert!(is_open(&[1.0, 1.0, 1.0, 1.0, 1.0, 1.03]));
+        assert!(is_inconclusive(&[1.0; 5]));
+        assert!(!is_inconclusive(&[1.0; 6]));
+        assert!(!is_inconclusive(&[1.03; 6]));
+        assert!(is_inconclusive(&[1.0, 1.0, 1.0, 1.0, 1.0, 1.03]));
     }
 }

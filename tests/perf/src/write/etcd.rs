@@ -13,7 +13,7 @@ const READY_LIMIT: Duration = Duration::from_secs(30);
 
 /// An etcd cluster. It stops when dropped.
 pub(super) struct Etcd {
-    ways: Vec<Forward>,
+    forwards: Vec<Forward>,
     _members: Vec<Process>,
 }
 
@@ -26,7 +26,7 @@ impl Etcd {
         let peer = |host: &Host| format!("http://{}:2380", host.ip());
         let all: Vec<String> =
             hosts.iter().map(|host| format!("{}={}", host.name(), peer(host))).collect();
-        let (mut members, mut ways) = (Vec::new(), Vec::new());
+        let (mut members, mut forwards) = (Vec::new(), Vec::new());
         for host in &hosts {
             let client = format!("http://{}:2379", host.ip());
             let mut command = host.command("etcd");
@@ -38,9 +38,9 @@ impl Etcd {
             command.args(["--initial-cluster", &all.join(","), "--initial-cluster-state", "new"]);
             let started = Process::start(host.name(), command, &host.dir()?.join("etcd.log"));
             members.push(started.context("etcd (Debian package etcd-server)")?);
-            ways.push(Forward::start(host, host.socket(2379))?);
+            forwards.push(Forward::start(host, host.socket(2379))?);
         }
-        let etcd = Self { ways, _members: members };
+        let etcd = Self { forwards, _members: members };
         wait_for("etcd to take writes", READY_LIMIT, async || etcd.write(0, 1).await.is_ok())
             .await?;
         Ok(etcd)
@@ -48,7 +48,7 @@ impl Etcd {
 
     /// Writes `count` values sequentially, on one connection.
     pub(super) async fn write(&self, client: usize, count: usize) -> Result<()> {
-        let address = self.ways[client % self.ways.len()].address();
+        let address = self.forwards[client % self.forwards.len()].address();
         let mut stream = BufReader::new(TcpStream::connect(address).await?);
         stream.get_ref().set_nodelay(true)?;
         for number in 0..count {
@@ -61,13 +61,13 @@ impl Etcd {
                 body.len()
             );
             stream.get_mut().write_all(format!("{head}{body}").as_bytes()).await?;
-            read_answer(&mut stream).await?;
+            read_response(&mut stream).await?;
         }
         Ok(())
     }
 }
 
-async fn read_answer(stream: &mut BufReader<TcpStream>) -> Result<()> {
+async fn read_response(stream: &mut BufReader<TcpStream>) -> Result<()> {
     let mut status = String::new();
     stream.read_line(&mut status).await?;
     ensure!(status.starts_with("HTTP/1.1 200"), "etcd answers {status:?}");

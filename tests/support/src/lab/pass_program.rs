@@ -68,7 +68,7 @@ pub fn object_of(instructions: &[u8]) -> Vec<u8> {
     for section in &sections {
         pad(&mut contents);
         let (link, info) = section.names_and_first_global;
-        headers.extend(place_of(section.name).to_le_bytes());
+        headers.extend(offset_of_name(section.name).to_le_bytes());
         headers.extend(section.kind.to_le_bytes());
         headers.extend(section.flags.to_le_bytes());
         headers.extend(0_u64.to_le_bytes());
@@ -105,7 +105,7 @@ fn header(sections_at: usize) -> Vec<u8> {
 /// The symbol table: the null symbol, and the program at the start of section 1.
 fn symbols(program_bytes: usize) -> Vec<u8> {
     let mut symbols = vec![0; SYMBOL_BYTES as usize];
-    symbols.extend(place_of("pass").to_le_bytes());
+    symbols.extend(offset_of_name("pass").to_le_bytes());
     symbols.extend([GLOBAL_FUNCTION, 0]);
     symbols.extend(1_u16.to_le_bytes());
     symbols.extend(0_u64.to_le_bytes());
@@ -114,7 +114,7 @@ fn symbols(program_bytes: usize) -> Vec<u8> {
 }
 
 /// The offset of a name in `NAMES`.
-fn place_of(name: &str) -> u32 {
+fn offset_of_name(name: &str) -> u32 {
     let found = NAMES.windows(name.len() + 1).position(|window| {
         window.split_last().is_some_and(|(last, text)| *last == 0 && text == name.as_bytes())
     });

@@ -52,7 +52,7 @@ impl Host {
     ///
     /// # Errors
     /// In a loopback lab, or if `ip` cannot load eBPF programs.
-    pub fn take_frames_of_drivers(&self) -> Result<()> {
+    pub fn enable_native_xdp_transmit(&self) -> Result<()> {
         let object = self.lab().dir().join("pass.o");
         fs::write(&object, pass_program::object())?;
         let object = object.to_str().context("a path of the lab is UTF-8")?;

@@ -88,7 +88,7 @@ fn non_linearizable_histories_are_rejected() {
 }
 
 /// A brute-force reference checker that tries every order of the calls.
-fn is_explained(rest: &[Operation], held: Option<u64>) -> bool {
+fn is_linearizable(rest: &[Operation], held: Option<u64>) -> bool {
     let first_end = rest.iter().filter_map(|operation| operation.ended).min();
     let Some(first_end) = first_end else { return true };
     (0..rest.len()).any(|at| {
@@ -97,7 +97,7 @@ fn is_explained(rest: &[Operation], held: Option<u64>) -> bool {
         let operation = others.remove(at);
         operation.begun < first_end
             && take_effect(&mut held, operation.action)
-            && is_explained(&others, held)
+            && is_linearizable(&others, held)
     })
 }
 
@@ -132,7 +132,7 @@ fn checker_agrees_with_brute_force_search() {
                 Operation { begun, ended: is_answered.then_some(ended), action }
             })
             .collect();
-        let is_right = is_explained(&history, None);
+        let is_right = is_linearizable(&history, None);
         assert_eq!(check(&history).is_ok(), is_right, "{history:?}");
         *(if is_right { &mut right_count } else { &mut wrong_count }) += 1;
     }

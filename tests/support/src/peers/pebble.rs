@@ -115,7 +115,7 @@ impl Pebble {
     }
 
     /// The DNS server's management URL. `/set-txt` and `/clear-txt` below it accept `{"host": …, "value": …}`.
-    pub fn names_url(&self) -> String {
+    pub fn dns_management_url(&self) -> String {
         format!("http://{}", self.names)
     }
 
@@ -139,9 +139,9 @@ impl Pebble {
     ///
     /// # Errors
     /// If the DNS server does not respond.
-    pub async fn name(&self, name: &str, address: IpAddr) -> Result<()> {
+    pub async fn add_a_record(&self, name: &str, address: IpAddr) -> Result<()> {
         let record: Value = json!({"host": format!("{name}."), "addresses": [address]});
-        self.curl(&["--data", &record.to_string(), &format!("{}/add-a", self.names_url())]).await?;
+        self.curl(&["--data", &record.to_string(), &format!("{}/add-a", self.dns_management_url())]).await?;
         Ok(())
     }
 

@@ -47,7 +47,7 @@ pub(super) struct Subject {
     pub(super) pid: Option<u32>,
 }
 
-pub(super) struct Bed {
+pub(super) struct Testbed {
     pub(super) subjects: Vec<Subject>,
     /// The host of the node.
     pub(super) node: Host,
@@ -64,7 +64,7 @@ pub(super) struct Bed {
     _lab: Lab,
 }
 
-impl Bed {
+impl Testbed {
     pub(super) async fn start() -> Result<Self> {
         let lab = Lab::namespaces()?;
         let member = host(&lab, "member", 21).await?;
@@ -97,7 +97,7 @@ impl Bed {
         let flooded = SocketAddrV4::new(node.ip(), FLOODED_PORT);
         let attacker = lab.host("attacker", 35)?;
         let processes = [nginx, proxy];
-        let bed = Self {
+        let testbed = Self {
             subjects,
             node,
             nftables,
@@ -108,10 +108,10 @@ impl Bed {
             _processes: processes,
             _lab: lab,
         };
-        for subject in &bed.subjects {
-            answers(subject).await.context(subject.name)?;
+        for subject in &testbed.subjects {
+            wait_for_response(subject).await.context(subject.name)?;
         }
-        Ok(bed)
+        Ok(testbed)
     }
 
     pub(super) fn subject(&self, name: &str) -> Result<&Subject> {
@@ -133,7 +133,7 @@ impl Bed {
     }
 
     /// Whether SYN cookies are active on the flooded virtual server.
-    pub(super) async fn asks_for_cookies(&self) -> bool {
+    pub(super) async fn uses_syn_cookies(&self) -> bool {
         let status = self.cluster.client().node_status().await;
         let kernel = status.ok().and_then(|status| status.kernel);
         let servers = kernel.map(|kernel| kernel.virtual_servers).unwrap_or_default();
@@ -272,7 +272,7 @@ fn start_haproxy(
 }
 
 /// Waits until a subject's client gets a response from the member.
-async fn answers(subject: &Subject) -> Result<()> {
+async fn wait_for_response(subject: &Subject) -> Result<()> {
     let url = format!("http://{}/", subject.address);
     let mut said = String::new();
     let waited = wait_for("an answer", LIMIT, async || {

@@ -5,20 +5,20 @@ import { expect, type Locator, type Page } from "@playwright/test";
 /** More than the number of tab stops before the target on any page. */
 const TAB_MAX_COUNT = 250;
 
-export type Way = "mouse" | "keyboard";
+export type InputMethod = "mouse" | "keyboard";
 
-export class Hand {
+export class Operator {
   /** Clicks so far; always 0 with the keyboard. Filling in a field is not a click, because users reach it with Tab. */
   clicks = 0;
 
   constructor(
     readonly page: Page,
-    readonly way: Way,
+    readonly input: InputMethod,
   ) {}
 
   /** Presses a button or follows a link. */
   async press(what: Locator): Promise<void> {
-    if (this.way === "mouse") {
+    if (this.input === "mouse") {
       this.clicks += 1;
       return what.click();
     }
@@ -28,7 +28,7 @@ export class Hand {
 
   /** Checks a checkbox. */
   async tick(box: Locator): Promise<void> {
-    if (this.way === "mouse") {
+    if (this.input === "mouse") {
       this.clicks += 1;
       return box.check();
     }
@@ -39,7 +39,7 @@ export class Hand {
 
   /** Types or pastes text into a field, replacing its contents. */
   async write(field: Locator, text: string): Promise<void> {
-    if (this.way === "mouse") {
+    if (this.input === "mouse") {
       return field.fill(text);
     }
     await this.reach(field);
@@ -49,7 +49,7 @@ export class Hand {
 
   /** Selects an option of a list. With the mouse this takes two clicks: one to open the list and one to select. */
   async choose(list: Locator, label: string): Promise<void> {
-    if (this.way === "mouse") {
+    if (this.input === "mouse") {
       this.clicks += 2;
       await list.selectOption({ label });
       return;

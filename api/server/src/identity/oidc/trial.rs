@@ -6,7 +6,7 @@ use ballast_model::diagnostic::short;
 use ballast_model::{IdentityProviderSpec, OidcSettings, Resource};
 use serde_json::Value;
 
-use super::{Discovered, callback_url, discover_again, exchange, random_text};
+use super::{Discovered, callback_url, discover_again, exchange, random_string};
 use crate::call::Call;
 use crate::identity::steps::Steps;
 
@@ -49,7 +49,7 @@ async fn test_client(
     steps: &mut Steps,
 ) -> bool {
     let answer =
-        match exchange(call, provider, settings, found, &random_text(), &random_text()).await {
+        match exchange(call, provider, settings, found, &random_string(), &random_string()).await {
             Ok(answer) => answer,
             Err(why) => {
                 steps.failed("client", format!("the token request failed: {why}"));

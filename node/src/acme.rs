@@ -41,22 +41,22 @@ pub(crate) mod metrics;
 mod order;
 pub(crate) mod renewal;
 mod request;
-mod unanswered;
+mod preflight;
 
 use abandoned::OpenOrders;
-use authority::Authority;
+use authority::CaClient;
 use dns::Records;
 use fault::Fault;
 use order::Job;
 
 /// Interval between checks for certificates that are due.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of certificates that are processed concurrently.
 const JOB_MAX_COUNT: usize = 8;
 /// Cooldown for a certificate whose configuration changed, or whose order another node advanced, during its job.
-const REST_AFTER_CHANGE: Duration = Duration::from_secs(5);
+const COOLDOWN_AFTER_CHANGE: Duration = Duration::from_secs(5);
 /// Cooldown after a failure that could not be recorded in the cluster, so that the CA is not retried constantly.
-const REST_UNTOLD: Duration = Duration::from_secs(60);
+const COOLDOWN_AFTER_UNRECORDED_FAILURE: Duration = Duration::from_secs(60);
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -78,13 +78,13 @@ pub(crate) async fn follow(
     let context = Context { store, view, config: Arc::new(config) };
     let mut jobs = Jobs::default();
     let mut open_orders = OpenOrders::default();
-    let mut looks = interval(LOOK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while stop.run_until_cancelled(looks.tick()).await.is_some() {
+    let mut polls = interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while stop.run_until_cancelled(polls.tick()).await.is_some() {
         jobs.forget_ended(&mut open_orders);
         let snapshot = context.store.snapshot();
         let abandoned =
-            open_orders.update(&snapshot.state, |name| jobs.under_way.contains_key(name));
+            open_orders.update(&snapshot.state, |name| jobs.running.contains_key(name));
         if !leads(&context.store) {
             // The next leader resumes the orders.
             jobs.end().await;
@@ -112,9 +112,9 @@ pub(crate) async fn follow(
 struct Jobs {
     tasks: JoinSet<Ended>,
     /// The claim of each certificate's job, or `None` if the job only deletes records.
-    under_way: BTreeMap<String, Option<Claim>>,
+    running: BTreeMap<String, Option<Claim>>,
     /// The certificates that are cooling down, and until when.
-    resting: BTreeMap<String, Instant>,
+    cooldowns: BTreeMap<String, Instant>,
 }
 
 /// The result of a job.
@@ -140,34 +140,34 @@ impl Jobs {
             if let Some(records) = records {
                 open_orders.insert(certificate.clone(), records);
             }
-            self.under_way.remove(&certificate);
-            self.resting.insert(certificate, Instant::now() + rest);
+            self.running.remove(&certificate);
+            self.cooldowns.insert(certificate, Instant::now() + rest);
         }
-        self.resting.retain(|_, until| Instant::now() < *until);
+        self.cooldowns.retain(|_, until| Instant::now() < *until);
     }
 
     /// Whether a job for this certificate may start now.
     fn may_begin(&self, state: &State, task: &IssuanceTask<'_>) -> bool {
         let name = &task.certificate.name;
-        if self.under_way.len() >= JOB_MAX_COUNT
-            || self.under_way.contains_key(name)
-            || self.resting.contains_key(name)
+        if self.running.len() >= JOB_MAX_COUNT
+            || self.running.contains_key(name)
+            || self.cooldowns.contains_key(name)
         {
             return false;
         }
         // This applies even if both have an open order, because the CA may have returned the same one twice.
         let claim = Claim::of(task);
-        if self.under_way.values().flatten().any(|other| other.conflicts_with(&claim)) {
+        if self.running.values().flatten().any(|other| other.conflicts_with(&claim)) {
             return false;
         }
         // Running jobs are counted too, because some have no order yet.
-        let order_count = state.orders().count() + self.under_way.len();
+        let order_count = state.orders().count() + self.running.len();
         task.order.is_some() || (order_count < ACME_ORDER_MAX_COUNT && !clashes(state, task))
     }
 
     /// Runs as the certificate's job, so that a new order can't create the same records meanwhile.
     fn delete_records(&mut self, context: &Context, certificate: String, records: Records) {
-        self.under_way.insert(certificate.clone(), None);
+        self.running.insert(certificate.clone(), None);
         let context = context.clone();
         self.tasks.spawn(async move {
             let _panic = AssertUnwindSafe(records.delete(&context)).catch_unwind().await;
@@ -177,11 +177,11 @@ impl Jobs {
 
     fn begin(&mut self, context: &Context, snapshot: &Arc<Snapshot>, task: &IssuanceTask<'_>) {
         let certificate = task.certificate.name.clone();
-        self.under_way.insert(certificate.clone(), Some(Claim::of(task)));
+        self.running.insert(certificate.clone(), Some(Claim::of(task)));
         let (context, snapshot) = (context.clone(), Arc::clone(snapshot));
         self.tasks.spawn(async move {
             let Some(task) = snapshot.state.issuance_task(&certificate) else {
-                return Ended { certificate, rest: REST_AFTER_CHANGE, records: None };
+                return Ended { certificate, rest: COOLDOWN_AFTER_CHANGE, records: None };
             };
             let mut job = Job::new(context.clone(), &snapshot, &task);
             let rest = context.work(&mut job, &snapshot, &task).await;
@@ -224,9 +224,9 @@ fn clashes(state: &State, task: &IssuanceTask<'_>) -> bool {
 
 impl Context {
     /// Why the challenge cannot be completed. In that case, the CA is not contacted.
-    fn unanswered(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Option<Message> {
+    fn preflight_error(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Option<Message> {
         let (config, node) = (&snapshot.state.config, self.store.node_name());
-        unanswered::reason(config, &task.account.spec, &self.config, node)
+        preflight::reason(config, &task.account.spec, &self.config, node)
     }
 
     /// Whether the challenge cannot be completed, and the cluster has already recorded that.
@@ -237,18 +237,18 @@ impl Context {
         // If a renewal was requested after the failure, report the failure again.
         let asked_at_ms = issuance.asked_at_ms.unwrap_or(0);
         let failure = issuance.failure.as_ref().filter(|it| it.last_at_ms >= asked_at_ms);
-        let why = failure.and_then(|_| self.unanswered(snapshot, task));
+        let why = failure.and_then(|_| self.preflight_error(snapshot, task));
         why.zip(failure).is_some_and(|(why, failure)| why.text == failure.message)
     }
 
     /// Obtains a certificate. Returns the cooldown, which applies regardless of the replicated state.
     async fn work(&self, job: &mut Job, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Duration {
         let certificate = task.certificate.name.as_str();
-        if let Some(why) = self.unanswered(snapshot, task) {
+        if let Some(why) = self.preflight_error(snapshot, task) {
             // No backoff is needed, because repeating this local check is free.
             return job.fail(why, false, now_ms()).await;
         }
-        let authority = match Authority::new(task.account.spec.ca_pem.clone()).await {
+        let authority = match CaClient::new(task.account.spec.ca_pem.clone()).await {
             Ok(authority) => authority,
             Err(error) => return job.fail(error.to_message(), true, next_try_ms(task, 0)).await,
         };
@@ -259,7 +259,7 @@ impl Context {
                 tracing::info!(certificate, "certificate issued by the CA");
                 return Duration::ZERO;
             }
-            Ok(Err(Fault::Overtaken)) => return REST_AFTER_CHANGE,
+            Ok(Err(Fault::Superseded)) => return COOLDOWN_AFTER_CHANGE,
             Ok(Err(Fault::Interrupted(why))) => (why, true),
             Ok(Err(Fault::Refused(why))) => (why, false),
             Err(_) => (
@@ -332,7 +332,7 @@ async fn note(
     match store.propose(Command::new(origin, now_ms(), body)).await {
         Ok(Outcome::Applied { index, .. } | Outcome::Replayed { index }) => Ok(index),
         Ok(Outcome::Rejected { rejection }) => Err(match rejection {
-            Rejection::OrderChanged { .. } | Rejection::NotFound { .. } => Fault::Overtaken,
+            Rejection::OrderChanged { .. } | Rejection::NotFound { .. } => Fault::Superseded,
             other => Fault::Refused(other.full_message()),
         }),
         Err(error) => Err(Fault::Interrupted(error.to_message())),

@@ -29,7 +29,7 @@ use crate::config::NodeConfig;
 use crate::control_plane::{ControlPlane, Shared};
 use crate::ha;
 use crate::leaving;
-use crate::measuring::Measuring;
+use crate::measuring::MetricsHistory;
 use crate::otlp::Collector;
 use crate::reopening::Reopened;
 use crate::routing::Routing;
@@ -161,7 +161,7 @@ impl Node {
             .zip(ha.as_ref())
             .map(|it| Routing::start(parts, it, predecessor.is_some(), &mut reporting));
         let routing = routing.transpose()?;
-        let measuring = traffic.as_ref().and_then(|_| Measuring::open(&config));
+        let measuring = traffic.as_ref().and_then(|_| MetricsHistory::open(&config));
         let view = Arc::new(View::new(
             &identity,
             &config.state_dir,
@@ -252,7 +252,7 @@ impl Node {
                     if failure == StoreFailure::Rekeyed {
                         return self.take_new_keys(signals).await;
                     }
-                    self.outlast(&failure, signals).await?
+                    self.serve_without_store(&failure, signals).await?
                 }
             };
             let Some(told) = told else { continue };

@@ -44,7 +44,7 @@ const SEND_LIMIT: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// An entry counts as delivered once the connection has stayed up for this long after it was sent.
-const UNSURE: Duration = Duration::from_millis(ACK_TIMEOUT_MS as u64 + 2_000);
+const CONFIRMATION_DELAY: Duration = Duration::from_millis(ACK_TIMEOUT_MS as u64 + 2_000);
 /// How far back an export without a checkpoint starts, in ms.
 const REPEATED_MS: u64 = 60_000;
 /// How long the status reports lost entries, in ms.
@@ -288,34 +288,34 @@ struct Progress {
     /// Entries up to this one were sent.
     sent: u64,
     /// The send time and index of each entry between `delivered` and `sent`.
-    unsure: VecDeque<(Instant, u64)>,
+    unconfirmed: VecDeque<(Instant, u64)>,
     /// When the last checkpoint was proposed.
     saved_at: Option<Instant>,
 }
 
 impl Progress {
     fn new(delivered: u64) -> Self {
-        Self { delivered, sent: delivered, unsure: VecDeque::new(), saved_at: None }
+        Self { delivered, sent: delivered, unconfirmed: VecDeque::new(), saved_at: None }
     }
 
     fn sent(&mut self, index: u64, at: Instant) {
         self.sent = index;
-        self.unsure.push_back((at, index));
+        self.unconfirmed.push_back((at, index));
     }
 
     fn connection_was_up(&mut self, at: Instant) {
-        while let Some((sent_at, index)) = self.unsure.front()
-            && at.duration_since(*sent_at) >= UNSURE
+        while let Some((sent_at, index)) = self.unconfirmed.front()
+            && at.duration_since(*sent_at) >= CONFIRMATION_DELAY
         {
             self.delivered = *index;
-            self.unsure.pop_front();
+            self.unconfirmed.pop_front();
         }
     }
 
     /// Rewinds to the last delivered entry after the connection broke.
     fn rewind(&mut self) {
         self.sent = self.delivered;
-        self.unsure.clear();
+        self.unconfirmed.clear();
     }
 }
 

@@ -20,7 +20,7 @@ use crate::config::BackupConfig;
 use crate::view::View;
 
 /// Interval between checks for a backup that is due.
-const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// The version in the file names of new backups.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -29,19 +29,19 @@ const UPGRADE_SUFFIX: &str = "+upgrade";
 
 /// Why a backup was created. Each kind has its own retention count, so reloads cannot evict scheduled backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Occasion {
+enum BackupKind {
     Schedule,
     Upgrade,
 }
 
 /// An existing backup file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Kept {
+struct BackupFile {
     /// When it was created, in ms since the Unix epoch.
     made_at_ms: u64,
     /// The version that created it.
     version: String,
-    occasion: Occasion,
+    kind: BackupKind,
     path: PathBuf,
 }
 
@@ -59,13 +59,13 @@ pub(crate) async fn keep(
     if !matches!(stop.run_until_cancelled(is_there).await, Some(Ok(()))) {
         return;
     }
-    let mut looks = interval(LOOK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while stop.run_until_cancelled(looks.tick()).await.is_some() {
+    let mut polls = interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while stop.run_until_cancelled(polls.tick()).await.is_some() {
         // After a start, the newest entries may not be applied yet. Without a quorum, back up the local state as it is.
         let _newest = stop.run_until_cancelled(store.read_barrier()).await;
         let (settings, store) = (settings.clone(), store.clone());
-        let looked = tokio::task::spawn_blocking(move || look(&settings, &store)).await;
+        let looked = tokio::task::spawn_blocking(move || back_up_if_due(&settings, &store)).await;
         let kept = looked.unwrap_or_else(|error| KeptBackups {
             fault: Some(format!("cannot create a backup: {error}")),
             ..KeptBackups::default()
@@ -78,9 +78,9 @@ pub(crate) async fn keep(
 }
 
 /// Creates a backup if one is due, and returns a summary of the existing ones.
-fn look(settings: &BackupConfig, store: &Store) -> KeptBackups {
+fn back_up_if_due(settings: &BackupConfig, store: &Store) -> KeptBackups {
     let made = list(&settings.directory).and_then(|kept| {
-        due(&kept, settings.interval).map_or(Ok(()), |occasion| make(settings, store, occasion))
+        due(&kept, settings.interval).map_or(Ok(()), |kind| make(settings, store, kind))
     });
     let kept = list(&settings.directory).unwrap_or_default();
     KeptBackups {
@@ -96,18 +96,18 @@ pub(crate) async fn before_upgrade(settings: Option<&BackupConfig>, store: Optio
     let Some((settings, store)) = settings.cloned().zip(store.cloned()) else { return };
     let made = tokio::task::spawn_blocking(move || match is_backed_up(&settings, &store) {
         true => Ok(()),
-        false => make(&settings, &store, Occasion::Upgrade),
+        false => make(&settings, &store, BackupKind::Upgrade),
     });
     if let Err(error) = made.await.map_err(anyhow::Error::from).flatten() {
         tracing::error!("cannot create the pre-upgrade backup: {error:#}");
     }
 }
 
-fn make(settings: &BackupConfig, store: &Store, occasion: Occasion) -> Result<()> {
+fn make(settings: &BackupConfig, store: &Store, kind: BackupKind) -> Result<()> {
     // Read the index first. A concurrent change then causes an extra backup instead of being missed.
     let index = last_change_index(store);
     let bytes = ballast_api::back_up(store, &settings.lock)?;
-    let path = write(&settings.directory, &bytes, now_ms(), occasion)?;
+    let path = write(&settings.directory, &bytes, now_ms(), kind)?;
     tracing::info!(path = %path.display(), "created a backup");
     if let Err(error) = fs::write(&settings.marker, marker(&path, index)) {
         tracing::warn!(
@@ -115,7 +115,7 @@ fn make(settings: &BackupConfig, store: &Store, occasion: Occasion) -> Result<()
             "cannot record the backup's index; the next reload will create another backup"
         );
     }
-    remove_old(&settings.directory, settings.kept_count, occasion)
+    remove_old(&settings.directory, settings.kept_count, kind)
 }
 
 /// Whether the newest backup was created by this version and includes the last change.
@@ -140,30 +140,30 @@ fn last_change_index(store: &Store) -> u64 {
 }
 
 /// Which backup is due: the newest scheduled one is too old, or the newest of all is of another version.
-fn due(kept: &[Kept], interval: Duration) -> Option<Occasion> {
-    let scheduled = kept.iter().rfind(|it| it.occasion == Occasion::Schedule);
+fn due(kept: &[BackupFile], interval: Duration) -> Option<BackupKind> {
+    let scheduled = kept.iter().rfind(|it| it.kind == BackupKind::Schedule);
     // Use the absolute difference, so that setting the clock back cannot delay backups for long.
     let age = scheduled.map(|newest| Duration::from_millis(now_ms().abs_diff(newest.made_at_ms)));
     if age.is_none_or(|age| age >= interval) {
-        return Some(Occasion::Schedule);
+        return Some(BackupKind::Schedule);
     }
-    kept.last().is_some_and(|newest| newest.version != VERSION).then_some(Occasion::Upgrade)
+    kept.last().is_some_and(|newest| newest.version != VERSION).then_some(BackupKind::Upgrade)
 }
 
-fn write(directory: &Path, bytes: &[u8], made_at_ms: u64, occasion: Occasion) -> Result<PathBuf> {
+fn write(directory: &Path, bytes: &[u8], made_at_ms: u64, kind: BackupKind) -> Result<PathBuf> {
     let what = || format!("cannot write to {}", directory.display());
     DirBuilder::new().recursive(true).mode(0o700).create(directory).with_context(what)?;
     let mut file = tempfile::NamedTempFile::new_in(directory).with_context(what)?;
     file.write_all(bytes).and_then(|()| file.as_file().sync_all()).with_context(what)?;
-    let suffix = if occasion == Occasion::Upgrade { UPGRADE_SUFFIX } else { "" };
+    let suffix = if kind == BackupKind::Upgrade { UPGRADE_SUFFIX } else { "" };
     let path = directory.join(format!("ballast-{made_at_ms}-{VERSION}{suffix}.age"));
     file.persist(&path).with_context(what)?;
     Ok(path)
 }
 
-fn remove_old(directory: &Path, kept_count: usize, occasion: Occasion) -> Result<()> {
+fn remove_old(directory: &Path, kept_count: usize, kind: BackupKind) -> Result<()> {
     let mut kept = list(directory)?;
-    kept.retain(|it| it.occasion == occasion);
+    kept.retain(|it| it.kind == kind);
     let old_count = kept.len().saturating_sub(kept_count);
     for old in &kept[..old_count] {
         let what = || format!("cannot remove {}", old.path.display());
@@ -173,7 +173,7 @@ fn remove_old(directory: &Path, kept_count: usize, occasion: Occasion) -> Result
 }
 
 /// Lists the automatic backups, oldest first. Other files are ignored.
-fn list(directory: &Path) -> Result<Vec<Kept>> {
+fn list(directory: &Path) -> Result<Vec<BackupFile>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -189,15 +189,15 @@ fn list(directory: &Path) -> Result<Vec<Kept>> {
         let Some((made_at_ms, version)) = told.and_then(|told| told.split_once('-')) else {
             continue;
         };
-        let (version, occasion) = match version.strip_suffix(UPGRADE_SUFFIX) {
-            Some(version) => (version, Occasion::Upgrade),
-            None => (version, Occasion::Schedule),
+        let (version, kind) = match version.strip_suffix(UPGRADE_SUFFIX) {
+            Some(version) => (version, BackupKind::Upgrade),
+            None => (version, BackupKind::Schedule),
         };
         if let Ok(made_at_ms) = made_at_ms.parse() {
-            kept.push(Kept {
+            kept.push(BackupFile {
                 made_at_ms,
                 version: version.to_owned(),
-                occasion,
+                kind,
                 path: path.clone(),
             });
         }
@@ -218,14 +218,14 @@ mod tests {
         let directory = place.path().join("backups");
         assert!(list(&directory).unwrap().is_empty());
         for made_at_ms in [30, 9, 200] {
-            write(&directory, b"x", made_at_ms, Occasion::Schedule).unwrap();
+            write(&directory, b"x", made_at_ms, BackupKind::Schedule).unwrap();
         }
         for made_at_ms in 300..305 {
-            write(&directory, b"x", made_at_ms, Occasion::Upgrade).unwrap();
-            remove_old(&directory, 2, Occasion::Upgrade).unwrap();
+            write(&directory, b"x", made_at_ms, BackupKind::Upgrade).unwrap();
+            remove_old(&directory, 2, BackupKind::Upgrade).unwrap();
         }
         fs::write(directory.join("mine.age"), b"y").unwrap();
-        remove_old(&directory, 2, Occasion::Schedule).unwrap();
+        remove_old(&directory, 2, BackupKind::Schedule).unwrap();
         let kept = list(&directory).unwrap();
         assert_eq!(kept.iter().map(|it| it.made_at_ms).collect::<Vec<_>>(), [30, 200, 303, 304]);
         assert!(directory.join("mine.age").exists());
@@ -234,13 +234,13 @@ mod tests {
     #[test]
     fn backup_is_due_after_the_interval_and_after_an_upgrade() {
         let now = now_ms();
-        let of = |made_at_ms, version: &str, occasion| Kept {
+        let of = |made_at_ms, version: &str, kind| BackupFile {
             made_at_ms,
             version: version.to_owned(),
-            occasion,
+            kind,
             path: PathBuf::new(),
         };
-        let (schedule, upgrade) = (Occasion::Schedule, Occasion::Upgrade);
+        let (schedule, upgrade) = (BackupKind::Schedule, BackupKind::Upgrade);
         assert_eq!(due(&[], DAY), Some(schedule));
         assert_eq!(due(&[of(now, VERSION, schedule)], DAY), None);
         let reloaded = [of(now - 90_000_000, VERSION, schedule), of(now, VERSION, upgrade)];

@@ -25,7 +25,7 @@ use crate::config::NodeConfig;
 use crate::exposed_keys;
 use crate::fetched::{jwks, ocsp};
 use crate::leaving;
-use crate::measuring::Measuring;
+use crate::measuring::MetricsHistory;
 use crate::mesh;
 use crate::tasks::TaskGroup;
 use crate::tickets;
@@ -44,7 +44,7 @@ pub(crate) struct Shared {
     /// None on a witness.
     pub(crate) routing: Option<crate::routing::Routing>,
     /// None where nothing is measured for charts.
-    pub(crate) measuring: Option<Arc<Measuring>>,
+    pub(crate) measuring: Option<Arc<MetricsHistory>>,
     /// What the API is served with.
     pub(crate) tls: Arc<ApiTls>,
     /// Kept, so that no client is refused while nobody accepts.

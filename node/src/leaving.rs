@@ -25,19 +25,19 @@ use tokio_util::sync::CancellationToken;
 use crate::view::View;
 
 /// Interval between checks for a leave request.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for other nodes to take over the addresses.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits for a leave request and carries it out, until `stop`.
 pub(crate) async fn follow(store: Store, view: Arc<View>, stop: CancellationToken) {
-    let mut looks = interval(LOOK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut polls = interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         // Cancel-safe: both branches only wait.
         tokio::select! {
             () = stop.cancelled() => return,
-            _ = looks.tick() => {}
+            _ = polls.tick() => {}
         }
         if !matches!(store.identity().leaving(), Some(Leaving::Asked | Leaving::Underway { .. })) {
             continue;
@@ -88,7 +88,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
         // In maintenance, it keeps the groups that no other node can take.
         set_availability(store, Availability::Maintenance).await?;
         if let Err(why) = hand_over(view).await {
-            give_back(store, availability).await;
+            restore_availability(store, availability).await;
             return Err(why);
         }
     }
@@ -100,7 +100,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
         Err(error) => error.to_string(),
     };
     if node.spec.role == NodeRole::Traffic {
-        give_back(store, availability).await;
+        restore_availability(store, availability).await;
     }
     Err(why)
 }
@@ -108,9 +108,9 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
 /// Waits until this node owns no traffic group.
 async fn hand_over(view: &View) -> Result<(), String> {
     let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-    let mut looks = interval(LOOK_INTERVAL);
+    let mut polls = interval(POLL_INTERVAL);
     loop {
-        looks.tick().await;
+        polls.tick().await;
         let ha = view.status().ha;
         let groups = ha.iter().flat_map(|ha| &ha.groups);
         let owned = groups.filter(|group| group.state == GroupState::Active);
@@ -128,7 +128,7 @@ async fn hand_over(view: &View) -> Result<(), String> {
     }
 }
 
-async fn give_back(store: &Store, availability: Availability) {
+async fn restore_availability(store: &Store, availability: Availability) {
     if let Err(why) = set_availability(store, availability).await {
         tracing::warn!(
             why,

@@ -16,7 +16,7 @@ use ballast_model::event::EventBody;
 use ballast_model::ha::GroupState;
 use ballast_model::measurements::{Mark, MarkBody};
 use ballast_model::status::Health;
-use ballast_timeline::{Ask, Keeper, Measured, Merge, SAMPLE_INTERVAL_S, Timeline};
+use ballast_timeline::{Ask, Compactor, Measured, Merge, SAMPLE_INTERVAL_S, Timeline};
 use futures_util::future::BoxFuture;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Semaphore, broadcast};
@@ -30,19 +30,19 @@ use crate::traffic::{Traffic, field_names};
 /// The directory of the files, relative to the state directory.
 const FOLDER: &str = "measurements";
 /// Timeout for writing the last samples during shutdown.
-const LAST_LIMIT: Duration = Duration::from_secs(5);
+const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of concurrent queries. Others wait.
 const READER_MAX_COUNT: usize = 2;
 /// Interval between compaction and retention checks.
-const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
 /// Compaction works in batches of this many series, with a pause after each, to limit its CPU usage.
-const SERIES_PER_PIECE: usize = 16;
-const PIECE_PAUSE: Duration = Duration::from_millis(50);
+const SERIES_PER_BATCH: usize = 16;
+const BATCH_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum number of members that are tracked as down.
 const DOWN_MAX_COUNT: usize = 10_000;
 
 /// Records, compacts and queries this node's metrics history.
-pub(crate) struct Measuring {
+pub(crate) struct MetricsHistory {
     timeline: Arc<Timeline>,
     readers: Arc<Semaphore>,
     /// Cancelled when another process has taken over.
@@ -51,7 +51,7 @@ pub(crate) struct Measuring {
     fault: Mutex<Option<String>>,
 }
 
-impl Measuring {
+impl MetricsHistory {
     /// Returns `None` if `node.toml` disables the history, or its directory cannot be created.
     pub(crate) fn open(config: &NodeConfig) -> Option<Arc<Self>> {
         let max_bytes = config.measurements_max_bytes?;
@@ -99,12 +99,12 @@ impl Measuring {
                 if departs || is_last {
                     written = timeline.flush();
                 }
-                this.tell(written);
+                this.record_write_result(written);
             });
             // A stalled disk must not block the shutdown.
             let given_up = async {
                 stop.cancelled().await;
-                sleep(LAST_LIMIT).await;
+                sleep(FINAL_WRITE_TIMEOUT).await;
             };
             // Cancel-safe: both branches only wait.
             tokio::select! {
@@ -132,18 +132,18 @@ impl Measuring {
 
     /// Compacts and deletes files until `stop`. Only the process that holds the store may run this.
     pub(crate) async fn merge(self: Arc<Self>, stop: CancellationToken) {
-        let begin = || Work { keeper: self.timeline.keeper(), merge: None };
+        let begin = || Compaction { compactor: self.timeline.compactor(), merge: None };
         let mut work = begin();
-        let mut looks = interval(LOOK_INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while stop.run_until_cancelled(looks.tick()).await.is_some() {
+        let mut ticks = interval(COMPACTION_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             loop {
                 // Always awaited, so that no other process takes over the files during a batch.
-                let piece = spawn_blocking(move || {
-                    let done = work.go_on(now_ms() / 1_000);
+                let batch = spawn_blocking(move || {
+                    let done = work.advance(now_ms() / 1_000);
                     (work, done)
                 });
-                let (back, done) = match piece.await {
+                let (back, done) = match batch.await {
                     Ok(ended) => ended,
                     Err(error) => {
                         tracing::error!(%error, "metrics history compaction failed");
@@ -159,7 +159,7 @@ impl Measuring {
                     );
                     true
                 });
-                if is_idle || stop.run_until_cancelled(sleep(PIECE_PAUSE)).await.is_none() {
+                if is_idle || stop.run_until_cancelled(sleep(BATCH_PAUSE)).await.is_none() {
                     break;
                 }
             }
@@ -207,7 +207,7 @@ impl Measuring {
         self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn tell(&self, written: io::Result<()>) {
+    fn record_write_result(&self, written: io::Result<()>) {
         let fault = written.err().map(|error| format!("write failed: {error}"));
         let mut told = self.fault.lock().unwrap_or_else(PoisonError::into_inner);
         if *told != fault {
@@ -221,29 +221,29 @@ impl Measuring {
 }
 
 /// The state of compaction.
-struct Work {
-    keeper: Keeper,
+struct Compaction {
+    compactor: Compactor,
     merge: Option<Merge>,
 }
 
-impl Work {
+impl Compaction {
     /// Runs one batch. Returns whether nothing is left to do for now.
-    fn go_on(&mut self, now_s: u64) -> io::Result<bool> {
+    fn advance(&mut self, now_s: u64) -> io::Result<bool> {
         let merged = self.merge(now_s);
         if matches!(merged, Ok(false)) {
             return merged;
         }
         // Trim even if a merge has failed. Otherwise one bad file would block the deletion of all others.
-        let trimmed = self.keeper.trim(now_s);
+        let trimmed = self.compactor.trim(now_s);
         merged.and_then(|is_idle| trimmed.map(|()| is_idle))
     }
 
     fn merge(&mut self, now_s: u64) -> io::Result<bool> {
         let Some(mut merge) = self.merge.take() else {
-            self.merge = self.keeper.next_merge(now_s)?;
+            self.merge = self.compactor.next_merge(now_s)?;
             return Ok(self.merge.is_none());
         };
-        if !merge.go_on(SERIES_PER_PIECE)? {
+        if !merge.advance(SERIES_PER_BATCH)? {
             self.merge = Some(merge);
         } else if merge.lost_bytes() > 0 {
             let (lost_bytes, since_s) = (merge.lost_bytes(), merge.start_s());
@@ -307,8 +307,8 @@ mod tests {
         // A symlink loop, which cannot be opened.
         symlink(hour(0), hour(0)).unwrap();
         (1..30).for_each(|it| fs::write(hour(it), "x").unwrap());
-        let mut work = Work { keeper: Arc::new(timeline).keeper(), merge: None };
-        assert!(work.go_on(30 * 3_600).is_err());
+        let mut work = Compaction { compactor: Arc::new(timeline).compactor(), merge: None };
+        assert!(work.advance(30 * 3_600).is_err());
         assert!(!hour(1).exists() && hour(29).exists());
     }
 

@@ -36,7 +36,7 @@ pub(crate) struct Reopened {
 impl Node {
     /// Keeps serving traffic without a store. Returns the signal that interrupts this, or `None` once the store has
     /// been reopened.
-    pub(crate) async fn outlast(
+    pub(crate) async fn serve_without_store(
         &mut self,
         failure: &StoreFailure,
         signals: &mut Signals,

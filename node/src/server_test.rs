@@ -24,7 +24,7 @@ use tokio_rustls::client::TlsStream;
 use crate::http_client::{HttpError, exchange};
 
 /// Timeout for the whole test.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most bytes of the response body that are reported.
 const BODY_MAX_BYTES: usize = 16 * 1024;
 
@@ -32,11 +32,11 @@ const BODY_MAX_BYTES: usize = 16 * 1024;
 pub(crate) async fn run(test: ServerTest) -> ServerTestReport {
     let address = test.address.to_string();
     let mut report = ServerTestReport { address, ..ServerTestReport::default() };
-    report.fault = match timeout(ANSWER_TIMEOUT, send(test, &mut report)).await {
+    report.fault = match timeout(RESPONSE_TIMEOUT, send(test, &mut report)).await {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error.to_string()),
         Err(_elapsed) => {
-            Some(format!("no complete response within {} s", ANSWER_TIMEOUT.as_secs()))
+            Some(format!("no complete response within {} s", RESPONSE_TIMEOUT.as_secs()))
         }
     };
     report

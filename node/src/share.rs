@@ -62,7 +62,7 @@ impl Flows for SharedFlows {
         }
     }
 
-    fn lack_some_of(&self, node_id: u64) -> bool {
+    fn needs_resync_from(&self, node_id: u64) -> bool {
         self.0.lacks_some_of(node_id)
     }
 }

@@ -37,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 use crate::audit_syslog::ExportStatus;
 use crate::file_roots::{self, FileRoots};
 use crate::logging;
-use crate::measuring::Measuring;
+use crate::measuring::MetricsHistory;
 use crate::metrics::{write_clock, write_node, write_state_dir};
 use crate::revocation_metrics::RevocationLists;
 use crate::routing::{self, Routing};
@@ -80,7 +80,7 @@ pub(crate) struct View {
     /// None on a witness.
     routing: Option<Routing>,
     /// None where nothing is measured for charts.
-    measuring: Option<Arc<Measuring>>,
+    measuring: Option<Arc<MetricsHistory>>,
     /// The backups that the node makes by itself, once it has looked for them.
     backups: Mutex<Option<KeptBackups>>,
     pub(crate) audit_export: ExportStatus,
@@ -99,7 +99,7 @@ impl View {
         traffic: Option<Arc<Traffic>>,
         ha: Option<Ha>,
         routing: Option<Routing>,
-        measuring: Option<Arc<Measuring>>,
+        measuring: Option<Arc<MetricsHistory>>,
     ) -> Self {
         Self {
             name: identity.node_name().to_owned(),
@@ -291,7 +291,7 @@ impl NodeView for View {
                 };
                 if let Some(traffic) = &traffic {
                     let told = (&mut errors, &mut refused);
-                    traffic.tell_unserved(&store.snapshot(), index, told);
+                    traffic.report_unserved(&store.snapshot(), index, told);
                 }
                 if let Some(ha) = ha {
                     let mut carried_out = ha.applied();

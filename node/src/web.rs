@@ -10,15 +10,15 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use crate::http_client::{HttpClient, HttpError};
 
 /// Timeout for one request, including the whole response.
-const ASK_TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum response size, in bytes.
-const ANSWER_MAX_BYTES: usize = 1024 * 1024;
+const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 
 /// Sends the request, and returns the complete response.
 pub(crate) async fn ask(request: WebRequest) -> Result<WebAnswer, String> {
-    match tokio::time::timeout(ASK_TIMEOUT, send(request)).await {
+    match tokio::time::timeout(REQUEST_TIMEOUT, send(request)).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no complete response within {} s", ASK_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("no complete response within {} s", REQUEST_TIMEOUT.as_secs())),
     }
 }
 
@@ -44,6 +44,6 @@ async fn send(request: WebRequest) -> Result<WebAnswer, HttpError> {
         value.set_sensitive(true);
         request.headers_mut().insert(AUTHORIZATION, value);
     }
-    let answer = client.ask(request, ANSWER_MAX_BYTES).await?;
+    let answer = client.ask(request, RESPONSE_MAX_BYTES).await?;
     Ok(WebAnswer { status: answer.status().as_u16(), body: answer.into_body() })
 }

@@ -65,27 +65,27 @@ impl LookupTable {
         if shares.parts.iter().all(|part| *part == WHOLE_SHARE) {
             return declared.into();
         }
-        let takers = Takers::new(&self.weights, shares);
-        if takers.total == 0 {
+        let eligible = EligibleMembers::new(&self.weights, shares);
+        if eligible.total == 0 {
             return Box::default();
         }
         let slots = declared.iter().zip(0_u64..);
-        slots.map(|(index, slot)| self.taker(*index, slot, shares, &takers)).collect()
+        slots.map(|(index, slot)| self.member_for_slot(*index, slot, shares, &eligible)).collect()
     }
 
-    fn taker(&self, declared: u16, slot: u64, shares: &Shares, takers: &Takers) -> u16 {
-        if self.takes(declared, slot, shares) {
+    fn member_for_slot(&self, declared: u16, slot: u64, shares: &Shares, eligible: &EligibleMembers) -> u16 {
+        if self.accepts_slot(declared, slot, shares) {
             return declared;
         }
         let other = |attempt: u64| mix((slot << 8 | attempt).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let others =
             (1..=ATTEMPT_MAX_COUNT).map(|attempt| self.maglev.index_of(other(attempt)) as u16);
-        let mut others = others.filter(|index| self.takes(*index, slot, shares));
-        others.next().unwrap_or_else(|| takers.draw(other(0)))
+        let mut others = others.filter(|index| self.accepts_slot(*index, slot, shares));
+        others.next().unwrap_or_else(|| eligible.draw(other(0)))
     }
 
     /// Whether a member accepts the clients of a slot. As its share grows, it gains slots and never loses any.
-    fn takes(&self, index: u16, slot: u64, shares: &Shares) -> bool {
+    fn accepts_slot(&self, index: u16, slot: u64, shares: &Shares) -> bool {
         match shares.parts.get(usize::from(index)).copied().unwrap_or(0) {
             0 => false,
             WHOLE_SHARE => true,
@@ -95,18 +95,18 @@ impl LookupTable {
 }
 
 /// The members that accept clients, for a weighted draw.
-struct Takers {
+struct EligibleMembers {
     /// The cumulative weight up to and including each member, and that member's index.
     sums: Vec<(u64, u16)>,
     total: u64,
 }
 
-impl Takers {
+impl EligibleMembers {
     fn new(weights: &[u16], shares: &Shares) -> Self {
         let mut total = 0;
         let members = weights.iter().zip(&shares.parts).zip(0_u16..);
-        let takers = members.filter(|((weight, part), _)| **weight > 0 && **part > 0);
-        let sums = takers.map(|((weight, part), index)| {
+        let eligible = members.filter(|((weight, part), _)| **weight > 0 && **part > 0);
+        let sums = eligible.map(|((weight, part), index)| {
             total += u64::from(*weight) * u64::from(*part);
             (total, index)
         });

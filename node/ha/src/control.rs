@@ -264,7 +264,7 @@ impl Sight for Eyes<'_> {
 fn take(inner: &Arc<Inner>, report: Report, noted: &mut Noted) {
     match report {
         Report::Left(left) => {
-            inner.tasks.spawn(finishing::let_finish(Arc::clone(inner), left));
+            inner.tasks.spawn(finishing::drain_clients(Arc::clone(inner), left));
         }
         Report::Applied { index } => {
             inner.applied.send_replace(index);

@@ -20,11 +20,11 @@ use crate::{Ha, Inner};
 /// Path below `/peer/v1/`.
 pub(crate) const CLIENTS_FINISHED: &str = "ha/clients-finished";
 /// Timeout for notifying the new owner.
-const TELL_LIMIT: Duration = Duration::from_secs(1);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The last connections are closed this long before the addresses must be removed.
 const CUT_MARGIN: Duration = Duration::from_millis(200);
 /// Interval between checks of whether the addresses are still on this node.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClientsFinished {
@@ -33,7 +33,7 @@ pub(crate) struct ClientsFinished {
 }
 
 /// Drains the clients of the addresses in `left`. Returns early if the group moves back.
-pub(crate) async fn let_finish(inner: Arc<Inner>, left: Left) {
+pub(crate) async fn drain_clients(inner: Arc<Inner>, left: Left) {
     let Left { group, addresses, to } = left;
     // Cancel-safe: the remaining steps are unnecessary once another branch completes.
     tokio::select! {
@@ -44,7 +44,7 @@ pub(crate) async fn let_finish(inner: Arc<Inner>, left: Left) {
 }
 
 /// Handles a peer's notification that it has drained its clients.
-pub(crate) async fn heard(
+pub(crate) async fn handle_clients_finished(
     Extract(inner): Extract<Arc<Inner>>,
     Json(ClientsFinished { group, node_id }): Json<ClientsFinished>,
 ) -> Json<()> {
@@ -79,10 +79,10 @@ impl Inner {
         self.view.cut(addresses).await;
         if let Some(attached) = self.attached.load_full() {
             let node_id = attached.store.node_id();
-            let told = ClientsFinished { group: group.to_owned(), node_id };
+            let notification = ClientsFinished { group: group.to_owned(), node_id };
             let peers = attached.store.peers();
             // A new owner that misses the notification stops relaying after a timeout.
-            let _heard = peers.call::<_, ()>(to, CLIENTS_FINISHED, &told, TELL_LIMIT).await;
+            let _acknowledged = peers.call::<_, ()>(to, CLIENTS_FINISHED, &notification, NOTIFY_TIMEOUT).await;
         }
         self.command(Command::StopLingering { group: group.to_owned() });
         // Keep quiescing until the addresses are removed, so that no new client stays connected to this node.
@@ -92,13 +92,13 @@ impl Inner {
     /// Returns once no address of the group lingers. The initial sleep gives the VRRP thread time to publish its state.
     async fn until_gone(&self, group: &str) {
         sleep(LINGER_MIN_TIME).await;
-        let mut looks = interval(LOOK_INTERVAL);
+        let mut polls = interval(POLL_INTERVAL);
         let lingers = || {
             let published = self.published.load();
             published.groups.iter().any(|running| running.name == group && running.lingers)
         };
         while lingers() {
-            looks.tick().await;
+            polls.tick().await;
         }
     }
 }

@@ -67,7 +67,7 @@ impl Ha {
     pub fn peer_router(&self) -> Router {
         Router::new()
             .route(&format!("/{TAKE_OVER}"), post(take_over))
-            .route(&format!("/{CLIENTS_FINISHED}"), post(finishing::heard))
+            .route(&format!("/{CLIENTS_FINISHED}"), post(finishing::handle_clients_finished))
             .route(&format!("/{HEARTBEAT}"), post(heartbeat::report))
             .with_state(Arc::clone(&self.0))
     }

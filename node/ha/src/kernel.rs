@@ -12,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 mod classifier;
 mod frame;
-mod hush;
+mod arp_suppressor;
 mod madvise;
 mod neighbour;
 mod probe;
@@ -23,7 +23,7 @@ mod socket;
 
 pub use ballast_netlink::{Device, DeviceAddress, Macvlan, Monitor, Netlink};
 pub use frame::multicast_frame;
-pub use hush::Hush;
+pub use arp_suppressor::ArpSuppressor;
 pub use neighbour::NeighbourSocket;
 pub use probe::multicast_passes;
 pub use relay::{Ends, Relay};

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
-use ballast_ha::kernel::{Device, Ends, Hush, Netlink, Relay};
+use ballast_ha::kernel::{Device, Ends, ArpSuppressor, Netlink, Relay};
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use socket2::{Domain, SockRef, Socket, Type};
 
@@ -207,7 +207,7 @@ fn neighbours_that_ask_are_told_of_the_new_owner_alone() {
     world.nodes[0].enter();
     let addresses = ["192.0.2.101", VIRTUAL_V4, "2001:db8::101", VIRTUAL_V6];
     let addresses = addresses.map(|address| address.parse().unwrap());
-    let hush = Hush::start(devices[0].index, &addresses, PATIENCE).unwrap();
+    let suppressor = ArpSuppressor::start(devices[0].index, &addresses, PATIENCE).unwrap();
     for address in [VIRTUAL_V4, VIRTUAL_V6] {
         for _ in 0..8 {
             assert_eq!(world.mac_of(address), mac(&devices[1]), "{address}");
@@ -215,7 +215,7 @@ fn neighbours_that_ask_are_told_of_the_new_owner_alone() {
     }
     assert_eq!(world.mac_of("192.0.2.1"), mac(&devices[0]), "of its own it tells still");
     assert_eq!(world.mac_of("2001:db8::1"), mac(&devices[0]));
-    drop(hush);
+    drop(suppressor);
     world.nodes[1].enter();
     ip(&format!("address delete {VIRTUAL_V4}/24 dev eth0"));
     assert_eq!(world.mac_of(VIRTUAL_V4), mac(&devices[0]));

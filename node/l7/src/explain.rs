@@ -252,7 +252,7 @@ impl<'a> Route<'a> {
     ) -> Result<Option<u16>, Failure> {
         let PolicyRuling { policies, request, decision, denied } = ruling;
         let policies: &'a PolicySet = policies;
-        tell(policies, policies.policy().explain(*request), report);
+        report_explanation(policies, policies.policy().explain(*request), report);
         let rule = denied.map(Denied::rule).or_else(|| decision.rules().last());
         report.rule = rule.map(str::to_owned);
         if let Some(denied) = denied {
@@ -331,7 +331,7 @@ impl<'a> Route<'a> {
         let mut turns = PickState::default();
         let picked = match pool.would_enter().and_then(|()| pool.pick(&mut turns, &input)) {
             Ok(picked) => picked,
-            Err(why) => return self.find_none(&pool, why, report),
+            Err(why) => return self.report_no_member(&pool, why, report),
         };
         if let Security::Unusable(error) = Security::of(pool.attachment_for(picked.member)) {
             report.set_why(message!(
@@ -394,7 +394,7 @@ impl<'a> Route<'a> {
     }
 
     /// Reports why no member is available now, and whether the request would be queued or fail.
-    fn find_none(
+    fn report_no_member(
         &self,
         pool: &Pool,
         why: NoMember,
@@ -478,7 +478,7 @@ fn remembered_by(persistence: &Persistence, tag: Option<CookieTag>) -> Message {
     }
 }
 
-fn tell(policies: &PolicySet, explanation: Explanation, report: &mut ExplainReport) {
+fn report_explanation(policies: &PolicySet, explanation: Explanation, report: &mut ExplainReport) {
     report.host = explanation.host;
     report.path = explanation.path;
     report.untold_count = explanation.untold_count;

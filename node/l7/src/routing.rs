@@ -158,7 +158,7 @@ pub(crate) fn decide<'a>(
             }
             Ruling::ByPolicies(ruling) => {
                 hits::count(inbound.server, worker.context.index, &ruling);
-                routing.obey(worker, &ruling, text);
+                routing.apply_ruling(worker, &ruling, text);
                 if inbound.server.filters.is_some() || !routing.filters.is_empty() {
                     routing.prepare_filters(inbound.server, &ruling);
                 }
@@ -217,7 +217,7 @@ impl Runner for Traffic<'_, '_> {
 
 impl<'a> Routing<'a> {
     /// Applies the policies' ruling to the request.
-    fn obey(&mut self, worker: &HttpWorker, ruling: &PolicyRuling<'a, '_>, text: &mut Vec<u8>) {
+    fn apply_ruling(&mut self, worker: &HttpWorker, ruling: &PolicyRuling<'a, '_>, text: &mut Vec<u8>) {
         let PolicyRuling { policies, decision, denied, .. } = ruling;
         let policies: &'a PolicySet = policies;
         self.rule = decision.rules().last();
@@ -235,7 +235,7 @@ impl<'a> Routing<'a> {
             self.skips_filters = matches!(answer, Answer::Close);
             self.answer = Some(answer);
         } else {
-            self.carry_out(worker, policies, decision, text);
+            self.apply_forwarding(worker, policies, decision, text);
         }
     }
 
@@ -256,7 +256,7 @@ impl<'a> Routing<'a> {
     }
 
     /// Applies the parts of the decision that concern forwarding to a member.
-    fn carry_out<R: RequestView>(
+    fn apply_forwarding<R: RequestView>(
         &mut self,
         worker: &HttpWorker,
         policies: &'a PolicySet,

@@ -43,8 +43,8 @@ mod explain;
 mod faults;
 #[path = "plane/filters.rs"]
 mod filters;
-#[path = "plane/foretold.rs"]
-mod foretold;
+#[path = "plane/explain_properties.rs"]
+mod explain_properties;
 #[path = "plane/forwarding.rs"]
 mod forwarding;
 #[path = "plane/grammar.rs"]

@@ -32,7 +32,7 @@ pub trait Flows: Send + Sync + 'static {
     fn take_in(&self, node_id: u64, boot: u64, told: &[u8]);
 
     /// Whether a full resync is needed from that node, because some of its flows were lost here.
-    fn lack_some_of(&self, node_id: u64) -> bool;
+    fn needs_resync_from(&self, node_id: u64) -> bool;
 }
 
 /// Collects new changes. Returns `None` if there can be no flows.

@@ -264,7 +264,7 @@ async fn receive(
             flows::take_in(Arc::clone(flows), node_id, inner.boot, told).await;
         }
         answer.takes_flows = true;
-        answer.wants_flows = flows.lack_some_of(node_id);
+        answer.wants_flows = flows.needs_resync_from(node_id);
     }
     Ok(answer.encode())
 }

@@ -18,8 +18,8 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::authority::Authority;
-use super::fault::{Fault, is_passing, kind, words};
+use super::authority::CaClient;
+use super::fault::{Fault, is_transient_problem, kind, problem_message};
 use crate::http_client::HttpError;
 
 /// The maximum number of attempts for a request whose nonce the CA rejects (RFC 8555 §6.5).
@@ -45,7 +45,7 @@ struct Known {
 /// # Errors
 /// The CA rejects the request or is unreachable.
 pub(super) async fn open(
-    authority: &Authority,
+    authority: &CaClient,
     spec: &AcmeAccountSpec,
     secrets: &AccountSecrets,
 ) -> Result<Account, Fault> {
@@ -56,9 +56,9 @@ pub(super) async fn open(
     let answer = authority
         .ask(Method::GET, &spec.directory_url, "")
         .await
-        .map_err(|error| unasked(&error.to_message()))?;
+        .map_err(|error| request_failed(&error.to_message()))?;
     if let Some(problem) = refusal(&answer) {
-        return Err(unasked(&words(&problem)));
+        return Err(request_failed(&problem_message(&problem)));
     }
     let directory: Directory = serde_json::from_slice(answer.body()).map_err(|_| {
         Fault::Refused(message!(
@@ -72,7 +72,7 @@ pub(super) async fn open(
     let mut answer = signer
         .post(authority, &directory, &existing)
         .await
-        .map_err(|error| unasked(&error.to_message()))?;
+        .map_err(|error| request_failed(&error.to_message()))?;
     let is_new = refusal(&answer).is_some_and(|it| kind(&it) == Some("accountDoesNotExist"));
     if is_new {
         let mut wanted = json!({
@@ -92,13 +92,13 @@ pub(super) async fn open(
         answer = signer
             .post(authority, &directory, &wanted)
             .await
-            .map_err(|error| unasked(&error.to_message()))?;
+            .map_err(|error| request_failed(&error.to_message()))?;
         if refusal(&answer).is_some() {
             // The job of another certificate may have created it concurrently.
             let made = signer
                 .post(authority, &directory, &existing)
                 .await
-                .map_err(|error| unasked(&error.to_message()))?;
+                .map_err(|error| request_failed(&error.to_message()))?;
             if refusal(&made).is_none() {
                 answer = made;
             }
@@ -108,9 +108,9 @@ pub(super) async fn open(
         let why = message!(
             "acme.account_rejected",
             "the CA rejected the account request: {reason}",
-            reason = words(&problem)
+            reason = problem_message(&problem)
         );
-        return Err(match is_passing(&problem) {
+        return Err(match is_transient_problem(&problem) {
             true => Fault::Interrupted(why),
             false => Fault::Refused(why),
         });
@@ -131,7 +131,7 @@ pub(super) async fn open(
     Ok(account)
 }
 
-fn unasked(why: &Message) -> Fault {
+fn request_failed(why: &Message) -> Fault {
     Fault::Interrupted(message!("acme.request_failed", "request to the CA failed: {why}", why))
 }
 
@@ -167,7 +167,7 @@ impl Signer {
     /// Sends a `newAccount` request, and retries if the CA rejects the nonce.
     async fn post(
         &self,
-        authority: &Authority,
+        authority: &CaClient,
         directory: &Directory,
         payload: &Value,
     ) -> Result<Response<Bytes>, HttpError> {

@@ -19,21 +19,21 @@ use super::fault::kind;
 use crate::http_client::{HttpClient, HttpError, connector};
 
 /// Timeout for one request, including the whole response.
-const ASK_TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum response size, in bytes. The largest responses are PEM chains.
-const ANSWER_MAX_BYTES: usize = 256 * 1024;
+const RESPONSE_MAX_BYTES: usize = 256 * 1024;
 /// The longest `Retry-After` that is honored, in ms. The rate limits of CAs span a week at most.
 const BUSY_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// A client for one CA. Clones share the CA's last `Retry-After`.
 #[derive(Clone)]
-pub(super) struct Authority {
+pub(super) struct CaClient {
     tls: TlsConnector,
     /// The time before which the CA wants no retry, in ms since the Unix epoch, or 0 if it has not set one.
     busy_until_ms: Arc<AtomicU64>,
 }
 
-impl Authority {
+impl CaClient {
     /// A client that trusts the CA certificates in `ca_pem`, or else the system's trust store.
     ///
     /// # Errors
@@ -71,8 +71,8 @@ impl Authority {
             let signed = HeaderValue::from_static("application/jose+json");
             request.headers_mut().insert(CONTENT_TYPE, signed);
         }
-        let asked = tokio::time::timeout(ASK_TIMEOUT, client.ask(request, ANSWER_MAX_BYTES));
-        let answer = asked.await.map_err(|_| HttpError::Late(ASK_TIMEOUT))??;
+        let asked = tokio::time::timeout(REQUEST_TIMEOUT, client.ask(request, RESPONSE_MAX_BYTES));
+        let answer = asked.await.map_err(|_| HttpError::Late(REQUEST_TIMEOUT))??;
         let status = answer.status();
         if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
             && let Some(until_ms) = retry_at_ms(answer.headers(), now_ms())
@@ -89,7 +89,7 @@ impl Authority {
     }
 }
 
-impl instant_acme::HttpClient for Authority {
+impl instant_acme::HttpClient for CaClient {
     fn request(
         &self,
         request: Request<BodyWrapper<Bytes>>,
@@ -157,7 +157,7 @@ mod tests {
     #[tokio::test]
     async fn plain_http_urls_are_rejected() {
         let ca_pem = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
-        let authority = Authority::new(Some(ca_pem)).await.unwrap();
+        let authority = CaClient::new(Some(ca_pem)).await.unwrap();
         let asked = authority.ask(Method::GET, "http://127.0.0.1:1/order", "").await;
         assert!(matches!(asked, Err(HttpError::Url)), "{asked:?}");
     }

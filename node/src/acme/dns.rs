@@ -15,12 +15,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
-use super::{Context, unanswered};
+use super::{Context, preflight};
 
 mod rfc2136;
 
 /// The most bytes of a hook's standard error that are kept.
-const COMPLAINT_MAX_BYTES: u64 = 1_024;
+const STDERR_MAX_BYTES: u64 = 1_024;
 
 /// The action that a hook is called with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Records {
             return run(program, limit, action, challenge).await;
         }
         let Some(server) = config.rfc2136.get(&self.provider) else {
-            return Err(unanswered::no_hook(&self.provider, context.store.node_name()));
+            return Err(preflight::no_hook(&self.provider, context.store.node_name()));
         };
         let (name, value) = record(challenge);
         let updated =
@@ -149,7 +149,7 @@ async fn run(
     let mut complaint = Vec::new();
     let ended = tokio::time::timeout(limit, async {
         if let Some(mut output) = child.stderr.take() {
-            (&mut output).take(COMPLAINT_MAX_BYTES).read_to_end(&mut complaint).await?;
+            (&mut output).take(STDERR_MAX_BYTES).read_to_end(&mut complaint).await?;
             // Discard the rest, so that the program does not block on a full pipe.
             tokio::io::copy(&mut output, &mut tokio::io::sink()).await?;
         }

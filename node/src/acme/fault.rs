@@ -19,14 +19,14 @@ pub(super) enum Fault {
     /// The order is unusable, or none was created.
     Refused(Message),
     /// Another node has advanced the order, or the configuration has changed. There is nothing to report.
-    Overtaken,
+    Superseded,
 }
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         match error {
-            Error::Api(problem) if is_passing(&problem) => Self::Interrupted(words(&problem)),
-            Error::Api(problem) => Self::Refused(words(&problem)),
+            Error::Api(problem) if is_transient_problem(&problem) => Self::Interrupted(problem_message(&problem)),
+            Error::Api(problem) => Self::Refused(problem_message(&problem)),
             Error::Timeout(_) => Self::Interrupted(message!(
                 "acme.order_timeout",
                 "timed out waiting for the CA; the order will be retried"
@@ -57,9 +57,9 @@ impl From<Error> for Fault {
 }
 
 /// Whether the error means that the CA no longer knows the order.
-pub(super) fn is_forgotten(error: &Error) -> bool {
+pub(super) fn is_unknown_order(error: &Error) -> bool {
     match error {
-        Error::Api(problem) => !is_passing(problem),
+        Error::Api(problem) => !is_transient_problem(problem),
         // Some CAs respond without a problem document.
         Error::Other(error) => matches!(
             error.downcast_ref::<HttpError>(),
@@ -70,13 +70,13 @@ pub(super) fn is_forgotten(error: &Error) -> bool {
 }
 
 /// Whether the CA did not respond at all.
-pub(super) fn is_silence(error: &Error) -> bool {
+pub(super) fn is_no_response(error: &Error) -> bool {
     let Error::Other(error) = error else { return false };
     !matches!(error.downcast_ref::<HttpError>(), Some(HttpError::Status(_)))
 }
 
 /// Whether the error is transient, so that the order remains usable.
-pub(super) fn is_passing(problem: &Problem) -> bool {
+pub(super) fn is_transient_problem(problem: &Problem) -> bool {
     matches!(kind(problem), Some("badNonce" | "rateLimited" | "serverInternal"))
 }
 
@@ -86,7 +86,7 @@ pub(super) fn kind(problem: &Problem) -> Option<&str> {
 }
 
 /// Formats a problem document from the CA as a message.
-pub(super) fn words(problem: &Problem) -> Message {
+pub(super) fn problem_message(problem: &Problem) -> Message {
     let no_reason = || message!("acme.no_reason", "no reason given");
     let detail = problem.detail.as_deref().map(|detail| detail.trim_end_matches('.'));
     let summary = match (detail, kind(problem).or(problem.r#type.as_deref()).map(keyed_kind)) {
@@ -173,7 +173,7 @@ mod tests {
             let (is_transient, why) = match Fault::from(problem(text)) {
                 Fault::Interrupted(why) => (true, why),
                 Fault::Refused(why) => (false, why),
-                Fault::Overtaken => panic!("unexpected fault for {text}"),
+                Fault::Superseded => panic!("unexpected fault for {text}"),
             };
             assert_eq!((is_transient, why.text.as_str()), fault);
             assert!(why.key.is_some(), "{why}");
@@ -183,16 +183,16 @@ mod tests {
     #[test]
     fn the_error_type_has_a_key_of_its_own() {
         let problem = r#"{"type": "urn:ietf:params:acme:error:connection", "detail": "refused"}"#;
-        let key = words(&serde_json::from_str(problem).unwrap()).key.unwrap();
+        let key = problem_message(&serde_json::from_str(problem).unwrap()).key.unwrap();
         assert_eq!(key.parameters["kind"]["key"]["id"], "acme.type_connection");
     }
 
     #[test]
     fn error_status_counts_as_a_response() {
         let error = |error| Error::Other(Box::new(error));
-        assert!(is_silence(&error(HttpError::Broken)));
-        assert!(!is_silence(&error(HttpError::Status(StatusCode::NOT_FOUND))));
-        assert!(!is_silence(&Error::Unsupported("ARI")));
+        assert!(is_no_response(&error(HttpError::Broken)));
+        assert!(!is_no_response(&error(HttpError::Status(StatusCode::NOT_FOUND))));
+        assert!(!is_no_response(&Error::Unsupported("ARI")));
     }
 
     #[test]
@@ -202,9 +202,9 @@ mod tests {
             let r#type = Some(format!("{KIND_PREFIX}{kind}"));
             Error::Api(Problem { r#type, detail: None, status: None, subproblems: Vec::new() })
         };
-        assert!(is_forgotten(&status(StatusCode::NOT_FOUND)));
-        assert!(is_forgotten(&problem("malformed")));
-        assert!(!is_forgotten(&status(StatusCode::BAD_GATEWAY)));
-        assert!(!is_forgotten(&problem("rateLimited")));
+        assert!(is_unknown_order(&status(StatusCode::NOT_FOUND)));
+        assert!(is_unknown_order(&problem("malformed")));
+        assert!(!is_unknown_order(&status(StatusCode::BAD_GATEWAY)));
+        assert!(!is_unknown_order(&problem("rateLimited")));
     }
 }

@@ -18,15 +18,15 @@ use instant_acme::{
     NewOrder, OrderStatus, RetryPolicy,
 };
 
-use super::authority::Authority;
+use super::authority::CaClient;
 use super::dns::Records;
-use super::fault::{Fault, about, is_forgotten, is_passing, kind, words};
-use super::{Context, REST_AFTER_CHANGE, REST_UNTOLD, account, note, request, secrets, unanswered};
+use super::fault::{Fault, about, is_unknown_order, is_transient_problem, kind, problem_message};
+use super::{Context, COOLDOWN_AFTER_CHANGE, COOLDOWN_AFTER_UNRECORDED_FAILURE, account, note, request, secrets, preflight};
 
 /// How long to wait for all nodes to apply the challenges. Validation then starts without the nodes that are late.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How the CA is polled for the validation result and for the certificate.
-const PATIENCE: RetryPolicy = RetryPolicy::new()
+const POLL_POLICY: RetryPolicy = RetryPolicy::new()
     .initial_delay(Duration::from_millis(250))
     .backoff(1.5)
     .timeout(Duration::from_secs(120));
@@ -62,7 +62,7 @@ impl Job {
     /// Why no certificate was obtained.
     pub(super) async fn obtain(
         &mut self,
-        authority: &Authority,
+        authority: &CaClient,
         snapshot: &Snapshot,
         task: &IssuanceTask<'_>,
     ) -> Result<(), Fault> {
@@ -93,7 +93,7 @@ impl Job {
         if order.state().status == OrderStatus::Ready {
             order.finalize_csr(&csr).await?;
         }
-        let chain_pem = order.poll_certificate(&PATIENCE).await?;
+        let chain_pem = order.poll_certificate(&POLL_POLICY).await?;
         let private_key_sealed = keys.seal(key_pem.as_bytes());
         let node = self.context.store.node_name();
         let certificate = checked(chain_pem, &key_pem, private_key_sealed, node)?;
@@ -116,14 +116,14 @@ impl Job {
             self.context.store.snapshot().state.failure_step(message, next_try_at_ms, keeps_order);
         match self.note(step).await {
             Ok(()) => Duration::ZERO,
-            Err(Fault::Overtaken) => REST_AFTER_CHANGE,
+            Err(Fault::Superseded) => COOLDOWN_AFTER_CHANGE,
             Err(Fault::Interrupted(why) | Fault::Refused(why)) => {
                 tracing::warn!(
                     certificate,
                     why = why.text,
                     "cannot record the failed certificate order in the status"
                 );
-                REST_UNTOLD
+                COOLDOWN_AFTER_UNRECORDED_FAILURE
             }
         }
     }
@@ -155,7 +155,7 @@ impl Job {
                         return Ok((order, known.clone()));
                     }
                 }
-                Err(error) if is_forgotten(&error) => {}
+                Err(error) if is_unknown_order(&error) => {}
                 Err(error) => return Err(error.into()),
             }
             self.clean_up().await;
@@ -184,10 +184,10 @@ impl Job {
         task: &IssuanceTask<'_>,
     ) -> Result<(), Fault> {
         self.present(task).await.map_err(Fault::Interrupted)?;
-        let looked = look(order, known.challenge).await;
+        let looked = validate_challenges(order, known.challenge).await;
         looked.map_err(|fault| {
             let snapshot = self.context.store.snapshot();
-            match (fault, unanswered::hint(&snapshot.state.config, known)) {
+            match (fault, preflight::hint(&snapshot.state.config, known)) {
                 (Fault::Refused(why), Some(hint)) => {
                     Fault::Refused(message!("acme.with_hint", "{why}. {hint}", why, hint))
                 }
@@ -343,7 +343,7 @@ async fn open_challenges(
             Identifier::Dns(name) => name.clone(),
             other => other.authorized(false).to_string(),
         };
-        let Some(challenge) = authorization.challenge(in_library(wanted)) else {
+        let Some(challenge) = authorization.challenge(to_library_type(wanted)) else {
             let wanted = wanted.as_str();
             return Err(Fault::Refused(message!(
                 "acme.challenge_not_offered",
@@ -359,21 +359,21 @@ async fn open_challenges(
 }
 
 /// Asks the CA to validate the challenges, and waits for the result.
-async fn look(order: &mut instant_acme::Order, challenge: ChallengeType) -> Result<(), Fault> {
+async fn validate_challenges(order: &mut instant_acme::Order, challenge: ChallengeType) -> Result<(), Fault> {
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
         if authorization.status == AuthorizationStatus::Pending
-            && let Some(mut challenge) = authorization.challenge(in_library(challenge))
+            && let Some(mut challenge) = authorization.challenge(to_library_type(challenge))
             && challenge.status == ChallengeStatus::Pending
         {
             challenge.set_ready().await?;
         }
     }
-    let error = match order.poll_ready(&PATIENCE).await {
+    let error = match order.poll_ready(&POLL_POLICY).await {
         Ok(OrderStatus::Ready) => return Ok(()),
         Ok(_) => None,
-        Err(Error::Api(problem)) if !is_passing(&problem) => Some(words(&problem)),
+        Err(Error::Api(problem)) if !is_transient_problem(&problem) => Some(problem_message(&problem)),
         Err(error) => return Err(error.into()),
     };
     let why = refusal(order).await.or(error);
@@ -388,12 +388,12 @@ async fn refusal(order: &mut instant_acme::Order) -> Option<Message> {
     let mut authorizations = order.authorizations();
     while let Some(Ok(authorization)) = authorizations.next().await {
         let error = authorization.challenges.iter().find_map(|challenge| challenge.error.as_ref());
-        refusals.extend(error.map(|error| about(authorization.identifier(), &words(error))));
+        refusals.extend(error.map(|error| about(authorization.identifier(), &problem_message(error))));
     }
     (!refusals.is_empty()).then(|| Message::clauses(refusals))
 }
 
-fn in_library(challenge: ChallengeType) -> instant_acme::ChallengeType {
+fn to_library_type(challenge: ChallengeType) -> instant_acme::ChallengeType {
     match challenge {
         ChallengeType::Http01 => instant_acme::ChallengeType::Http01,
         ChallengeType::TlsAlpn01 => instant_acme::ChallengeType::TlsAlpn01,

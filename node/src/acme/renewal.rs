@@ -19,12 +19,12 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::authority::Authority;
-use super::fault::{Fault, is_silence};
+use super::authority::CaClient;
+use super::fault::{Fault, is_no_response};
 use super::{leads, note, secrets};
 
 /// Interval between checks for ARI queries that are due.
-const LOOK_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Bounds on the polling interval that a CA may request (RFC 9773 §4.3.2).
 const PAUSE_MIN: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -36,17 +36,17 @@ type Times = BTreeMap<String, Instant>;
 
 /// Polls ARI for every ACME certificate while this node leads, until `stop`.
 pub(crate) async fn follow(store: Store, stop: CancellationToken) {
-    let mut looks = interval(LOOK_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut polls = interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut times = Times::new();
-    while stop.run_until_cancelled(looks.tick()).await.is_some() {
+    while stop.run_until_cancelled(polls.tick()).await.is_some() {
         if leads(&store) {
-            stop.run_until_cancelled(ask_for_all(&store, &mut times)).await;
+            stop.run_until_cancelled(query_all(&store, &mut times)).await;
         }
     }
 }
 
-async fn ask_for_all(store: &Store, times: &mut Times) {
+async fn query_all(store: &Store, times: &mut Times) {
     let snapshot = store.snapshot();
     let mut present = BTreeSet::new();
     // One client for all certificates of an account, or `None` if its CA cannot be queried.
@@ -89,7 +89,7 @@ async fn client(store: &Store, task: &IssuanceTask<'_>) -> Result<Account, Fault
     let spec = &task.account.spec;
     let key = STANDARD.decode(secrets(store, spec)?.account_key);
     let key = key.map_err(|error| Fault::Refused(Message::verbatim(error)))?;
-    let authority = Authority::new(spec.ca_pem.clone()).await;
+    let authority = CaClient::new(spec.ca_pem.clone()).await;
     let authority = authority.map_err(|error| Fault::Refused(error.to_message()))?;
     let client = Account::builder_with_http(Box::new(authority));
     let key = PrivatePkcs8KeyDer::from(key.as_slice());
@@ -115,7 +115,7 @@ async fn ask(store: &Store, account: &Account, task: &IssuanceTask<'_>) -> Optio
         Err(Error::Unsupported(_)) => return Some(PAUSE_MAX),
         Err(error) => {
             tracing::debug!(certificate, %error, "the CA returned no renewal information");
-            return (!is_silence(&error)).then_some(PAUSE_AFTER_FAILURE);
+            return (!is_no_response(&error)).then_some(PAUSE_AFTER_FAILURE);
         }
     };
     let snapshot = store.snapshot();

@@ -54,7 +54,7 @@ async fn make_pool_at(store: &Store, name: &str, at_ms: u64) {
 }
 
 /// Reads messages until one mentions `pool`. Returns how many were read.
-async fn heard(stream: &mut (impl AsyncRead + Unpin), pool: &str) -> usize {
+async fn read_until_pool(stream: &mut (impl AsyncRead + Unpin), pool: &str) -> usize {
     for count in 1.. {
         let mut length = 0;
         loop {
@@ -121,7 +121,7 @@ async fn a_receiver_that_requires_a_client_certificate_gets_it_and_its_refusal_i
     let receiving = tokio::spawn(async move {
         loop {
             if let Ok(mut stream) = acceptor.accept(listener.accept().await.unwrap().0).await {
-                return heard(&mut stream, "one").await;
+                return read_until_pool(&mut stream, "one").await;
             }
         }
     });
@@ -180,7 +180,7 @@ async fn a_new_leader_resumes_from_the_checkpoint_however_old_the_backlog_is() {
     let sending =
         tokio::spawn(follow(store.clone(), receiver, ExportStatus::default(), stop.clone()));
     let (mut stream, _) = timeout(LIMIT, listener.accept()).await.unwrap().unwrap();
-    assert_eq!(heard(&mut stream, "old").await, 1);
+    assert_eq!(read_until_pool(&mut stream, "old").await, 1);
     let mut watch = store.watch();
     let saved = watch.wait_for(|it| it.state.cluster.audit_exported_index == Some(index));
     timeout(2 * LIMIT, saved).await.unwrap().unwrap();
@@ -233,12 +233,12 @@ async fn entries_that_were_removed_before_the_export_are_reported_to_status_and_
 fn entry_counts_as_delivered_only_if_the_connection_stays_up() {
     let (mut progress, start) = (Progress::new(3), Instant::now());
     progress.sent(5, start);
-    progress.sent(8, start + UNSURE / 2);
-    progress.connection_was_up(start + UNSURE / 2);
+    progress.sent(8, start + CONFIRMATION_DELAY / 2);
+    progress.connection_was_up(start + CONFIRMATION_DELAY / 2);
     assert_eq!(progress.delivered, 3);
-    progress.connection_was_up(start + UNSURE);
+    progress.connection_was_up(start + CONFIRMATION_DELAY);
     progress.rewind();
-    progress.connection_was_up(start + 2 * UNSURE);
+    progress.connection_was_up(start + 2 * CONFIRMATION_DELAY);
     assert_eq!((progress.delivered, progress.sent), (5, 5));
 }
 
@@ -253,11 +253,11 @@ async fn missed_entries_are_sent_after_reconnecting() {
         tokio::spawn(follow(store.clone(), receiver, ExportStatus::default(), stop.clone()));
     make_pool(&store, "one").await;
     let (mut stream, _) = timeout(LIMIT, listener.accept()).await.unwrap().unwrap();
-    assert_eq!(heard(&mut stream, "one").await, 1);
+    assert_eq!(read_until_pool(&mut stream, "one").await, 1);
     drop(stream);
     make_pool(&store, "two").await;
     let (mut stream, _) = timeout(LIMIT, listener.accept()).await.unwrap().unwrap();
-    heard(&mut stream, "two").await;
+    read_until_pool(&mut stream, "two").await;
     stop.cancel();
     sending.await.unwrap();
     store.shutdown().await;

@@ -14,7 +14,7 @@ use crate::config::NodeConfig;
 
 /// How long a running node may take to notice the request.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Options of `ballastd leave`.
 #[derive(Debug, Args)]
@@ -35,7 +35,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     if identity.leaving() == Some(Leaving::Left) {
         bail!("{node} has already left the cluster");
     }
-    if !arguments.yes && !is_agreed(node, cluster)? {
+    if !arguments.yes && !confirm(node, cluster)? {
         bail!("nothing was changed: type \"yes\" to confirm, or pass --yes");
     }
     identity::ask_to_leave(&config.state_dir)?;
@@ -49,7 +49,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-fn is_agreed(node: &str, cluster: &str) -> Result<bool> {
+fn confirm(node: &str, cluster: &str) -> Result<bool> {
     print!("Permanently remove {node} from cluster {cluster:?}? [yes/no] ");
     io::stdout().flush()?;
     let mut line = String::new();
@@ -63,10 +63,10 @@ fn is_agreed(node: &str, cluster: &str) -> Result<bool> {
 /// Prints each step until the node has left.
 async fn watch(state_dir: &Path, node: &str) -> Result<()> {
     let asked = Instant::now();
-    let mut looks = interval(LOOK_INTERVAL);
+    let mut polls = interval(POLL_INTERVAL);
     let mut last = String::new();
     loop {
-        looks.tick().await;
+        polls.tick().await;
         match identity::leaving(state_dir)? {
             Some(Leaving::Left) => return Ok(()),
             Some(Leaving::Underway { step, .. }) if step != last => {

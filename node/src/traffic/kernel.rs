@@ -102,7 +102,7 @@ impl Traffic {
 
     /// Reports the virtual servers that neither the kernel nor the workers serve. All are added to `refused`. Those
     /// that changed at or after `index` also get a message in `errors`.
-    pub(crate) fn tell_unserved(
+    pub(crate) fn report_unserved(
         &self,
         snapshot: &Snapshot,
         index: u64,

@@ -84,7 +84,7 @@ impl Header {
         let grid = Grid { start_s, step_s: number()?, count: number()? };
         let header =
             Self { grid, series_count: number()?, chunks_bytes: number()?, index_bytes: number()? };
-        grid.is_sound().then_some(header)
+        grid.is_valid().then_some(header)
     }
 
     /// Reads the header at `at`. Returns `None` unless it is valid and its block fits before `end`.
@@ -171,7 +171,7 @@ impl Entries {
         Some((series, u32::from_le_bytes(take_bytes(&mut entry)?)))
     }
 
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let entries = (0..self.count()).filter_map(|place| self.entry(place));
         entries.is_sorted_by(|one, next| one.0 < next.0 && one.1 <= next.1)
     }
@@ -202,14 +202,14 @@ impl Block {
         let known = take_column(&mut rest, header.grid.count as usize)?;
         let entries = Entries { bytes: rest.to_vec(), start: 0 };
         let entry_count = header.series_count as usize;
-        let is_sound = rest.len() == entry_count * ENTRY_BYTES
-            && entries.is_sound()
+        let is_valid = rest.len() == entry_count * ENTRY_BYTES
+            && entries.is_valid()
             && entries.end() <= header.chunks_bytes;
         let entries_at =
             chunks_at + u64::from(header.chunks_bytes) + (told.len() - rest.len()) as u64;
         let grid = header.grid;
         let block = Self { grid, names, known, chunks_at, entries_at, entry_count };
-        is_sound.then_some((block, entries))
+        is_valid.then_some((block, entries))
     }
 
     /// The sampled time in each step (`known_s`).

@@ -52,7 +52,7 @@ impl Grid {
     }
 
     /// Whether the grid is valid for files and query results.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.step_s > 0 && self.count <= STEP_MAX_COUNT
     }
 }

@@ -27,7 +27,7 @@ mod coding;
 mod columns;
 mod files;
 mod histogram;
-mod keeper;
+mod compactor;
 mod marks;
 pub mod names;
 mod recorder;
@@ -35,7 +35,7 @@ mod series;
 
 pub use columns::{Columns, Grid, STEP_MAX_COUNT};
 pub use histogram::Histogram;
-pub use keeper::{Keeper, Merge};
+pub use compactor::{Compactor, Merge};
 pub use recorder::{Field, Reading, SAMPLE_INTERVAL_S};
 pub use series::{Series, Subject};
 
@@ -95,7 +95,7 @@ pub struct Measured {
 /// A series to read, and whether only its health columns are needed.
 struct Wanted {
     series: Series,
-    is_health_alone: bool,
+    is_health_only: bool,
 }
 
 impl Timeline {
@@ -183,8 +183,8 @@ impl Timeline {
     }
 
     /// Creates the handle for compaction and retention. Only one process of a node may use it at a time.
-    pub fn keeper(self: &Arc<Self>) -> Keeper {
-        Keeper::new(Arc::clone(self))
+    pub fn compactor(self: &Arc<Self>) -> Compactor {
+        Compactor::new(Arc::clone(self))
     }
 
     /// Queries the data that all processes of the node have recorded.
@@ -193,13 +193,13 @@ impl Timeline {
     /// The query has too many steps, or a directory cannot be read. Unreadable files count as corrupt.
     pub fn read(&self, ask: &Ask) -> io::Result<Measured> {
         let grid = ask.grid;
-        if !grid.is_sound() {
+        if !grid.is_valid() {
             let why = format!("the query exceeds the limit of {STEP_MAX_COUNT} steps");
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
         }
         let pools = ask.health_of.iter().take(HEALTH_MAX_COUNT);
-        let pools = pools.map(|pool| Wanted { series: Series::pool(pool), is_health_alone: true });
-        let subject = Wanted { series: Series::of(&ask.of), is_health_alone: false };
+        let pools = pools.map(|pool| Wanted { series: Series::pool(pool), is_health_only: true });
+        let subject = Wanted { series: Series::of(&ask.of), is_health_only: false };
         let mut sum = Sum {
             wanted: std::iter::once(subject).chain(pools).collect(),
             columns: Columns::new(grid),
@@ -246,9 +246,9 @@ struct Sum {
 impl Sum {
     /// Adds the requested columns of each series.
     fn add(&mut self, mut columns_of: impl FnMut(Series) -> Option<Columns>) {
-        for Wanted { series, is_health_alone } in &self.wanted {
+        for Wanted { series, is_health_only } in &self.wanted {
             if let Some(columns) = columns_of(*series) {
-                let is_wanted = |name: &str| !is_health_alone || names::is_health(name);
+                let is_wanted = |name: &str| !is_health_only || names::is_health(name);
                 self.columns.add_some(&columns, is_wanted);
             }
         }

@@ -40,13 +40,13 @@ impl Node {
     }
 
     /// Runs all merges that are due. Returns the number of corrupt bytes.
-    fn merge_all(&self, keeper: &mut Keeper) -> u64 {
+    fn merge_all(&self, compactor: &mut Compactor) -> u64 {
         let mut lost_bytes = 0;
-        while let Some(mut merge) = keeper.next_merge(self.now_s).unwrap() {
-            while !merge.go_on(1).unwrap() {}
+        while let Some(mut merge) = compactor.next_merge(self.now_s).unwrap() {
+            while !merge.advance(1).unwrap() {}
             lost_bytes += merge.lost_bytes();
         }
-        keeper.trim(self.now_s).unwrap();
+        compactor.trim(self.now_s).unwrap();
         lost_bytes
     }
 
@@ -94,11 +94,11 @@ fn days_read_the_same_before_and_after_they_are_merged() {
     let short: Vec<_> = served.iter().map(|requests| (*requests, 10)).collect();
     let long: Vec<(u64, u64)> =
         served.chunks(30).map(|requests| (requests.iter().sum(), 300)).collect();
-    let mut keeper = node.timeline.keeper();
+    let mut compactor = node.timeline.compactor();
     for _ in 0..2 {
         assert_eq!(node.read(last_hours_s, 10), short[16 * STEPS_PER_HOUR as usize..]);
         assert_eq!(node.read(START_S, 300), long);
-        assert_eq!(node.merge_all(&mut keeper), 0);
+        assert_eq!(node.merge_all(&mut compactor), 0);
     }
     assert_eq!(node.timeline.hours.starts().unwrap().len(), HOURS_KEPT_COUNT);
     assert_eq!(node.timeline.days.starts().unwrap().len(), 2);
@@ -112,17 +112,17 @@ fn interrupted_merge_counts_nothing_twice() {
     let (short, long) = (node.read(START_S, 10), node.read(START_S, 300));
     // First the merge of the hour itself, then the one that appends it to its day.
     for _ in 0..2 {
-        let mut merge = node.timeline.keeper().next_merge(node.now_s).unwrap().unwrap();
-        assert!(!merge.go_on(1).unwrap());
+        let mut merge = node.timeline.compactor().next_merge(node.now_s).unwrap().unwrap();
+        assert!(!merge.advance(1).unwrap());
         drop(merge);
         assert_eq!(
             (node.read(START_S, 10), node.read(START_S, 300)),
             (short.clone(), long.clone())
         );
-        let mut merge = node.timeline.keeper().next_merge(node.now_s).unwrap().unwrap();
-        assert!(merge.go_on(2).unwrap());
+        let mut merge = node.timeline.compactor().next_merge(node.now_s).unwrap().unwrap();
+        assert!(merge.advance(2).unwrap());
     }
-    assert!(node.timeline.keeper().next_merge(node.now_s).unwrap().is_none());
+    assert!(node.timeline.compactor().next_merge(node.now_s).unwrap().is_none());
     assert_eq!((node.read(START_S, 10), node.read(START_S, 300)), (short, long));
 }
 
@@ -155,12 +155,12 @@ fn corruption_loses_only_the_affected_data_and_is_reported() {
     let is_gap = |step: &&(u64, u64)| **step == (0, 0);
     let gaps = steps(&measured).iter().filter(is_gap).count();
     assert!((5..=10).contains(&gaps), "{gaps} of the steps are lost");
-    assert!(node.merge_all(&mut node.timeline.keeper()) > 0, "the log does not say it");
+    assert!(node.merge_all(&mut node.timeline.compactor()) > 0, "the log does not say it");
     assert_eq!(node.read(START_S, 10), steps(&measured));
     // Even a file full of garbage does not stop compaction.
     fs::write(&path, [7_u8; 1_000]).unwrap();
     node.serve(1);
-    assert_eq!(node.merge_all(&mut node.timeline.keeper()), 1_000);
+    assert_eq!(node.merge_all(&mut node.timeline.compactor()), 1_000);
     assert_eq!(node.read(START_S, 10)[..STEPS_PER_HOUR as usize], [(0, 0); 360]);
 }
 

@@ -111,7 +111,7 @@ impl Challenges {
     }
 
     /// Whether any challenge applies to virtual servers with this protocol.
-    fn concern(&self, protocol: Protocol) -> bool {
+    fn applies_to(&self, protocol: Protocol) -> bool {
         protocol.is_http() && !self.responses.is_empty()
             || protocol.ends_tls() && !self.validations.is_empty()
     }
@@ -169,13 +169,13 @@ pub(crate) struct ChallengeStore {
 
 impl ChallengeStore {
     /// Applies the orders in `state`. Returns whether the responses have changed.
-    pub(crate) fn take_up(&mut self, state: &State) -> bool {
+    pub(crate) fn update(&mut self, state: &State) -> bool {
         if Arc::ptr_eq(&self.issuances, &state.issuances) {
             return false;
         }
         self.issuances = Arc::clone(&state.issuances);
         let present = Challenges::new(state, &self.current);
-        let is_new = !present.is_as(&self.current);
+        let is_new = !present.is_same_as(&self.current);
         if is_new {
             self.current = Arc::new(present);
             self.version += 1;
@@ -185,17 +185,17 @@ impl ChallengeStore {
 
     /// Changes whenever virtual servers with this protocol need different responses. It is 0 if they need none.
     pub(crate) fn version(&self, protocol: Protocol) -> u64 {
-        if self.current.concern(protocol) { self.version } else { 0 }
+        if self.current.applies_to(protocol) { self.version } else { 0 }
     }
 
     /// The responses for virtual servers with this protocol, or `None` if no challenge applies to them.
     pub(crate) fn of(&self, protocol: Protocol) -> Option<Arc<Challenges>> {
-        self.current.concern(protocol).then(|| Arc::clone(&self.current))
+        self.current.applies_to(protocol).then(|| Arc::clone(&self.current))
     }
 }
 
 impl Challenges {
-    fn is_as(&self, other: &Self) -> bool {
+    fn is_same_as(&self, other: &Self) -> bool {
         self.responses == other.responses
             && self.validations.len() == other.validations.len()
             && self.validations.iter().all(|(name, own)| {

@@ -153,7 +153,7 @@ impl Compiler {
 
     /// Answers authorities that ask for the orders of `state`, from the next compilation on.
     pub fn set_challenges(&mut self, state: &State) {
-        if self.challenges.take_up(state) {
+        if self.challenges.update(state) {
             // Has every virtual server looked at, though none was declared anew.
             self.source = None;
         }

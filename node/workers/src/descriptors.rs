@@ -7,14 +7,14 @@ use std::sync::LazyLock;
 
 use rustix::process::{Resource, getrlimit};
 
-/// The reserve is `KEPT_MAX_COUNT` descriptors, or the limit divided by `KEPT_SHARE` if that is less.
-const KEPT_MAX_COUNT: u64 = 512;
-const KEPT_SHARE: u64 = 8;
+/// The reserve is `RESERVED_MAX_COUNT` descriptors, or the limit divided by `RESERVED_SHARE` if that is less.
+const RESERVED_MAX_COUNT: u64 = 512;
+const RESERVED_SHARE: u64 = 8;
 
 /// The lowest descriptor number that traffic may not use.
 static END: LazyLock<RawFd> = LazyLock::new(|| {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let end = limit - (limit / KEPT_SHARE).min(KEPT_MAX_COUNT);
+    let end = limit - (limit / RESERVED_SHARE).min(RESERVED_MAX_COUNT);
     RawFd::try_from(end).unwrap_or(RawFd::MAX)
 });
 

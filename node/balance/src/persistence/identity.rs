@@ -22,7 +22,7 @@ impl PoolIdentity {
     }
 
     pub(crate) fn cookie_tag(&self) -> CookieTag {
-        made_once(&self.cookie_tag, || self.key.cookie_tag(&self.pool_uid))
+        get_or_compute(&self.cookie_tag, || self.key.cookie_tag(&self.pool_uid))
     }
 }
 
@@ -40,12 +40,12 @@ impl MemberIdentity {
     }
 
     pub(crate) fn key(&self) -> MemberKey {
-        made_once(&self.key, || self.pool.key.member_key(&self.pool.pool_uid, &self.name))
+        get_or_compute(&self.key, || self.pool.key.member_key(&self.pool.pool_uid, &self.name))
     }
 }
 
 /// Returns the cached value, or computes it with `make` and caches it. `make` runs outside the lock.
-fn made_once<T: Copy>(held: &OnceLock<T>, make: impl FnOnce() -> T) -> T {
+fn get_or_compute<T: Copy>(held: &OnceLock<T>, make: impl FnOnce() -> T) -> T {
     match held.get() {
         Some(value) => *value,
         None => {

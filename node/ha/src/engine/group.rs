@@ -288,7 +288,7 @@ impl Running {
     pub(crate) fn tick(&mut self, drained_at: Time, shell: &mut Shell) {
         let gone = self.grace.expire(kernel::monotonic());
         self.is_changed |= !gone.is_empty();
-        self.let_go(gone, shell);
+        self.release_lingering(gone, shell);
         self.is_changed |= self.ownership.tick(kernel::monotonic());
         if self.refusal.has_paused(kernel::monotonic()) {
             self.give_standing(shell);
@@ -339,7 +339,7 @@ impl Running {
     pub(crate) fn stop_lingering(&mut self, shell: &mut Shell) {
         let left = self.grace.stop_lingering();
         self.is_changed |= !left.is_empty();
-        self.let_go(left, shell);
+        self.release_lingering(left, shell);
     }
 
     /// Another group may have moved here a moment ago: the brake counts as it is when it matters.
@@ -392,7 +392,7 @@ impl Running {
         let mut effects = Vec::new();
         if matches!(input, Input::Shutdown) {
             let left = self.grace.end();
-            self.let_go(left, shell);
+            self.release_lingering(left, shell);
         }
         let is_peer_heard = matches!(&input, Input::Advertisement(received)
             if matches!(received.signature, Signature::Good { .. }));
@@ -441,7 +441,7 @@ impl Running {
                 steps.push(Step { what, after: kernel::monotonic().since(now), error });
             }
         }
-        self.let_go(kept, shell);
+        self.release_lingering(kept, shell);
         let is_transition = !transitions.is_empty();
         for transition in transitions {
             self.is_changed = true;

@@ -47,7 +47,7 @@ impl Attachment {
         let program = raw::load_classifier(&code.finish())?;
         // Not the real device: closing a link blocks for an RCU grace period, tens of milliseconds on a busy machine.
         match raw::attach_classifier(program.as_fd(), NO_DEVICE) {
-            Err(error) if knows_no_links(&error) => netlink.prepare_filters(device),
+            Err(error) if lacks_tcx_links(&error) => netlink.prepare_filters(device),
             Err(error) if error.raw_os_error() == Some(libc::ENODEV) => Ok(()),
             link => link.map(drop),
         }
@@ -57,7 +57,7 @@ impl Attachment {
     pub(super) fn new(device: u32, instructions: &[Instruction]) -> io::Result<Self> {
         let program = raw::load_classifier(instructions)?;
         match raw::attach_classifier(program.as_fd(), device) {
-            Err(error) if knows_no_links(&error) => Self::filter(device, program.as_fd()),
+            Err(error) if lacks_tcx_links(&error) => Self::filter(device, program.as_fd()),
             link => Ok(Self::Link { _descriptor: link? }),
         }
     }
@@ -84,7 +84,7 @@ impl Drop for Attachment {
 }
 
 /// Whether the error means that the kernel lacks tcx links, which were added in Linux 6.6.
-fn knows_no_links(error: &io::Error) -> bool {
+fn lacks_tcx_links(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::EINVAL)
 }
 

@@ -166,7 +166,7 @@ pub(crate) fn accept<'a>(
     let pool = routing.as_ref().and_then(|it| it.pool.as_ref()).unwrap_or(&session.pool);
     let pool = Rc::clone(pool);
     let filters = PendingFilters::of(session, &inbound, routing.as_ref(), &pool);
-    let persistence::Belonging { member: persistent, known, needs_cookie } =
+    let persistence::PersistenceState { member: persistent, known, needs_cookie } =
         persistence::find(session, routing.as_ref(), &pool, &inbound);
     let key = pool.key(|wanted| key::of_request(wanted, parsed.target.of_head(raw), headers));
     let priority = routing::queue_priority(session, routing.as_ref());

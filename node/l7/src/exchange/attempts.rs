@@ -18,7 +18,7 @@ const MEMBER_TRY_MAX_COUNT: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AttemptFailure {
     /// The connection or its TLS handshake failed.
-    Unreached,
+    ConnectFailed,
     /// The member reported that it has not processed the request (RFC 9113 §8.7).
     Unprocessed,
     /// A new connection died before the first byte of a response.
@@ -47,7 +47,7 @@ pub(super) struct Attempts<M> {
     tried: Vec<M>,
     last_failure: Option<Failure>,
     /// Whether an idle connection may be reused.
-    allows_kept: bool,
+    allows_reuse: bool,
     has_died: bool,
     unprocessed_count: usize,
 }
@@ -57,7 +57,7 @@ impl<M> Default for Attempts<M> {
         Self {
             tried: Vec::new(),
             last_failure: None,
-            allows_kept: true,
+            allows_reuse: true,
             has_died: false,
             unprocessed_count: 0,
         }
@@ -76,16 +76,16 @@ impl<M> Attempts<M> {
     }
 
     /// Whether an idle connection may be reused. If one turned out to be closed, the others are probably closed too.
-    pub(super) fn allows_kept(&self) -> bool {
-        self.allows_kept
+    pub(super) fn allows_reuse(&self) -> bool {
+        self.allows_reuse
     }
 
     /// Whether another attempt is allowed by default, when no retry policy applies.
-    pub(super) fn may_go_on(&self, setback: AttemptFailure) -> bool {
+    pub(super) fn may_retry(&self, kind: AttemptFailure) -> bool {
         let has_members_left = self.tried.len() + 1 < MEMBER_TRY_MAX_COUNT;
-        match setback {
+        match kind {
             AttemptFailure::Stale | AttemptFailure::Status => true,
-            AttemptFailure::Unreached => has_members_left,
+            AttemptFailure::ConnectFailed => has_members_left,
             AttemptFailure::Died => has_members_left && !self.has_died,
             // Counted separately, because `tried` is cleared for each round.
             AttemptFailure::Unprocessed => self.unprocessed_count + 1 < MEMBER_TRY_MAX_COUNT,
@@ -94,11 +94,11 @@ impl<M> Attempts<M> {
     }
 
     /// Records a failed attempt on `member`.
-    pub(super) fn note(&mut self, member: M, setback: AttemptFailure, failure: Failure) {
-        self.allows_kept &= !matches!(setback, AttemptFailure::Stale | AttemptFailure::Died);
-        self.has_died |= setback == AttemptFailure::Died;
-        self.unprocessed_count += usize::from(setback == AttemptFailure::Unprocessed);
-        if setback != AttemptFailure::Stale {
+    pub(super) fn note(&mut self, member: M, kind: AttemptFailure, failure: Failure) {
+        self.allows_reuse &= !matches!(kind, AttemptFailure::Stale | AttemptFailure::Died);
+        self.has_died |= kind == AttemptFailure::Died;
+        self.unprocessed_count += usize::from(kind == AttemptFailure::Unprocessed);
+        if kind != AttemptFailure::Stale {
             self.last_failure = Some(failure);
             self.tried.push(member);
         }
@@ -123,19 +123,19 @@ mod tests {
     use super::*;
 
     /// The number of attempts if each one fails in this way and there is no retry policy.
-    fn attempt_count(setback: AttemptFailure) -> usize {
+    fn attempt_count(kind: AttemptFailure) -> usize {
         let mut attempts = Attempts::default();
         let has_ended = |attempts: &mut Attempts<usize>, number| {
-            let may_go_on = attempts.may_go_on(setback);
-            attempts.note(number, setback, FailureReason::ConnectRefused.into());
-            !may_go_on
+            let may_retry = attempts.may_retry(kind);
+            attempts.note(number, kind, FailureReason::ConnectRefused.into());
+            !may_retry
         };
         (1..=10).find(|number| has_ended(&mut attempts, *number)).unwrap_or(usize::MAX)
     }
 
     #[test]
     fn default_attempt_count_depends_on_the_kind_of_failure() {
-        assert_eq!(attempt_count(AttemptFailure::Unreached), 3);
+        assert_eq!(attempt_count(AttemptFailure::ConnectFailed), 3);
         assert_eq!(attempt_count(AttemptFailure::Unprocessed), 3);
         assert_eq!(attempt_count(AttemptFailure::Died), 2);
         assert_eq!(attempt_count(AttemptFailure::Late), 1);
@@ -145,18 +145,18 @@ mod tests {
     #[test]
     fn stale_connection_does_not_count_against_the_member() {
         let mut attempts = Attempts::default();
-        assert!(attempts.allows_kept());
+        assert!(attempts.allows_reuse());
         attempts.note("a", AttemptFailure::Stale, FailureReason::UpstreamClosedEarly.into());
-        assert!(!attempts.allows_kept());
+        assert!(!attempts.allows_reuse());
         assert_eq!((attempts.tried(), attempts.last_failure()), (&[][..], None));
-        assert!(attempts.may_go_on(AttemptFailure::Died));
+        assert!(attempts.may_retry(AttemptFailure::Died));
     }
 
     #[test]
     fn new_round_requires_a_retry_policy_or_an_unprocessed_request() {
         let mut attempts = Attempts::default();
         let failure = FailureReason::UpstreamClosedEarly.into();
-        attempts.note("a", AttemptFailure::Unreached, failure);
+        attempts.note("a", AttemptFailure::ConnectFailed, failure);
         assert!(attempts.may_begin_round(true, 1) && !attempts.may_begin_round(false, 1));
         attempts.note("b", AttemptFailure::Unprocessed, failure);
         assert!(attempts.may_begin_round(false, 2) && !attempts.may_begin_round(false, 3));

@@ -40,7 +40,7 @@ impl Exchange<'_> {
         request: &mut Request<'_>,
         chosen: &Chosen,
         now_us: u64,
-        allows_kept: bool,
+        allows_reuse: bool,
     ) -> Option<(Connected, Option<u64>)> {
         if !request.is_subrequest
             && let Some(stream) = self.session.take_authenticated(chosen)
@@ -48,7 +48,7 @@ impl Exchange<'_> {
             request.is_authenticated = true;
             return Some((Connected::Stream(stream), None));
         }
-        if !allows_kept {
+        if !allows_reuse {
             return None;
         }
         // Whether the request could be sent again if the member has just closed the connection.
@@ -91,14 +91,14 @@ impl Exchange<'_> {
             AttemptError::Retry(failure)
                 if failure.reason == FailureReason::ApplicationUnavailable =>
             {
-                (AttemptFailure::Unreached, failure)
+                (AttemptFailure::ConnectFailed, failure)
             }
             AttemptError::Retry(failure) => (AttemptFailure::Late, failure),
             AttemptError::Tls { fault, text, is_repeatable } => {
                 self.note_error(member_tls::text(tried.chosen.member.address, &text));
                 // Treated like a failed handshake, which is how TLS 1.2 reports it.
                 let kind =
-                    if is_repeatable { AttemptFailure::Unreached } else { AttemptFailure::Final };
+                    if is_repeatable { AttemptFailure::ConnectFailed } else { AttemptFailure::Final };
                 (kind, member_tls::reason(fault).into())
             }
             AttemptError::Refused => return self.refuse_stream(closed_early).map(Some),
@@ -129,7 +129,7 @@ impl Exchange<'_> {
             }
             let status = (kind == AttemptFailure::Status).then_some(failure.status);
             chosen.observe(&self.session.worker.context, begin_us, status);
-            let cause = if kind == AttemptFailure::Unreached {
+            let cause = if kind == AttemptFailure::ConnectFailed {
                 Timing::UNREACHABLE
             } else {
                 Timing::NO_RESPONSE
@@ -143,15 +143,15 @@ impl Exchange<'_> {
                 status.unwrap_or(cause),
             );
         }
-        let may_go_on = self.may_go_on(attempts.may_go_on(kind), &chosen, kind);
+        let may_retry = self.may_retry(attempts.may_retry(kind), &chosen, kind);
         attempts.note(chosen, kind, failure);
-        if may_go_on { Ok(()) } else { Err(failure) }
+        if may_retry { Ok(()) } else { Err(failure) }
     }
 
-    fn may_go_on(&mut self, by_default: bool, chosen: &Chosen, kind: AttemptFailure) -> bool {
+    fn may_retry(&mut self, by_default: bool, chosen: &Chosen, kind: AttemptFailure) -> bool {
         let (session, record) = (self.session, &mut self.record);
         let cause = match kind {
-            AttemptFailure::Unreached => RetryCause::ConnectFailure,
+            AttemptFailure::ConnectFailed => RetryCause::ConnectFailure,
             AttemptFailure::Died => RetryCause::ResetBeforeResponse,
             AttemptFailure::Late => RetryCause::Timeout,
             AttemptFailure::Unprocessed => {

@@ -71,11 +71,11 @@ impl Exchange<'_> {
             self.record.attempt_chosen(session);
             let now_us = worker.context.clock.coarse_us();
             let mut tried = Tried::new(chosen, in_flight, now_us);
-            let idle = self.take_idle(request, &tried.chosen, now_us, attempts.allows_kept());
+            let idle = self.take_idle(request, &tried.chosen, now_us, attempts.allows_reuse());
             tried.is_reused = idle.is_some();
             let (connected, idle_ms) = match idle {
                 Some((connected, idle_ms)) => (Ok(connected), idle_ms),
-                None => (self.connect(request.purpose(), !attempts.allows_kept()).await, None),
+                None => (self.connect(request.purpose(), !attempts.allows_reuse()).await, None),
             };
             let mut member = match connected {
                 Ok(connected) if request.cgi.is_some() => {
@@ -85,7 +85,7 @@ impl Exchange<'_> {
                 // Another member does not help if this node is short of something.
                 Err(failure) if !failure.reason.is_members_fault() => return Err(failure),
                 Err(failure) => {
-                    self.note_failure(&mut attempts, tried, AttemptFailure::Unreached, failure)?;
+                    self.note_failure(&mut attempts, tried, AttemptFailure::ConnectFailed, failure)?;
                     continue;
                 }
             };

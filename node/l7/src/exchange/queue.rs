@@ -46,7 +46,7 @@ pub(crate) async fn wait(
     let mut watch = Watch::Listening;
     let deadline_ms = context.clock.coarse_ms().saturating_add(settings.timeout_ms);
     loop {
-        pool.hand_out_room();
+        pool.grant_free_slots();
         match pool.choose(context, wanted, &[]) {
             Err(busy) if busy.is_passing() => {
                 if place.wait_for(awaited(&wanted, busy)) {

@@ -20,7 +20,7 @@ pub(crate) enum Answer<'a> {
     /// The fixed response of a policy.
     Respond(&'a Respond),
     /// An empty 200 response to an `OPTIONS` request that may not be forwarded.
-    Here,
+    OptionsOk,
     /// An error response.
     Refused(Refusal<'a>),
     /// No response: the connection or stream is closed.
@@ -96,14 +96,14 @@ impl<'a> Answer<'a> {
         let failure = Failure::with_status(FailureReason::MethodNotAllowed, 501);
         match method {
             Method::Trace => Self::Refused(failure.into()),
-            _ => Self::Here,
+            _ => Self::OptionsOk,
         }
     }
 
     /// The failure, if this is an error response or a close.
     pub(crate) fn failure(&self) -> Option<Failure> {
         match self {
-            Self::Redirect { .. } | Self::Respond(_) | Self::Here => None,
+            Self::Redirect { .. } | Self::Respond(_) | Self::OptionsOk => None,
             Self::Refused(refusal) => Some(refusal.failure),
             Self::Close => Some(FailureReason::PolicyClosed.into()),
         }
@@ -113,7 +113,7 @@ impl<'a> Answer<'a> {
         match self {
             Self::Redirect { status, .. } => *status,
             Self::Respond(respond) => respond.status,
-            Self::Here => 200,
+            Self::OptionsOk => 200,
             Self::Refused(refusal) => refusal.failure.status,
             Self::Close => 0,
         }
@@ -127,7 +127,7 @@ impl<'a> Answer<'a> {
             Self::Respond(respond) if respond.has_body() => response
                 .with_header("Content-Type", &respond.content_type)
                 .with_body(respond.body.clone()),
-            Self::Respond(_) | Self::Here => response,
+            Self::Respond(_) | Self::OptionsOk => response,
             Self::Refused(refusal) => return Some(Err((refusal.failure, refusal.headers()))),
             Self::Close => return None,
         }))

@@ -37,7 +37,7 @@ pub(crate) struct Affinity {
 
 /// The persistence state of a client.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Belonging {
+pub(crate) struct PersistenceState {
     /// Its member.
     pub(crate) member: Option<MemberKey>,
     /// Its entry in the pool's table, if the persistence uses one.
@@ -98,9 +98,9 @@ pub(crate) fn find(
     routing: Option<&Routing<'_>>,
     pool: &WorkerPool,
     inbound: &Inbound<'_, '_>,
-) -> Belonging {
+) -> PersistenceState {
     match setting(session, routing) {
-        Persistence::None => Belonging::default(),
+        Persistence::None => PersistenceState::default(),
         persistence => {
             let variable = routing.and_then(|routing| routing.affinity.variable.as_deref());
             look_up(session, routing, pool, &Client::new(persistence, inbound, variable))
@@ -115,10 +115,10 @@ pub(crate) fn find_selected(
     pool: &WorkerPool,
     client: &ballast_filters::Client,
     selection: &Selection,
-) -> Belonging {
+) -> PersistenceState {
     let member = pool.with_pool(|pool| selected_member(pool, selection));
     if member.is_some() {
-        return Belonging { member, ..Belonging::default() };
+        return PersistenceState { member, ..PersistenceState::default() };
     }
     let by_key = of_selection(selection);
     let (persistence, variable) = match &by_key {
@@ -147,7 +147,7 @@ fn look_up(
     routing: Option<&Routing<'_>>,
     at: &WorkerPool,
     client: &Client<'_>,
-) -> Belonging {
+) -> PersistenceState {
     let now_ms = session.worker.context.clock.coarse_unix_ms();
     at.with_pool(|pool| {
         let (table, known) = (pool.persistence_table(), client.known(pool));
@@ -155,7 +155,7 @@ fn look_up(
             Some(known) => table.remembered(known, now_ms),
             None => client.cookie(needs_tag(session, routing).then(|| pool.cookie_tag())),
         };
-        let own = Belonging { member, known, needs_cookie: false };
+        let own = PersistenceState { member, known, needs_cookie: false };
         if member.is_some_and(|key| pool.keeps(key, now_ms)) {
             return own;
         }
@@ -164,7 +164,7 @@ fn look_up(
         if let Some(known) = known {
             table.put(known, inherited, now_ms);
         }
-        Belonging { member: Some(inherited), known, needs_cookie: known.is_none() }
+        PersistenceState { member: Some(inherited), known, needs_cookie: known.is_none() }
     })
 }
 

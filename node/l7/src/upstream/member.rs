@@ -82,10 +82,10 @@ impl Chosen {
     }
 
     /// Whether connections to this member and to `other` are interchangeable: same member and connection settings.
-    pub(crate) fn is_reached_like(&self, other: &Self) -> bool {
+    pub(crate) fn can_share_connection_with(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.member.state, &other.member.state)
             && self.member.address == other.member.address
-            && self.is_spoken_to_like(&other.pool, &other.member)
+            && self.has_same_connection_settings(&other.pool, &other.member)
             && self.server_name() == other.server_name()
     }
 
@@ -137,7 +137,7 @@ impl Chosen {
         if keeps_none
             || is_announced
             || !(Rc::ptr_eq(current, &self.at)
-                || current.is_spoken_to_like(&self.pool, &self.member))
+                || current.has_same_connection_settings(&self.pool, &self.member))
             || current.is_http2(Purpose::Request)
         {
             return stream.close();
@@ -191,8 +191,8 @@ impl WorkerMember {
     }
 
     /// Whether its connections are interchangeable with those to the same member in another version of the pool.
-    fn is_spoken_to_like(&self, pool: &Pool, member: &Member) -> bool {
-        is_spoken_to_alike(&self.pool, pool)
+    fn has_same_connection_settings(&self, pool: &Pool, member: &Member) -> bool {
+        have_same_tls_and_protocol(&self.pool, pool)
             && self.pool.spec().source_addresses == pool.spec().source_addresses
             && self.pool.proxy_protocol_for(&self.member) == pool.proxy_protocol_for(member)
             && self.member.uses(PoolSetting::Tls) == member.uses(PoolSetting::Tls)
@@ -254,7 +254,7 @@ pub(super) fn fit_members(
         previous_members.iter().map(|at| (Arc::as_ptr(&at.member.state), at)).collect();
     let fitted = pool.members().iter().zip(0..).map(|(member, index)| {
         let before = previous.remove(&Arc::as_ptr(&member.state));
-        let before = before.filter(|at| at.is_spoken_to_like(pool, member));
+        let before = before.filter(|at| at.has_same_connection_settings(pool, member));
         let tls = Security::of(pool.attachment_for(member)).tls();
         let by_name = || before.and_then(|at| at.by_name.clone()).unwrap_or_default();
         Rc::new(WorkerMember {
@@ -282,7 +282,7 @@ pub(super) fn log_ejection(pool: &Pool, member: &Member, reason: &str) {
 }
 
 /// Whether a connection to a member of one pool may be used for the other.
-fn is_spoken_to_alike(one: &Pool, other: &Pool) -> bool {
+fn have_same_tls_and_protocol(one: &Pool, other: &Pool) -> bool {
     let (was, is) = (Security::of(one.attachment()), Security::of(other.attachment()));
     was.is_same(is) && one.spec().protocol == other.spec().protocol
 }

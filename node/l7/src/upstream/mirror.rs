@@ -31,7 +31,7 @@ pub(crate) const MIRROR_BODY_MAX_BYTES: usize = 64 * 1024;
 /// Timeout for a copy, from its first byte to the end of its response.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most bytes of a response that are read before its connection is dropped.
-const ANSWER_MAX_BYTES: usize = 1024 * 1024;
+const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 
 /// Counts of mirrored requests since the process started.
 #[derive(Debug, Default)]
@@ -69,9 +69,9 @@ pub(crate) struct Mirrors {
 
 /// A permit for one concurrent copy.
 #[derive(Debug)]
-struct Place(Rc<Cell<usize>>);
+struct Permit(Rc<Cell<usize>>);
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.0.set(self.0.get() - 1);
     }
@@ -81,7 +81,7 @@ impl Drop for Place {
 #[derive(Debug)]
 pub(crate) struct RequestCopy {
     /// `None` once the body is too large.
-    place: Option<Place>,
+    permit: Option<Permit>,
     pub(crate) head: RequestHead,
     /// Set if the mirror pool speaks FastCGI or uwsgi.
     pub(crate) cgi: Option<Rc<super::CgiContext>>,
@@ -93,9 +93,9 @@ impl RequestCopy {
     /// Appends content.
     pub(crate) fn push(&mut self, part: &[u8]) {
         if self.bytes.len() + part.len() > MIRROR_BODY_MAX_BYTES {
-            self.place = None;
+            self.permit = None;
             self.bytes = Vec::new();
-        } else if self.place.is_some() {
+        } else if self.permit.is_some() {
             self.bytes.extend_from_slice(part);
         }
     }
@@ -113,8 +113,8 @@ impl Mirrors {
             return None;
         }
         self.count.set(self.count.get() + 1);
-        let (place, has_body) = (Some(Place(Rc::clone(&self.count))), body != BodyLength::None);
-        Some(RequestCopy { place, head: head.clone(), cgi: None, has_body, bytes: Vec::new() })
+        let (permit, has_body) = (Some(Permit(Rc::clone(&self.count))), body != BodyLength::None);
+        Some(RequestCopy { permit, head: head.clone(), cgi: None, has_body, bytes: Vec::new() })
     }
 
     /// Sends a complete copy. `client` holds the client's address and the address that it connected to.
@@ -126,7 +126,7 @@ impl Mirrors {
         client: (SocketAddr, SocketAddr),
         mut copy: RequestCopy,
     ) {
-        let Some(place) = copy.place.take() else {
+        let Some(permit) = copy.permit.take() else {
             self.totals.dropped.fetch_add(1, Ordering::Relaxed);
             return;
         };
@@ -139,7 +139,7 @@ impl Mirrors {
             let is_sent = matches!(tokio::time::timeout(MIRROR_TIMEOUT, sent).await, Ok(Ok(())));
             let count = if is_sent { &totals.sent } else { &totals.failed };
             count.fetch_add(1, Ordering::Relaxed);
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -227,7 +227,7 @@ async fn exchange(member: &mut dyn Member, copy: &RequestCopy) -> io::Result<()>
     // Closing with unread data would reset the connection, which members log as an error.
     let mut read_bytes = 0;
     poll_fn(|cx| {
-        while read_bytes < ANSWER_MAX_BYTES {
+        while read_bytes < RESPONSE_MAX_BYTES {
             match member.peek(cx) {
                 Ok(Peek::Data { bytes, .. }) => {
                     let count = bytes.len();

@@ -229,7 +229,7 @@ impl WorkerPool {
     }
 
     /// Grants queued requests the capacity that no finished request freed, such as that of a new member.
-    pub(crate) fn hand_out_room(&self) {
+    pub(crate) fn grant_free_slots(&self) {
         let pool = {
             let mut state = self.state.borrow_mut();
             self.refresh(&mut state);

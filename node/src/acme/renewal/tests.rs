@@ -81,7 +81,7 @@ async fn renewal_window_is_fetched_from_the_ca() {
     })
     .await;
     let (_, key) = instant_acme::Key::generate_pkcs8().unwrap();
-    let http = Box::new(Authority::new(Some(ca_pem)).await.unwrap());
+    let http = Box::new(CaClient::new(Some(ca_pem)).await.unwrap());
     let client = Account::builder_with_http(http);
     let client = client.from_parts(String::new(), key, format!("https://{address}/dir")).await;
     let identifier = CertificateIdentifier::try_from(&certificate).unwrap();

@@ -39,8 +39,8 @@ pub(crate) fn state(challenge: ChallengeType, name: &str, key_authorization: &st
 #[test]
 fn token_is_served_while_its_order_is_open() {
     let mut store = ChallengeStore::default();
-    assert!(!store.take_up(&State::default()));
-    assert!(store.take_up(&state(ChallengeType::Http01, "a.test", "token.thumb")));
+    assert!(!store.update(&State::default()));
+    assert!(store.update(&state(ChallengeType::Http01, "a.test", "token.thumb")));
     assert!(store.of(Protocol::Tcp).is_none() && store.of(Protocol::Tls).is_none());
     let challenges = store.of(Protocol::Http).unwrap();
     let answer = challenges.response(b"/.well-known/acme-challenge/token").unwrap();
@@ -50,8 +50,8 @@ fn token_is_served_while_its_order_is_open() {
         assert!(challenges.response(other.as_bytes()).is_none(), "{other}");
     }
     // A new state with the same challenge does not change the virtual servers.
-    assert!(!store.take_up(&state(ChallengeType::Http01, "a.test", "token.thumb")));
-    assert!(store.take_up(&State::default()));
+    assert!(!store.update(&state(ChallengeType::Http01, "a.test", "token.thumb")));
+    assert!(store.update(&State::default()));
     assert!(store.of(Protocol::Http).is_none());
     assert_eq!(store.version(Protocol::Http), 0);
 }
@@ -138,7 +138,7 @@ async fn asked(challenges: &Challenges, name: &str, protocols: &[&str]) -> (Vec<
 #[tokio::test]
 async fn only_acme_tls_clients_get_the_challenge_certificate() {
     let mut store = ChallengeStore::default();
-    store.take_up(&state(ChallengeType::TlsAlpn01, "a.test", "token.thumb"));
+    store.update(&state(ChallengeType::TlsAlpn01, "a.test", "token.thumb"));
     let challenges = store.of(Protocol::Https).unwrap();
     let proof = digest(&SHA256, b"token.thumb");
     let proves = |leaf: &[u8]| leaf.windows(32).any(|part| part == proof.as_ref());

@@ -120,7 +120,7 @@ impl Running {
     }
 
     /// Removes addresses that were kept briefly after a move, unless this node owns them again.
-    pub(super) fn let_go(&mut self, mut addresses: Vec<IpAddr>, shell: &mut Shell) {
+    pub(super) fn release_lingering(&mut self, mut addresses: Vec<IpAddr>, shell: &mut Shell) {
         addresses.retain(|address| !self.machine.held_addresses().contains(address));
         let removed = self.remove_addresses(&addresses, shell);
         self.counters.failures_total += u64::from(removed.is_err());

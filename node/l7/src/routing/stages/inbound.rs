@@ -75,7 +75,7 @@ pub(crate) struct HeadView<'r> {
     client: &'r ClientFacts,
     lazy: &'r dyn Lazy,
     /// Whether the client certificate headers in the request are trusted.
-    may_identity_come: bool,
+    trusts_identity_headers: bool,
     /// The client's identity as this node determined it, formatted as header lines.
     identity: &'r [u8],
     /// Set if authentication filters have identity headers, whose values from the client are hidden.
@@ -104,7 +104,7 @@ impl<'r> HeadView<'r> {
             source: source.to_canonical(),
             client,
             lazy,
-            may_identity_come: client.identity.may_come(server.http.forwarded_for),
+            trusts_identity_headers: client.identity.may_come(server.http.forwarded_for),
             identity: client.identity(),
         }
     }
@@ -172,7 +172,7 @@ impl RequestView for HeadView<'_> {
         let raw = self.raw;
         let came =
             self.fields.iter().map(move |field| (field.name_of(raw), field.value.of_head(raw)));
-        came.filter(|(name, _)| self.may_identity_come || !is_client_identity(name))
+        came.filter(|(name, _)| self.trusts_identity_headers || !is_client_identity(name))
             .filter(|(name, _)| !self.reserved.is_some_and(|seen| seen.is_reserved(name)))
             .chain(trailer::fields_of(self.identity))
     }

@@ -76,7 +76,7 @@ pub(super) struct Driver<'a, S: Stream, F> {
     /// The minimum rate at which the client must read the queued output.
     reading: Pace,
     /// Whether finished streams have output that the client has not read yet. Only the driver enforces its deadline.
-    owes_answers: bool,
+    has_unread_responses: bool,
     opened_ms: u64,
     accepted_count: u64,
     tally: Tally,
@@ -117,7 +117,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             waiting: None,
             sent_bytes: 0,
             reading,
-            owes_answers: false,
+            has_unread_responses: false,
             accepted_count: 0,
             tally: Tally::default(),
             sent: Rc::default(),
@@ -132,7 +132,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             // The frames that the streams queue are handled right below, so no wakeup is needed.
             self.wakes.suppress();
             while let Poll::Ready(Some(())) = self.streams.poll_next_unpin(cx) {
-                self.owes_answers = true;
+                self.has_unread_responses = true;
             }
             self.fit_windows();
             let waker = self.wakes.resume(cx);
@@ -155,14 +155,14 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             if let Some(reason) = self.wire.violation()
                 && !self.is_refused
             {
-                self.break_off(reason);
+                self.abort(reason);
             } else if !has_accepted && !self.inflows.gather() {
                 break;
             }
         }
         match self.wire.poll_flush_all(cx) {
             Poll::Ready(Ok(())) => {
-                self.owes_answers = false;
+                self.has_unread_responses = false;
                 self.count_refused();
             }
             Poll::Ready(Err(_)) => return Poll::Ready(Ended::Closed),
@@ -240,7 +240,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
     }
 
     /// Aborts the connection because of a violation by the client.
-    fn break_off(&mut self, reason: FailureReason) {
+    fn abort(&mut self, reason: FailureReason) {
         Record::connection_failed(self.session, reason, "");
         self.h2.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
         (self.is_leaving, self.is_refused) = (true, true);

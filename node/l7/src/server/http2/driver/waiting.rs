@@ -36,7 +36,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
             && !self.is_leaving
         {
             Waiting::Header(since_ms)
-        } else if !self.streams.is_empty() && !self.owes_answers {
+        } else if !self.streams.is_empty() && !self.has_unread_responses {
             Waiting::Streams
         } else if self.h2.has_streams() || self.wire.has_output() {
             Waiting::Client
@@ -84,8 +84,8 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
                         self.windows.rest(self.inflows.taken_bytes());
                     }
                     Waiting::FirstRequest | Waiting::Idle | Waiting::Streams => self.leave(),
-                    Waiting::Header(_) => self.break_off(FailureReason::HeaderTimeout),
-                    Waiting::Client => self.break_off(FailureReason::Http2WindowStall),
+                    Waiting::Header(_) => self.abort(FailureReason::HeaderTimeout),
+                    Waiting::Client => self.abort(FailureReason::Http2WindowStall),
                 }
                 self.waiting = None;
                 cx.waker().wake_by_ref();

@@ -29,11 +29,11 @@ const PROTOCOL_ICMPV6: i32 = 58;
 
 /// Drops ARP requests and neighbor solicitations for a set of addresses while it exists.
 #[derive(Debug)]
-pub struct Hush {
+pub struct ArpSuppressor {
     _attachment: Attachment,
 }
 
-impl Hush {
+impl ArpSuppressor {
     /// Starts dropping the requests for `addresses` that arrive on `device`, for at most `time`.
     ///
     /// # Errors

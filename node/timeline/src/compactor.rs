@@ -23,13 +23,13 @@ const GRACE_S: u64 = 120;
 
 /// Compacts and deletes files. Only one process of a node may use it at a time.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct Compactor {
     timeline: Arc<Timeline>,
     /// The hours that are known to be included in their day's file.
     joined: BTreeSet<u64>,
 }
 
-impl Keeper {
+impl Compactor {
     pub(crate) fn new(timeline: Arc<Timeline>) -> Self {
         Self { timeline, joined: BTreeSet::new() }
     }
@@ -168,7 +168,7 @@ impl Merge {
     ///
     /// # Errors
     /// Files cannot be read or written. The merge cannot continue, but the existing data is intact.
-    pub fn go_on(&mut self, series_count: usize) -> io::Result<bool> {
+    pub fn advance(&mut self, series_count: usize) -> io::Result<bool> {
         for _ in 0..series_count {
             let mut next: Option<Series> = None;
             for part in &mut self.parts {

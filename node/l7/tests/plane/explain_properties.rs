@@ -70,7 +70,7 @@ const FIELDS: &[(&str, &str)] = &[
 
 /// A generated configuration.
 #[derive(Clone, Debug)]
-struct Declared {
+struct TestConfig {
     rules: Vec<&'static str>,
     forces_https: bool,
     trusts_proxy: bool,
@@ -85,7 +85,7 @@ struct Declared {
 
 /// A generated request.
 #[derive(Clone, Debug)]
-struct Asked {
+struct TestRequest {
     method: &'static str,
     host: &'static str,
     path: &'static str,
@@ -96,7 +96,7 @@ struct Asked {
     source: u8,
 }
 
-fn declared() -> impl Strategy<Value = Declared> {
+fn declared() -> impl Strategy<Value = TestConfig> {
     let rules = subsequence(RULES.to_vec(), 0..=RULES.len()).prop_shuffle();
     let persistence = select(vec![
         Persistence::None,
@@ -113,7 +113,7 @@ fn declared() -> impl Strategy<Value = Declared> {
         |(rules, persistence, algorithm, forwarded_for, switches, disabled_count)| {
             let (forces_https, [trusts_proxy, allows_ambiguous_paths, escapes_non_ascii]) =
                 switches;
-            Declared {
+            TestConfig {
                 rules,
                 forces_https,
                 trusts_proxy,
@@ -128,11 +128,11 @@ fn declared() -> impl Strategy<Value = Declared> {
     )
 }
 
-fn asked() -> impl Strategy<Value = Asked> {
+fn asked() -> impl Strategy<Value = TestRequest> {
     let fields = subsequence(FIELDS.to_vec(), 0..=4);
     let text = |of: &'static [&'static str]| select(of);
     (text(METHODS), text(HOSTS), text(PATHS), fields, any::<bool>(), 2..=3_u8).prop_map(
-        |(method, host, path, fields, has_cookies, source)| Asked {
+        |(method, host, path, fields, has_cookies, source)| TestRequest {
             method,
             host,
             path,
@@ -177,7 +177,7 @@ impl World {
         Self { site, tail, issuer, case_count: 0, cookies: Vec::new(), _origins: origins }
     }
 
-    async fn declare(&mut self, declared: &Declared) {
+    async fn declare(&mut self, declared: &TestConfig) {
         self.case_count += 1;
         let interval_s = 3_600 + self.case_count % 80_000;
         let rules = format!("[{}]", declared.rules.join(","));
@@ -205,7 +205,7 @@ impl World {
         self.site.apply().await;
     }
 
-    fn describe(&self, asked: &Asked) -> ExplainRequest {
+    fn describe(&self, asked: &TestRequest) -> ExplainRequest {
         let mut request = ExplainRequest::new("site", asked.host, asked.path);
         request.method = asked.method.to_owned();
         request.source = [127, 0, 0, asked.source].into();
@@ -237,7 +237,7 @@ impl World {
         serde_json::from_str(&soon(reader.next()).await.unwrap()).unwrap()
     }
 
-    async fn check(&mut self, declared: &Declared, requests: &[Asked]) -> TestCaseResult {
+    async fn check(&mut self, declared: &TestConfig, requests: &[TestRequest]) -> TestCaseResult {
         self.declare(declared).await;
         for asked in requests {
             let request = self.describe(asked);

@@ -1,9 +1,9 @@
-//! Ends flows past their time, counts those that are in flight, and syncs long-lived ones that other nodes do not know yet.
+//! Expires idle flows, counts those that are in flight, and syncs long-lived ones that peers do not know yet.
 //!
-//! The flows are gone through in rounds, a few thousand at once, so that no core is held for long.
+//! An ageing round scans the flow table in batches of a few thousand flows, so that it never occupies a core for long.
 //!
-//! Invariant: of the two directions of a flow neither ends before the other's time is up. A new flow is not taken for
-//! the one that had its key a moment ago.
+//! Invariant: neither direction of a flow is removed until both have expired. A new flow is never mistaken for an
+//! expired one that had the same key.
 
 use std::io;
 use std::time::Duration;
@@ -25,31 +25,32 @@ use crate::network::return_hops::StaleMacs;
 use crate::ownership::Ownership;
 use crate::tally::Tally;
 
-/// How long a flow is remembered of which one side has said that it ends, in s.
+/// Idle timeout of a half-closed flow, in seconds.
 const CLOSING_S: u32 = 120;
-/// How long one is that has ended, or whose member is being asked: packets of it may be on their way, in s.
+/// Idle timeout of a flow that is closed or awaits the member's SYN-ACK, in seconds. Packets may still be in transit.
 const CLOSED_S: u32 = 10;
-/// How long a half-closed connection whose end can't be seen here counts as in flight after its last packet, in s.
+/// How long a half-closed connection counts as in flight after its last packet if its end is not visible here, in
+/// seconds.
 const FINISHING_S: u32 = 3;
-/// Flows of a batch that are past their time when the rounds are too slow.
+/// Number of expired flows in one batch that indicates that ageing is falling behind.
 const BEHIND_COUNT: usize = BATCH_COUNT / 4;
 
 /// The time between two rounds.
 const PAUSE: Duration = Duration::from_secs(2);
-/// The same with many flows. Each flow that has ended is read in every round until it is removed, and that would cost
-/// more than its packets did.
+/// The time between two rounds if there are many flows. Every round reads each closed flow until it is removed, which
+/// would otherwise cost more than forwarding its packets did.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
 
-/// The directions of a flow, of which NAT has two.
+/// The entries of a flow. A NAT flow has two, one for each direction.
 type Directions = [Option<(FlowKey, Flow)>; 2];
 
-/// A round through all flows.
+/// One scan of the whole flow table.
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(crate) number: u64,
-    /// Through the flows of TCP, then those of UDP.
+    /// The scan position. TCP flows come first, then UDP flows.
     pass: Pass,
-    /// The first virtual servers, as they were when it began.
+    /// The used part of `SERVICES`, as it was when the round began.
     services: Vec<Service>,
     idle_clients: IdleClients,
     pub(crate) stale_macs: StaleMacs,
@@ -58,12 +59,12 @@ pub(crate) struct Round {
     pub(crate) handshakes: Census,
 }
 
-/// What a part of a round brought.
+/// The result of one step of a round.
 #[derive(Debug, Default)]
 pub(crate) struct Step {
-    /// Whether it was the last one.
+    /// Whether this step finished the round.
     pub(crate) is_last: bool,
-    /// Whether so many flows were past their time that they may come faster than they are removed.
+    /// Whether so many flows had expired that they may be created faster than they are removed.
     pub(crate) is_behind: bool,
 }
 
@@ -85,7 +86,7 @@ impl Round {
         })
     }
 
-    /// Looks at some more flows. `tell` gets those that are to be synced, and the ends of those that were.
+    /// Scans the next batch of flows. `tell` receives the flows to sync, and the close events of synced flows.
     pub(crate) fn step(
         &mut self,
         maps: &Maps,
@@ -98,7 +99,7 @@ impl Round {
         let Self { pass, services, seen, tally, handshakes, .. } = self;
         let is_over = |flow: &Flow| {
             let silent_s = now_s.saturating_sub(flow.seen_s);
-            // Only flows that it matters to pay for the system call.
+            // Evaluated lazily, so that only the flows that depend on it pay for the system call.
             let may_answer = || silent_s <= CLOSING_S || is_up(maps, flow);
             let has_passed = |service: &Service| silent_s > lasts_s(flow, service, may_answer);
             let newer = || maps.services.get(&flow.service).ok().flatten().unwrap_or_default();
@@ -161,19 +162,19 @@ impl Round {
     }
 }
 
-/// The time after a round that has found so many flows in a table for `max_count`. `is_awaited`: limits go by what
-/// rounds count, or somebody leaves with its last flow.
+/// The pause after a round that found `flow_count` flows in a table with capacity `max_count`. `is_awaited` means that
+/// connection limits depend on the counts, or that something is draining.
 pub(crate) fn pause(flow_count: u64, max_count: u32, is_awaited: bool) -> Duration {
     // A table that is nearly full needs its slots back.
     let is_many = (BATCH_COUNT as u64..u64::from(max_count) / 4 * 3).contains(&flow_count);
     if is_many && !is_awaited { LONG_PAUSE } else { PAUSE }
 }
 
-/// Whether a flow is to be synced that the XDP program has not reported; `epoch` is that of its virtual server.
+/// Whether a flow that the XDP program has not reported must be synced. `epoch` is the epoch of its virtual server.
 ///
-/// Without NAT another node can find the member by the lookup table, but only until that changes, and only if its own is the
-/// same. So every TCP connection that a round finds open is synced; short ones mostly end before. UDP flows linger after a
-/// single datagram, so they are synced only when the table has changed.
+/// Without NAT a peer can derive the member from its lookup table, but only while that table is unchanged and identical
+/// to ours. So every TCP connection that a round finds open is synced; most short ones end before that. UDP flows
+/// linger after a single datagram, so they are synced only when the table has changed.
 fn needs_sync(protocol: u8, flow: &Flow, epoch: impl Fn() -> u32) -> bool {
     let is_nat = flow.flags & flow_flags::TRANSLATED != 0;
     let has_new_table = || flow.epoch != 0 && flow.epoch != epoch();
@@ -196,7 +197,7 @@ fn is_in_flight(flow: &Flow, now_s: u32) -> bool {
     }
 }
 
-/// What other nodes are told of a flow that was removed, if they know it from this one.
+/// The close event to send to peers for a removed flow, if this node had synced it.
 fn last_word(protocol: u8, (key, flow): (FlowKey, Flow)) -> Option<FlowEvent> {
     let flags = flow_flags::TOLD | flow_flags::HEARD | flow_flags::TO_CLIENT;
     (flow.flags & flags == flow_flags::TOLD).then(|| {
@@ -211,7 +212,7 @@ fn is_up(maps: &Maps, flow: &Flow) -> bool {
     member.is_some_and(|it| it.generation == flow.generation && it.flags & member_flags::IS_UP != 0)
 }
 
-/// Longest silence of a flow of that virtual server, in s. `may_answer` is asked about its member.
+/// The idle timeout of a flow, in seconds. `may_answer` returns whether its member may still respond.
 fn lasts_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32 {
     let ended = flow_flags::TRANSLATED | flow_flags::ENDED;
     let has_client_ended = flow.flags & (ended | flow_flags::TO_CLIENT) == ended;
@@ -219,7 +220,8 @@ fn lasts_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32
         _ if flow.flags & flow_flags::LOCAL != 0 => service.idle_s,
         flow_state::OPENING => service.unanswered_s,
         flow_state::OPEN => service.idle_s,
-        // Such a client waits for its answer, however long that takes. The member's end passes here too.
+        // After a half-close the client waits for its response, however long that takes. With NAT the member's FIN is
+        // seen too.
         flow_state::CLOSING if has_client_ended && may_answer() => service.idle_s,
         flow_state::CLOSING => service.idle_s.min(CLOSING_S),
         _ => service.idle_s.min(CLOSED_S),
@@ -228,8 +230,8 @@ fn lasts_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32
     lasts_s.saturating_add(if is_heard { HEARD_GRACE_S } else { 0 })
 }
 
-/// Removes a flow that was over when it was read, with its other direction. Returns what was removed; none where the
-/// flow goes on. Busy clients use a port again between the reading and this.
+/// Removes both directions of a flow that had expired when it was read. Returns the removed entries, or `None` if the
+/// flow is still alive. A busy client may reuse its port between the scan and this call.
 fn end(
     flows: &Flows,
     protocol: u8,
@@ -245,7 +247,7 @@ fn end(
     for direction in &mut both {
         let Some((key, _)) = direction.take() else { continue };
         match flows.take(protocol, &key)? {
-            // No flow can be removed on a condition. Where this fails, the program has entered it once more.
+            // There is no conditional delete, so restore a live flow. If that fails, the XDP program has reinserted it.
             Some(flow) if !is_over(&flow) => _ = flows.enter(protocol, &key, &flow, true),
             taken => *direction = taken.map(|flow| (key, flow)),
         }
@@ -253,7 +255,7 @@ fn end(
     Ok(Some(both))
 }
 
-/// The other direction of a flow of NAT: each notes only its own packets at once.
+/// The opposite direction of a NAT flow. Each direction's timestamp is current only for its own packets.
 fn other_direction(
     flows: &Flows,
     protocol: u8,

@@ -1,8 +1,9 @@
-//! Where the program is attached.
+//! Attaches the XDP program to interfaces.
 //!
-//! Invariant: a program of somebody else stays where it is. Ours comes to run in the drivers of all devices or of none: a
-//! driver drops what it is to send by a device without XDP, and tells nobody. Attaching or detaching a native program
-//! resets many NICs, so it happens only in this node's [`turn`], and a native program stays where it is not needed.
+//! Invariant: a third-party XDP program is never replaced. Ours ends up in native mode on all devices or on none,
+//! because a driver silently drops packets that it redirects to a device without native XDP. Attaching or detaching a
+//! native program resets many NICs, so it happens only in this node's [`turn`], and a native program stays attached
+//! even if it is not needed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -25,8 +26,8 @@ pub(crate) mod xdp_features;
 
 pub(crate) use places::{Network, Places, Spare, below, frames, no_ethernet};
 
-/// How long a reason must last before a device that serves changes between driver and network stack. That resets many
-/// cards, and routes lead elsewhere for some seconds while a card is reset.
+/// How long a condition must persist before a device in use switches between native and generic XDP. The switch resets
+/// many NICs, and routes change for a few seconds during a reset.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 /// Why a device does not have the XDP program yet.
@@ -45,13 +46,13 @@ pub(crate) struct Missing {
     pub(crate) why: Message,
 }
 
-/// The interfaces that have the program, or should.
+/// The interfaces that have the XDP program or need it.
 #[derive(Debug, Default)]
 pub(crate) struct Attachments {
     attached: BTreeMap<u32, Attached>,
-    /// Those that should and have not, with the reason.
+    /// The interfaces that need the XDP program but do not have it.
     missing: Vec<Missing>,
-    /// Since when some should change between driver and network stack.
+    /// Since when some devices have needed to switch between native and generic XDP.
     unsettled_since: Option<Instant>,
     /// Devices with a native program whose driver cannot exchange packets with the others, and why.
     limited: BTreeMap<u32, Message>,
@@ -66,12 +67,12 @@ struct Attached {
     name: String,
     link: link::Link,
     hook: Hook,
-    /// Why its driver does not run the program.
+    /// Why the device cannot use native XDP.
     refusal: Option<Message>,
 }
 
 impl Attached {
-    /// Takes the program away.
+    /// Detaches the XDP program, and removes the pinned link.
     fn end(self, interface: u32, pins: Option<&Pins>) {
         if let Err(error) = self.link.detach() {
             tracing::debug!(device = self.name, %error, "cannot detach the XDP program; it will be detached when its link is closed");
@@ -80,7 +81,7 @@ impl Attached {
     }
 }
 
-/// What is attached, and how.
+/// The program to attach, the XDP mode, and where to pin the link.
 #[derive(Clone, Copy)]
 pub(crate) struct Means<'a> {
     pub(crate) program: BorrowedFd<'a>,
@@ -89,7 +90,7 @@ pub(crate) struct Means<'a> {
 }
 
 impl Attachments {
-    /// Takes over what another process has attached, with the program that is there.
+    /// Takes over the links that another process has pinned, and leaves their program in place.
     pub(crate) fn take_over(&mut self, pins: &Pins, links: &[Link]) {
         for (interface, hook) in pins.linked() {
             let path = pins.link(interface, hook);
@@ -99,20 +100,20 @@ impl Attachments {
                     let attached = Attached { name, link, hook, refusal: None };
                     self.attached.insert(interface, attached);
                 }
-                // The device is gone, and the link with it.
+                // The device was removed, so its link is defunct.
                 _ => remove(&path),
             }
         }
     }
 
-    /// Has this program take the place of whatever is attached.
+    /// Atomically replaces the program on every link.
     pub(crate) fn renew(&mut self, program: BorrowedFd<'_>, pins: &Pins) {
-        // Where a device is gone, its link has no place any more.
+        // The update fails if the device was removed. Drop such links.
         let gone = self.attached.extract_if(.., |_, it| it.link.replace(program).is_err());
         gone.for_each(|(interface, it)| remove(&pins.link(interface, it.hook)));
     }
 
-    /// Attaches the XDP program where it should be. `may_reset` asks for the turn to make a change that can reset a NIC.
+    /// Attaches the XDP program where it is needed. `may_reset` requests the turn for a change that can reset a NIC.
     pub(crate) fn follow(
         &mut self,
         (places, spare): (&Places, &Spare),
@@ -159,7 +160,7 @@ impl Attachments {
         }
     }
 
-    /// Attaches the XDP program natively to devices that may be needed later. A refusal is no fault.
+    /// Attaches the XDP program natively to devices that may be needed later. A failure is not reported as an error.
     fn add_spare(
         &mut self,
         spare: &Spare,
@@ -194,7 +195,8 @@ impl Attachments {
         self.limited = limited.collect();
     }
 
-    /// Has all devices run the program alike. Those that are `new` have no traffic to lose, and change at once.
+    /// Converges all devices on the same XDP mode. The `new` devices have no traffic to lose, so they switch
+    /// immediately.
     fn settle(
         &mut self,
         means: Means<'_>,
@@ -271,12 +273,13 @@ impl Attachments {
         }
     }
 
-    /// Whether the program runs so at any device.
+    /// Whether any device runs the XDP program in this mode.
     pub(crate) fn has(&self, hook: Hook) -> bool {
         self.attached.values().any(|attached| attached.hook == hook)
     }
 
-    /// Attaches the program to a device anew, or notes why it can't. With `follows` its driver is not asked.
+    /// Attaches or reattaches the XDP program to a device, or records why that failed. `follows` forces generic XDP
+    /// because another device uses it.
     fn put(&mut self, link: &Link, means: Means<'_>, follows: bool) {
         let (name, pins) = (link.name.clone(), means.pins);
         if let Some(before) = self.attached.remove(&link.index) {
@@ -304,24 +307,24 @@ impl Attachments {
         self.attached.insert(link.index, attached);
     }
 
-    /// Takes the program away from everywhere.
+    /// Detaches the XDP program from all devices.
     pub(crate) fn detach(&mut self, pins: Option<&Pins>) {
         for (interface, attached) in std::mem::take(&mut self.attached) {
             attached.end(interface, pins);
         }
     }
 
-    /// Where it is missing.
+    /// The interfaces that need the XDP program but do not have it.
     pub(crate) fn missing(&self) -> &[Missing] {
         &self.missing
     }
 
-    /// Whether it is anywhere.
+    /// Whether the XDP program is attached to any device.
     pub(crate) fn is_any(&self) -> bool {
         !self.attached.is_empty()
     }
 
-    /// For people.
+    /// The status of each interface.
     pub(crate) fn status(&self) -> Vec<KernelInterface> {
         let slow = self.attached.values().find(|attached| attached.hook == Hook::Generic);
         let follows = slow.map(|Attached { name, .. }| {
@@ -350,7 +353,7 @@ fn missing(name: &str, why: Message) -> Missing {
     Missing { name: name.to_owned(), why }
 }
 
-/// Attaches the program to a device as well as that can.
+/// Attaches the XDP program to a device, in the fastest mode that `driver` allows and the device supports.
 fn attach(link: &Link, program: BorrowedFd<'_>, driver: Driver) -> Result<Attached, Message> {
     let attached =
         |made, hook, refusal| Attached { name: link.name.clone(), link: made, hook, refusal };
@@ -374,7 +377,7 @@ fn is_taken(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EBUSY | libc::EEXIST))
 }
 
-/// Why a device does not take the program, and what to do.
+/// Explains why attaching failed, and how to fix it.
 fn why(link: &Link, error: &io::Error) -> Message {
     let Link { name, mtu, .. } = link;
     match error.raw_os_error() {

@@ -1,12 +1,13 @@
-//! bpf(2), where `aya` has no call for it.
+//! Direct bpf(2) calls, for commands that `aya` does not expose.
 //!
-//! Invariant: whatever attributes point to is alive while the call lasts, and as large as the kernel takes it to be.
+//! Invariant: all memory that the attributes point to stays valid during the call, and has the size that the kernel
+//! expects.
 #![expect(unsafe_code, reason = "the kernel is called directly")]
 
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 
-/// What the kernel is asked for (`enum bpf_cmd`, linux/bpf.h).
+/// A bpf(2) command (`enum bpf_cmd` in linux/bpf.h).
 #[derive(Clone, Copy, Debug)]
 #[repr(i64)]
 pub(crate) enum Command {
@@ -24,23 +25,24 @@ pub(crate) enum Command {
     DetachLink = 34,
 }
 
-/// Attributes of a command: a part of `union bpf_attr` that begins as it does; the kernel takes the rest for zeros.
+/// The attributes of a command: a prefix of `union bpf_attr`. The kernel treats the remaining fields as zero.
 ///
 /// # Safety
-/// `repr(C)` without padding, and addresses in it are of live memory that is as large as the command needs.
+/// The type must be `repr(C)` without padding. Its pointers must refer to valid memory of the size that the command
+/// needs.
 pub(crate) unsafe trait Attributes {}
 
-/// Carries a command out; what the kernel answers.
+/// Runs a command, and returns the result of the system call.
 pub(crate) fn call<T: Attributes>(command: Command, attributes: &mut T) -> io::Result<i64> {
     let (attributes, size_bytes) = (&raw mut *attributes, size_of::<T>());
-    // SAFETY: the pointer is to live attributes of the size that is given; `Attributes` promises the rest.
+    // SAFETY: the pointer refers to valid attributes of the given size, and `Attributes` guarantees the rest.
     let result = unsafe { libc::syscall(libc::SYS_bpf, command as i64, attributes, size_bytes) };
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
-/// The same for commands that are answered by a descriptor.
+/// Runs a command that returns a file descriptor.
 pub(crate) fn open<T: Attributes>(command: Command, attributes: &mut T) -> io::Result<OwnedFd> {
     let descriptor = RawFd::try_from(call(command, attributes)?).map_err(io::Error::other)?;
-    // SAFETY: the kernel has just opened it for us.
+    // SAFETY: the kernel has just created this descriptor, so nothing else owns it.
     Ok(unsafe { OwnedFd::from_raw_fd(descriptor) })
 }

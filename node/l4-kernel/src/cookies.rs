@@ -1,40 +1,40 @@
-//! When clients have to answer a cookie before a member hears of them.
+//! Decides when SYN cookies are enabled.
 //!
 //! ```text
-//!            more than `half_open_max_count` have not answered
+//!            more than `half_open_max_count` half-open connections
 //!   Off ──────────────────────────────────────────────────────► On
 //!    ▲                                                          │
 //!    └──────────────────────────────────────────────────────────┘
-//!            30 s in which half as many would not have come about
+//!            30 s with at most half as many, even without cookies
 //! ```
-//! Invariant: it does not go off while a flood lasts, though with cookies nothing of it stays half open.
+//! Invariant: cookies stay on during a flood, even though they prevent it from creating half-open connections.
 
 use ballast_model::SynCookies;
 
-/// How long it has to be calm.
+/// How long the load must stay below the threshold before cookies are turned off.
 const CALM_MS: u64 = 30_000;
-/// For how long a client that does not answer would have stayed half open, in s.
+/// How long an unanswered handshake would have stayed half-open without cookies, in seconds.
 const HALF_OPEN_S: u64 = 30;
 
-/// Whether clients are asked for cookies.
+/// Whether SYN cookies are on, with hysteresis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CookieSwitch {
     is_on: bool,
-    /// Since when it has been calm.
+    /// Since when the load has been below the threshold.
     calm_since_ms: Option<u64>,
 }
 
-/// What is seen of clients that have not answered.
+/// Measurements of incomplete handshakes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unanswered {
-    /// Those that are remembered.
+    /// Half-open connections in the flow table.
     pub(crate) half_open: u64,
-    /// Cookies that nobody has sent back, per second.
+    /// Cookies that were sent but not returned, per second.
     pub(crate) cookies_per_s: u64,
 }
 
 impl CookieSwitch {
-    /// Takes in what is seen; whether clients are asked from now on.
+    /// Updates the state from new measurements, and returns whether SYN cookies are on.
     pub(crate) fn judge(
         &mut self,
         policy: SynCookies,

@@ -1,15 +1,16 @@
-//! The plane's thread: takes orders, and keeps the program at work while a virtual server needs it.
+//! The control thread of the kernel data plane. It handles requests, and keeps the XDP program loaded while a virtual
+//! server needs it.
 //!
 //! ```text
-//!           a virtual server needs it             nobody does, and all flows have ended
+//!           a virtual server needs it             none does, and all flows have ended
 //!   Idle ───────────────────────────► Working ──────────────────────────────────────────► Idle
 //!                                      │   ▲
-//!                                 rest ▼   │ go on
-//!                                     Resting: another process may take it over
+//!                                pause ▼   │ resume
+//!                                     Paused: another process may take over
 //! ```
-//! A program that runs natively stays at work without virtual servers, because removing it resets the NIC.
+//! A native XDP program stays attached without virtual servers, because detaching it resets the NIC.
 //!
-//! Invariant: whatever fails is told by the status and tried again; the thread goes on.
+//! Invariant: every failure is reported in the status and retried. The thread keeps running.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -29,18 +30,18 @@ use crate::options::{Interfaces, KernelOptions};
 use crate::pins;
 use crate::store::FlowStore;
 
-/// How often loading is tried again.
+/// Interval between attempts to load the XDP program.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// The same while another process is about to let go.
+/// Interval between attempts while another process is about to release the XDP program.
 const TAKEOVER_INTERVAL: Duration = Duration::from_millis(20);
-/// Copies of packets that wait for their reader.
+/// Capacity of the queue of captured packets.
 const SAMPLE_MAX_COUNT: usize = 1_024;
 
-/// How long a status stays as it is, at least; and how many times as long as it took to make.
+/// The status is cached for at least this interval, and for at least `STATUS_SHARE` times as long as it took to build.
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 const STATUS_SHARE: u32 = 20;
 
-/// Where the thread leaves what others read.
+/// The state that the thread publishes to other threads.
 pub(crate) struct WaysOut {
     pub(crate) store: FlowStore,
     pub(crate) applied: watch::Sender<u64>,
@@ -49,7 +50,7 @@ pub(crate) struct WaysOut {
     pub(crate) turn: AttachTurn,
 }
 
-/// What is read too often to ask the thread for it.
+/// State that is read too often to request it from the thread.
 #[derive(Debug, Default)]
 pub(crate) struct Vitals {
     pub(crate) is_loaded: bool,
@@ -57,7 +58,7 @@ pub(crate) struct Vitals {
     pub(crate) fault: Option<String>,
 }
 
-/// What the thread works with.
+/// The state of the control thread.
 pub(crate) struct Engine {
     options: KernelOptions,
     inbox: Arc<Inbox>,
@@ -66,24 +67,24 @@ pub(crate) struct Engine {
     status: Arc<Mutex<KernelStatus>>,
     vitals: Arc<Mutex<Vitals>>,
     turn: AttachTurn,
-    /// Until when that is new enough.
+    /// When the cached status expires.
     status_until: Option<Instant>,
     samples: Arc<Mutex<Option<mpsc::Sender<PacketSample>>>>,
     runtime: Handle,
     configuration: Option<(Arc<Snapshot>, PoolMap)>,
     state: State,
-    /// Clients that workers have, until a program was loaded.
+    /// The UDP sessions of user-space workers, held until a program is loaded.
     local: Vec<FiveTuple>,
-    /// Whether what a killed process left was looked for.
+    /// Whether the pins of a killed process have been cleaned up.
     has_swept: bool,
 }
 
 enum State {
     Idle,
     Working(Box<Forwarding>),
-    /// The program could not be loaded: why, and when that is tried again.
+    /// Loading failed. Holds the reason and the time of the next attempt.
     Failed(Message, Instant),
-    /// Another process may have it; what is not pinned stays here.
+    /// Another process may take over. A program that is not pinned is kept here.
     Resting(Option<Box<Forwarding>>),
 }
 
@@ -112,7 +113,7 @@ impl Engine {
         }
     }
 
-    /// Works until it is told to stop.
+    /// Runs until it receives a stop request.
     pub(crate) fn run(mut self) {
         let mut next = None;
         loop {
@@ -157,16 +158,16 @@ impl Engine {
         !self.options.is_successor && *self.applied.borrow() == 0
     }
 
-    /// Carries the configuration out, as far as this machine can.
+    /// Applies the configuration, as far as this machine supports it.
     fn follow(&mut self) {
         let Some((snapshot, pools)) = self.configuration.clone() else { return };
         self.status_until = None;
         let (is_wanted, is_starting) = (is_wanted(&snapshot), self.is_starting());
         let is_needed = || is_wanted || self.stays_attached();
         match &self.state {
-            // Remembered until it goes on.
+            // The configuration is applied on resume.
             State::Resting(_) => return,
-            // What failed a moment ago would fail again.
+            // Wait for the retry time: an immediate attempt would fail again.
             State::Failed(_, again) if is_needed() && *again > Instant::now() => {}
             State::Idle | State::Failed(..) if is_needed() => self.load(&snapshot, &pools),
             State::Idle | State::Failed(..) => self.stay_idle(),
@@ -188,7 +189,7 @@ impl Engine {
         self.tell_applied(snapshot.index);
     }
 
-    /// Says which configuration is carried out, once the program serves it.
+    /// Publishes the index of the applied configuration, once the XDP program serves it.
     fn tell_applied(&self, index: u64) {
         if matches!(&self.state, State::Working(forwarding) if !forwarding.is_ready()) {
             return;
@@ -196,7 +197,7 @@ impl Engine {
         self.applied.send_if_modified(|applied| std::mem::replace(applied, index) != index);
     }
 
-    /// Nobody needs the program. What a process left that was killed goes, too.
+    /// Stays idle because nothing needs the XDP program, and removes any pins that a killed process left behind.
     fn stay_idle(&mut self) {
         self.state = State::Idle;
         self.local.clear();
@@ -234,7 +235,7 @@ impl Engine {
         }
     }
 
-    /// Tries again later.
+    /// Records the failure and schedules a retry.
     fn fail(&mut self, Refusal { why, is_passing }: Refusal) {
         let is_known = matches!(&self.state, State::Failed(known, _) if *known == why);
         if !is_known {
@@ -244,7 +245,7 @@ impl Engine {
         self.state = State::Failed(why, Instant::now() + wait);
     }
 
-    /// Does what is due; when something is again, if ever.
+    /// Runs the periodic work that is due, and returns the next deadline, if any.
     fn go_on(&mut self) -> Option<Instant> {
         let (snapshot, pools) = self.configuration.clone()?;
         if let State::Failed(_, again) = &self.state {
@@ -292,7 +293,7 @@ impl Engine {
         Some(next)
     }
 
-    /// The kernel does not take the whole program. That of the process before stays, if there is one.
+    /// Handles the kernel's rejection of a tail call program. The previous process's program, if any, stays attached.
     fn give_up(&mut self, why: String) {
         self.store.set_maps(None);
         if let State::Working(forwarding) = std::mem::replace(&mut self.state, State::Idle) {
@@ -310,10 +311,10 @@ impl Engine {
         }
     }
 
-    /// Answers somebody; whether that was the end.
+    /// Handles a request, and returns whether the thread must exit.
     fn answer(&mut self, question: Question) -> bool {
         match question {
-            // Whoever has given up waiting needs no answer.
+            // Send errors are ignored, because they mean that the caller has timed out.
             Question::Status(reply) => {
                 self.renew_status();
                 let _given_up = reply.try_send(());
@@ -363,7 +364,7 @@ impl Engine {
         false
     }
 
-    /// Lets another process have the program. What is pinned is read anew afterwards.
+    /// Releases the XDP program for another process. The pinned maps are read again on resume.
     fn rest(&mut self) {
         self.store.set_maps(None);
         self.state = match std::mem::replace(&mut self.state, State::Idle) {
@@ -382,12 +383,12 @@ impl Engine {
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Working(forwarding) => forwarding.end(keeps_serving),
             State::Resting(Some(forwarding)) => forwarding.end(true),
-            // Another process has it.
+            // This process holds no program. Another process may have taken it over.
             State::Resting(None) | State::Idle | State::Failed(..) => {}
         }
     }
 
-    /// Puts the status together, unless that was done a moment ago.
+    /// Rebuilds the status, unless the cached one is still fresh.
     fn renew_status(&mut self) {
         let now = Instant::now();
         if self.status_until.is_some_and(|until| now < until) {
@@ -443,7 +444,7 @@ impl Engine {
         Ok(receiver)
     }
 
-    /// Has no packets copied any more once nobody looks at them.
+    /// Stops the packet capture once its receiver is dropped.
     fn end_samples(&mut self) {
         let State::Working(forwarding) = &mut self.state else { return };
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,6 +1,6 @@
-//! What the program tells: flows that others have to know, members without a hardware address, copies of packets.
+//! Reads the XDP program's events: flows to sync, unresolved next hops and captured packets.
 //!
-//! Invariant: nothing waits here: whoever does not take an event in time loses it.
+//! Invariant: this task never blocks. A consumer that falls behind loses events.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,13 +21,13 @@ use crate::inbox::Inbox;
 use crate::maps::raw::value_of;
 use crate::store::FlowStore;
 
-/// Events that are taken before other tasks have their turn.
+/// Maximum number of events to process before yielding to other tasks.
 const EVENT_MAX_COUNT: usize = 1_024;
 
-/// How often it is looked for flows, which wake nobody: a fraction of the time in which other nodes are told.
+/// Polling interval for flow events, which trigger no wakeup. It is a fraction of the flow sync interval.
 const FLOW_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Who gets what.
+/// The consumer of each kind of event.
 #[derive(Clone)]
 pub(crate) struct Listeners {
     pub(crate) flows: FlowStore,
@@ -63,17 +63,17 @@ pub(crate) fn listen(
     }))
 }
 
-/// Has the runtime watch the ring buffer. Needs its context.
+/// Registers the ring buffer with the runtime. Must be called within the runtime's context.
 #[expect(unsafe_code, reason = "the runtime can't know that the descriptor stays open")]
 fn watch(events: RingBuf<MapData>) -> io::Result<AsyncFd<RingBuf<MapData>>> {
-    // SAFETY: the buffer owns its map's descriptor: it is open, and the same one, until the buffer is dropped, which the
-    // AsyncFd does.
+    // SAFETY: the ring buffer owns its map's descriptor, which stays open and unchanged until the `AsyncFd` drops the
+    // buffer.
     let watched = unsafe { AsyncFd::register_with_interest(events, Interest::READABLE) };
     watched.map_err(io::Error::from)
 }
 
 impl Listeners {
-    /// Passes events on; whether that was all.
+    /// Dispatches a batch of events, and returns whether the ring buffer is now empty.
     fn take_some(&self, events: &mut RingBuf<MapData>) -> bool {
         let mut is_all = false;
         for _ in 0..EVENT_MAX_COUNT {
@@ -91,7 +91,7 @@ impl Listeners {
                 Some(event::SAMPLE) => {
                     value_of::<SampleEvent>(&told).iter().for_each(|told| self.sample(told));
                 }
-                // Of a program of another version, which is about to be replaced.
+                // The event is from another version of the XDP program, which is about to be replaced.
                 _ => {}
             }
         }
@@ -113,7 +113,7 @@ impl Listeners {
     }
 }
 
-/// The time of day of a moment that the program has counted from the machine's start, in µs.
+/// Converts a time since boot, in nanoseconds, to Unix time in microseconds.
 fn wall_us(at_ns: u64) -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     let now_ns = now.tv_sec.cast_unsigned() * 1_000_000_000 + now.tv_nsec.cast_unsigned();

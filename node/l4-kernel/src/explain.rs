@@ -1,6 +1,6 @@
-//! Asks the program what it would do with a packet.
+//! Builds the packet for a dry run of the XDP program, and interprets the result.
 //!
-//! Invariant: the packet is one that the program takes for whole: lengths and checksums are right.
+//! Invariant: the packet is well-formed, with correct lengths and checksums.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -16,18 +16,18 @@ const IPV4_BYTES: usize = 20;
 const IPV6_BYTES: usize = 40;
 const TCP_BYTES: usize = 20;
 const UDP_BYTES: usize = 8;
-/// What follows the header of a datagram: no Ethernet frame is shorter than 60 bytes.
+/// The UDP payload length that pads an IPv4 frame to the Ethernet minimum of 60 bytes.
 const PAYLOAD_BYTES: usize = 18;
 const SYN: u8 = 2;
 
-/// The first packet of a client: a SYN, or a datagram.
+/// Builds the first packet of a client: a SYN or a UDP datagram.
 pub(crate) fn packet(tuple: &FiveTuple) -> Result<Vec<u8>, String> {
     let (source, destination) = (tuple.source, tuple.destination);
     let transport = match tuple.transport {
         Transport::Tcp => tcp(source, destination),
         Transport::Udp => udp(source, destination),
     };
-    // From one made-up address to another (RFC 7042 §2.1: administered by whoever uses them).
+    // Both MAC addresses are locally administered (RFC 7042 §2.1).
     let mut packet = vec![2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 2];
     let number = protocol(tuple.transport);
     match (source.ip(), destination.ip()) {
@@ -69,7 +69,7 @@ fn udp(source: SocketAddr, destination: SocketAddr) -> Vec<u8> {
     datagram.extend(((UDP_BYTES + PAYLOAD_BYTES) as u16).to_be_bytes());
     datagram.extend([0; 2 + PAYLOAD_BYTES]);
     let sum = !with_addresses(&datagram, 17, source.ip(), destination.ip());
-    // 0 would say that there is none (RFC 768).
+    // A checksum of 0 would mean "no checksum" (RFC 768).
     let sum = if sum == 0 { u16::MAX } else { sum };
     datagram[6..8].copy_from_slice(&sum.to_be_bytes());
     datagram
@@ -79,7 +79,7 @@ fn ports(source: SocketAddr, destination: SocketAddr) -> Vec<u8> {
     [source.port().to_be_bytes(), destination.port().to_be_bytes()].concat()
 }
 
-/// The sum of a header with those of the addresses (RFC 9293 §3.1).
+/// The ones' complement sum of a segment and its pseudo-header (RFC 9293 §3.1).
 fn with_addresses(bytes: &[u8], number: u8, source: IpAddr, destination: IpAddr) -> u16 {
     let octets = |address: IpAddr| match address {
         IpAddr::V4(address) => address.octets().to_vec(),
@@ -90,7 +90,7 @@ fn with_addresses(bytes: &[u8], number: u8, source: IpAddr, destination: IpAddr)
     folded(&[&source[..], &destination, &[0, number], &length, bytes].concat())
 }
 
-/// The sum of 16-bit words, with what is carried (RFC 1071).
+/// The ones' complement sum of 16-bit words (RFC 1071).
 fn folded(bytes: &[u8]) -> u16 {
     let words =
         bytes.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(*word.get(1).unwrap_or(&0)));
@@ -101,7 +101,7 @@ fn folded(bytes: &[u8]) -> u16 {
     sum as u16
 }
 
-/// What was decided, in names.
+/// Converts the result of a dry run to a verdict, with names instead of map indexes.
 pub(crate) fn verdict_of(
     explained: &Explained,
     tuple: &FiveTuple,
@@ -148,7 +148,7 @@ pub(crate) fn verdict_of(
     }
 }
 
-/// From where to where a packet goes that was sent, where that was changed and it is in no other packet.
+/// The addresses and ports of the output packet, if they were translated and the packet is not encapsulated.
 fn translated(sent: &[u8], tuple: &FiveTuple) -> Option<FiveTuple> {
     let number = protocol(tuple.transport);
     let (protocol_at, addresses_at, address_bytes, end) = match sent.get(12..14)? {

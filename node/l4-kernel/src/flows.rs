@@ -1,20 +1,20 @@
-//! Flows that other traffic nodes have to know, so that connections go on where the node dies that forwards them.
+//! Flow synchronization between traffic nodes, so that connections survive the failure of the node that forwards them.
 //!
 //! ```text
-//!  program ─ events ─┐                                        ┌─ known by name ─► flow table, as `HEARD`
+//!  program ─ events ─┐                                        ┌─ names resolve ─► flow table, as `HEARD`
 //!  flow table ─ read ┤ Outbox ═ parts of messages ═► Inbox ───┤
-//!                    │ per node   (`ballast-share`)           └─ not yet ─► waits
+//!                    │ per node   (`ballast-share`)           └─ not yet ─► queued
 //! ```
-//! Synced are NAT flows once both sides have answered, other TCP connections that a round of ageing finds open, flows whose
-//! member the table would not give, and their ends; each again within a minute while its packets pass here.
-//! A process that has just started receives every known flow,
-//! whichever node forwarded it. Otherwise, flows learned from a peer are not relayed.
+//! These flows are synced: NAT flows once they are established, other TCP connections that an ageing round finds open,
+//! and flows whose member differs from the lookup table's. Their ends are synced too. A flow is synced again every
+//! minute while this node forwards its packets. A newly started process gets a full sync of every known flow, whichever
+//! node forwarded it. Otherwise, flows learned from a peer are not relayed.
 //!
 //! Entries of the source persistence table are synced the same way, as flows of a protocol of their own.
 //!
-//! Of two nodes that know a flow differently, the one that has seen its last packet later is right.
+//! If two nodes disagree about a flow, the one that saw the more recent packet wins.
 //!
-//! Invariant: no packet waits for any of this, and all that waits is bounded.
+//! Invariant: packet forwarding never waits for synchronization, and every queue is bounded.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -39,24 +39,25 @@ pub use table::{FlowCursor, FlowTable};
 pub use wire::FlowWireError;
 use wire::{Lasting, Part, PartWriter, Splice, ToldFlow, Translation};
 
-/// How much longer than others a flow lasts that another node told of, in s: while its packets pass there, it is told of
-/// again within a third of that.
+/// Extra idle timeout for a flow that was learned from a peer, in seconds. While the peer forwards its packets, it
+/// refreshes the flow within a third of this time.
 pub const HEARD_GRACE_S: u32 = 3 * refresh::REFRESH_S;
-/// The most bytes that a node is told at once.
+/// Maximum size of one sync message, in bytes.
 pub const PART_MAX_BYTES: usize = wire::PART_MAX_BYTES;
 
-/// Words of the program about flows that are taken at once.
+/// Maximum number of flow events to take at once.
 const EVENT_MAX_COUNT: usize = 64 * 1024;
-/// Least room in a part for which flows are read.
+/// A full sync reads more flows only while the message has room for at least this many.
 const READ_MIN_COUNT: usize = 256;
 
-/// Nodes round times to whole seconds at different moments, so the same packet's time differs by this much, in s.
+/// Nodes round to whole seconds at different moments, so timestamps of the same packet differ by up to this many
+/// seconds.
 const ROUNDING_S: u32 = 1;
 
 /// [`FlowCursor::map`] of the persistence table.
 const CLIENTS_MAP: u8 = 2;
 
-/// See the module. Cloning is cheap.
+/// Synchronizes flows with the other traffic nodes. Cloning is cheap.
 #[derive(Clone)]
 pub struct FlowExchange(Arc<Inner>);
 
@@ -71,25 +72,25 @@ struct Inner {
     outboxes: Mutex<Outboxes>,
     inbox: Mutex<Inbox>,
     refresh: Mutex<Refresh>,
-    /// Room for what the program has said. Fresh memory would cost more than all the rest of gathering.
+    /// Reused buffer for flow events. Allocating it each time would cost more than the rest of `gather`.
     events: Mutex<Vec<FlowEvent>>,
-    /// When other nodes may last have learned of flows in another way than by events.
+    /// The last time that peers may have learned of flows by other means than events, in seconds since boot.
     exposed_s: AtomicU32,
 }
 
-/// What became of a flow that another node told of.
+/// The outcome of applying a flow from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Adopted {
     Taken,
-    /// This node knows better.
+    /// This node's own entry is at least as recent.
     Known,
-    /// Its virtual server or its member is not known by name.
+    /// The flow's virtual server or member is not in this node's configuration yet.
     Unnamed,
     NoRoom,
 }
 
 impl FlowExchange {
-    /// Tells of the flows in `table`.
+    /// Creates an exchange for the flows in `table`.
     pub fn new(table: Arc<dyn FlowTable>) -> Self {
         Self(Arc::new(Inner {
             table,
@@ -101,12 +102,12 @@ impl FlowExchange {
         }))
     }
 
-    /// Whether the kernel is to forward packets of any virtual server. While it is not, there is nothing to tell.
+    /// Whether any virtual server uses a kernel mode. If none does, there is nothing to sync.
     pub fn is_used(&self) -> bool {
         self.0.table.names_version() != 0
     }
 
-    /// Takes up what is new, for these nodes; returns how many flows were taken up since the start. Blocks.
+    /// Queues new flow events for these nodes, and returns the total number of flows queued so far. Blocks.
     pub fn gather(&self, node_ids: &BTreeSet<u64>) -> u64 {
         self.0.outboxes().follow(node_ids);
         self.0.adopt_waiting();
@@ -123,20 +124,20 @@ impl FlowExchange {
         self.0.outboxes().push(news)
     }
 
-    /// Whether there is something to tell to that process of a node.
+    /// Whether there is anything to send to this process of a node.
     pub fn has_more(&self, node_id: u64, process: u64) -> bool {
         self.0.outboxes().get_mut(node_id).is_some_and(|outbox| outbox.has_more(process))
     }
 
-    /// What that process of a node is to be told now, at most [`PART_MAX_BYTES`]; the same until it is
-    /// [confirmed](Self::confirm). Blocks.
+    /// The next message for this process of a node, at most [`PART_MAX_BYTES`] long. The same message is returned until
+    /// it is [confirmed](Self::confirm). Blocks.
     pub fn next(&self, node_id: u64, process: u64) -> Arc<[u8]> {
         let now_s = self.0.table.now_s();
         let next = self.0.outboxes().get_mut(node_id).map(|outbox| outbox.begin(process, now_s));
         let mut draft = match next {
             Some(Next::Draft(draft)) => draft,
             Some(Next::Again(part)) => return part,
-            // It has left.
+            // The node has left the cluster.
             None => return Arc::default(),
         };
         let walk = self.0.tell_everything(&mut draft);
@@ -144,7 +145,7 @@ impl FlowExchange {
         outboxes.get_mut(node_id).map(|outbox| outbox.finish(draft, walk)).unwrap_or_default()
     }
 
-    /// Notes that a node has what it was told last; it wants to be told everything, if `wants_all`.
+    /// Records that a node has received the last message. `wants_all` means that it requests a full sync.
     pub fn confirm(&self, node_id: u64, wants_all: bool) {
         if let Some(outbox) = self.0.outboxes().get_mut(node_id) {
             outbox.confirm();
@@ -154,15 +155,15 @@ impl FlowExchange {
         }
     }
 
-    /// Whether a node knows what was taken up until [`gather`](Self::gather) returned `position`.
+    /// Whether a node has confirmed all flows that were queued when [`gather`](Self::gather) returned `position`.
     pub fn has_told(&self, node_id: u64, position: u64) -> bool {
         self.0.outboxes().has_told(node_id, position)
     }
 
-    /// Takes in what another node tells; `process` is this one. Blocks.
+    /// Applies a sync message from a peer. `process` identifies the local process. Blocks.
     ///
     /// # Errors
-    /// It is not understood, and nothing of it was taken in.
+    /// Fails if the message cannot be decoded. None of it is applied then.
     pub fn take_in(&self, node_id: u64, process: u64, told: &[u8]) -> Result<(), FlowWireError> {
         let now_s = self.0.table.now_s();
         let part = Part::decode(told, now_s).inspect_err(|_| {
@@ -177,30 +178,30 @@ impl FlowExchange {
                 adopted => self.0.inbox().count(adopted),
             }
         }
-        // What was told to a process before this one says nothing of what this one knows.
+        // The progress of a full sync to a previous process does not apply to this one.
         if part.process == process {
             self.0.inbox().note(node_id, part.progress);
         }
         Ok(())
     }
 
-    /// Whether a node is to tell everything, because something of it had no room here.
+    /// Whether to request a full sync from a node, because some of its flows did not fit in the queue here.
     pub fn lacks_some_of(&self, node_id: u64) -> bool {
         self.0.inbox().lacks_some_of(node_id)
     }
 
-    /// Whether a node has told this process of every flow that it knows.
+    /// Whether a node has completed a full sync to this process.
     pub fn has_all_of(&self, node_id: u64) -> bool {
         let names_version = self.0.table.names_version();
         self.0.inbox().has_all_of(node_id, names_version)
     }
 
-    /// How a node is told.
+    /// Counters of the flows sent to a node.
     pub fn counts(&self, node_id: u64) -> FlowPeerCounts {
         self.0.outboxes().counts(node_id)
     }
 
-    /// What was heard from other nodes.
+    /// Counters of the flows received from peers.
     pub fn heard(&self) -> HeardCounts {
         self.0.inbox().counts
     }
@@ -215,8 +216,8 @@ impl Inner {
         self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A flow with names in the place of this node's numbers; none where it is none of those that others are told of, or
-    /// its member has gone.
+    /// Converts a flow for sync, replacing node-local indexes with names. Returns `None` if this kind of flow is not
+    /// synced, or if its member no longer exists.
     fn name(&self, event: &FlowEvent) -> Option<ToldFlow> {
         let FlowEvent { protocol, key, flow, .. } = event;
         if flow.flags & (flow_flags::LOCAL | flow_flags::TO_CLIENT) != 0 {
@@ -262,7 +263,7 @@ impl Inner {
         self.table.read(from, max_count, out).or(Some(clients(0)))
     }
 
-    /// Adds flows of which the other nodes would lose sight.
+    /// Adds the flows that are due for a refresh, before peers expire them.
     fn refresh(&self, is_incomplete: bool, news: &mut Vec<ToldFlow>) {
         let mut rounds = self.refresh.lock().unwrap_or_else(PoisonError::into_inner);
         if is_incomplete {
@@ -279,7 +280,7 @@ impl Inner {
         news.extend(told.filter_map(|event| self.name(event)));
     }
 
-    /// Fills a part up with what is left of everything; returns what is left then.
+    /// Fills the rest of a message with flows of the full sync, and returns the cursor at which to continue.
     fn tell_everything(&self, draft: &mut Draft) -> Option<FlowCursor> {
         let mut walk = draft.walk;
         let mut flows = Vec::new();
@@ -301,13 +302,13 @@ impl Inner {
         told.filter_map(|event| self.name(event)).for_each(|flow| writer.push(&flow));
     }
 
-    /// The epoch of a flow's virtual server. Thousands of flows have the same.
+    /// The epoch of a flow's virtual server. It is cached in `known`, because thousands of flows share it.
     fn epoch(&self, event: &FlowEvent, known: &mut HashMap<u32, u32>) -> u32 {
         let service = event.flow.service;
         *known.entry(service).or_insert_with(|| self.table.epoch(service))
     }
 
-    /// Looks flows that wait up once more, after names have changed.
+    /// Retries the queued flows after the names have changed.
     fn adopt_waiting(&self) {
         let now_s = self.table.now_s();
         let waiting = self.inbox().take_waiting(self.table.names_version(), now_s);
@@ -319,13 +320,13 @@ impl Inner {
         }
     }
 
-    /// Takes a flow over that another node tells of, unless this one knows better.
+    /// Applies a flow from a peer, unless the local entry takes precedence.
     fn adopt(&self, told: &ToldFlow) -> Adopted {
         let own = self.table.find(told.protocol, &told.key);
         if let Some(own) = own.filter(|own| knows_better(own, told)) {
             let unsynced =
                 own.flags & (flow_flags::TOLD | flow_flags::HEARD | flow_flags::LOCAL) == 0;
-            // The former owner of the address would never hear of this connection's end.
+            // Otherwise the former owner of the address would never learn that this connection has ended.
             if unsynced && told.lasting.is_some() {
                 self.exposed_s.store(self.table.now_s(), Relaxed);
                 self.table.sync(told.protocol, &told.key);
@@ -345,7 +346,7 @@ impl Inner {
         if let Some(own) = own.filter(|own| own.becomes != flow.becomes) {
             self.remove(told.protocol, &told.key, &own);
         }
-        // The member's direction comes first: the program begins a flow anew that lacks it.
+        // Insert the reply direction first, because the XDP program recreates a flow that lacks it.
         let (answer, answering) = reverse(&told.key, &flow);
         let has_room = (flow.flags & flow_flags::TRANSLATED == 0
             || self.table.insert(told.protocol, &answer, &answering))
@@ -361,10 +362,11 @@ impl Inner {
     }
 }
 
-/// The last word about each flow, in order; nothing of those that have begun and ended since, which are most where
-/// connections are short. With `are_exposed`, other nodes may know even those, and need their ends.
+/// Coalesces events to the last one of each flow, in order. Flows that both opened and closed in this batch are
+/// omitted, which is most of them if connections are short. With `are_exposed`, peers may know even those, and need
+/// their ends.
 fn last_words(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &FlowEvent> {
-    // For each flow the place of the last word, and whether the first one was about its end.
+    // For each flow: the index of its last event, and whether peers may already know the flow.
     let mut words = HashMap::<(u32, FlowKey), (usize, bool)>::new();
     let has_ended = |event: &FlowEvent| event.flow.state == flow_state::CLOSED;
     for (at, event) in events.iter().enumerate() {
@@ -378,7 +380,7 @@ fn last_words(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &
     })
 }
 
-/// Whether this node is right about a flow, and not the one that tells of it.
+/// Whether the local entry of a flow takes precedence over the peer's.
 fn knows_better(own: &Flow, told: &ToldFlow) -> bool {
     let is_ending = told.lasting.as_ref().is_none_or(|lasting| {
         lasting.state == flow_state::CLOSING && own.state == flow_state::OPEN
@@ -389,12 +391,12 @@ fn knows_better(own: &Flow, told: &ToldFlow) -> bool {
     } else if is_ending {
         own.seen_s > told.seen_s.saturating_add(ROUNDING_S)
     } else {
-        // Of two that were seen at the same time, this node's is the one that packets come to.
+        // In a tie, prefer the local entry, because packets arrive at this node.
         own.seen_s.saturating_add(ROUNDING_S) >= told.seen_s
     }
 }
 
-/// A flow as another node told of it, in this node's numbers; `member` with its generation.
+/// Builds the local entry for a flow from a peer. The last argument is the member's index and generation.
 fn heard(
     told: &ToldFlow,
     lasting: &Lasting,

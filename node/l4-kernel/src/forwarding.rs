@@ -1,7 +1,7 @@
-//! The program at work: its maps kept in step with the configuration and with what happens.
+//! The loaded XDP program. Keeps its maps in sync with the configuration and the runtime state.
 //!
-//! Invariant: nothing here holds the thread for long but a configuration itself: flows are gone through in steps, and a look
-//! at counters is the rarer the longer it takes.
+//! Invariant: only applying a configuration blocks the thread for long. Flows are scanned in batches, and the longer it
+//! takes to poll the counters, the less often they are polled.
 
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -51,21 +51,21 @@ pub(crate) use loading::{Refusal, sweep};
 pub(crate) use report::unserved;
 use sysctls::{Needs, Sysctls};
 
-/// How often members and counters are looked at.
+/// Interval between polls of the members and counters.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// How long lists of networks stay as they are before they are reckoned anew.
+/// Interval between rebuilds of `BLOCKS` after network lists have changed.
 const BLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the neighbour table is checked for stale return hops.
 const NEIGHBOUR_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a removed member keeps its place at least: another node may be about to sync its flows.
+/// Minimum time that a removed member keeps its index, because a peer may be about to sync its flows.
 const MEMBER_GRACE: Duration = Duration::from_secs(3);
-/// A look may take a fiftieth of the time, a step of ageing a twentieth unless it is behind.
+/// Polling may use 1/50 of the thread's time. Ageing may use 1/20, unless it is falling behind.
 const LOOK_SHARE: u32 = 50;
 const AGEING_SHARE: u32 = 20;
-/// ICMP errors and fragments that are looked at each second, on each CPU.
+/// Per-CPU limit on the ICMP errors and fragments that are processed each second.
 const BUDGET_PER_S: u32 = 20_000;
 
-/// The program at work.
+/// The loaded XDP program, with its maps and links.
 pub(crate) struct Forwarding {
     program: Program,
     pub(crate) maps: Arc<Maps>,
@@ -84,7 +84,7 @@ pub(crate) struct Forwarding {
     gating: Gating,
     /// The uids of the pools whose tables do not reflect the latest ejections yet.
     ejections_changed: HashSet<String>,
-    /// The index of the configuration that interfaces were chosen by.
+    /// The index of the configuration for which the interfaces were last selected.
     attached_index: u64,
     settings: Settings,
     watch: Watch,
@@ -97,33 +97,33 @@ pub(crate) struct Forwarding {
     is_round_urgent: bool,
     ownership: Ownership,
     upkeep: Upkeep,
-    /// What has no room, or could not be written.
+    /// Errors about entries that did not fit in the maps, or could not be written.
     problems: Vec<String>,
-    /// Why it does not outlive the process, and the like.
+    /// Persistent warnings, for example about why the XDP program cannot be pinned.
     notes: Vec<String>,
-    /// When a port was lacking last, by place in `SERVICES`, and how many times by then.
+    /// By index into `SERVICES`: the number of drops from port exhaustion, and when that number last increased.
     port_shortages: std::collections::HashMap<u32, (u64, Instant)>,
     due: Due,
     /// Whether another process had attached its program.
     has_predecessor: bool,
     set_aside: SetAside,
-    /// Whether all parts of the program are there, and it has the place of the one before.
+    /// Whether all tail call programs are loaded, and this program has replaced the previous one.
     is_whole: bool,
 }
 
-/// When something is to be done next.
+/// The next deadline of each periodic task.
 #[derive(Debug)]
 struct Due {
     look: Instant,
     ageing: Instant,
-    /// The same for an urgent round.
+    /// The deadline for ageing if the next round is urgent.
     urgent_ageing: Instant,
     neighbours: Instant,
     attach: Instant,
     blocks: Instant,
 }
 
-/// A configuration with what goes with it.
+/// A configuration, with everything that is needed to apply it.
 #[derive(Clone, Copy)]
 pub(crate) struct Order<'a> {
     pub(crate) options: &'a KernelOptions,
@@ -136,7 +136,7 @@ pub(crate) struct Order<'a> {
 }
 
 impl Forwarding {
-    /// Carries a configuration out. `local` are clients that workers have, and keep.
+    /// Applies a configuration. `local` lists the UDP sessions that stay with user-space workers.
     pub(crate) fn follow(&mut self, order: Order<'_>, local: &[FiveTuple]) {
         let members = members(order);
         if let Err(error) = self.network.meet(&members) {
@@ -162,11 +162,11 @@ impl Forwarding {
         self.note_names(order);
         self.renew_ownership(order);
         if self.image.is_any_doomed() && !was_any_doomed {
-            // Their flows are to end now, also those that this round has passed.
+            // Restart the round, so that it also removes the deleted virtual servers' flows that it has already passed.
             self.round = None;
             self.due.ageing = Instant::now();
         }
-        // Pools change often, and lead nowhere else: ways are looked at by themselves.
+        // Pool updates are frequent and need no reattachment. Route changes are monitored separately.
         if std::mem::replace(&mut self.attached_index, order.snapshot.index) != order.snapshot.index
         {
             self.sweep_scans();
@@ -174,13 +174,13 @@ impl Forwarding {
         }
     }
 
-    /// Publishes who has which place. A program without virtual servers has no flows to share with other nodes.
+    /// Publishes the mapping between map indexes and names. Without virtual servers there are no flows to sync.
     fn note_names(&self, order: Order<'_>) {
         let is_used = !self.image.is_empty() || is_wanted(order.snapshot);
         order.store.note_names(Some(&self.image), is_used);
     }
 
-    /// Takes up which floating addresses the node holds.
+    /// Updates which floating addresses the node holds.
     fn renew_ownership(&mut self, order: Order<'_>) {
         let ownership = Ownership::of(&order.snapshot.state.config, &self.network.devices);
         if ownership.has_gained(&self.ownership) {
@@ -191,12 +191,12 @@ impl Forwarding {
         self.ownership = ownership;
     }
 
-    /// Members have changed: they are looked at next.
+    /// Schedules an immediate poll, because members have changed.
     pub(crate) fn look_now(&mut self) {
         self.due.look = Instant::now();
     }
 
-    /// Does what is due; when something is again, or why the program can't go on.
+    /// Runs the periodic work that is due. Returns the next deadline, or an error if the XDP program failed to load.
     pub(crate) fn go_on(&mut self, order: Order<'_>) -> Result<Instant, String> {
         self.complete()?;
         let now = Instant::now();
@@ -213,7 +213,7 @@ impl Forwarding {
         if now >= self.due.ageing {
             let begun = Instant::now();
             let step = self.age(order);
-            // A table that fills with ended flows makes the kernel forget silent ones that are open.
+            // If ended flows fill the table, the kernel evicts established flows that are idle.
             let rest = begun.elapsed() * if step.is_behind { 1 } else { AGEING_SHARE };
             self.due.urgent_ageing = begun + rest;
             self.due.ageing =
@@ -229,12 +229,12 @@ impl Forwarding {
         Ok(self.due.look.min(self.due.ageing))
     }
 
-    /// Looks at members, counters and the network.
+    /// Polls the members, the counters and the network.
     fn look(&mut self, order: Order<'_>) {
         self.watch.ejected = self.handshakes.ejected().collect();
         let now_ms = ballast_clock::now_ms();
         if self.image.next_change_ms().is_some_and(|at_ms| at_ms <= now_ms) {
-            // A network leaves its region.
+            // A temporary network in a region has expired.
             self.follow(order, &[]);
         }
         let has_other_ways = self.renew_network(order);
@@ -259,7 +259,7 @@ impl Forwarding {
         self.set_clock();
     }
 
-    /// Takes up changes of devices and routes; whether members are reached otherwise.
+    /// Processes changes to devices and routes, and returns whether the route to any member changed.
     fn renew_network(&mut self, order: Order<'_>) -> bool {
         match self.network.is_stale() {
             Ok(false) => return false,
@@ -290,13 +290,14 @@ impl Forwarding {
         has_other_ways
     }
 
-    /// Switches cookies on and off, and holds limits; the pools with members that are full, or no longer.
+    /// Turns SYN cookies on or off, and enforces connection limits. Returns the pools in which a member reached its
+    /// limit or fell below it.
     fn watch_load(&mut self, now_ms: u64) -> HashSet<String> {
         let Ok((services, members)) = self.counters() else { return HashSet::new() };
         let counters = Counters { services: &services, members: &members };
         let mut standings = self.watch.stand(&self.image, &self.tally, counters, now_ms);
         if !self.is_whole && !self.has_predecessor {
-            // Nobody would ask for them yet.
+            // The programs for SYN cookies are not loaded yet.
             standings.values_mut().for_each(|standing| standing.asks_cookies = false);
         }
         let changes = self.image.stand(&standings);
@@ -321,7 +322,7 @@ impl Forwarding {
         ageing::pause(self.tally.flow_count, self.maps.flows.max_count(), is_awaited)
     }
 
-    /// Looks at some more flows.
+    /// Runs the next step of ageing.
     fn age(&mut self, order: Order<'_>) -> Step {
         let failed = Step { is_last: true, ..Step::default() };
         let mut round = match self.round.take() {
@@ -378,7 +379,7 @@ impl Forwarding {
         step
     }
 
-    /// Has packets of clients left to the workers that have them.
+    /// Inserts `LOCAL` flows, so that the packets of these UDP sessions still reach the workers that own them.
     fn leave_to_workers(&self, clients: &[FiveTuple]) {
         let mut by_address = std::collections::HashMap::<IpAddr, Vec<_>>::new();
         let is_udp = |served: &&crate::image::Served| {
@@ -413,12 +414,12 @@ impl Forwarding {
         }
     }
 
-    /// Finds out the hardware addresses that the program has missed.
+    /// Starts neighbour resolution for the next hops that the XDP program could not resolve.
     pub(crate) fn seek_neighbours(&mut self, hops: impl IntoIterator<Item = NextHop>) {
         hops.into_iter().for_each(|hop| self.network.seek(hop));
     }
 
-    /// Has packets of a virtual server copied, one of `of`; none: of nobody any more.
+    /// Captures one in `of` packets of a virtual server, or stops the capture if `uid` is `None`.
     pub(crate) fn sample(&mut self, uid: Option<&str>, of: u32) -> Result<(), String> {
         let place = match uid {
             Some(uid) => {
@@ -435,16 +436,16 @@ impl Forwarding {
         self.maps.set_settings(&self.settings).map_err(|error| error.to_string())
     }
 
-    /// Whether packets are being copied.
+    /// Whether a packet capture is running.
     pub(crate) fn is_sampling(&self) -> bool {
         self.settings.sampled_service != 0
     }
 
-    /// Nodes check each other's cookies by the time of day.
+    /// Updates the offset to Unix time, which nodes need to validate each other's SYN cookies.
     fn set_clock(&mut self) {
         let wall_s = u32::try_from(ballast_clock::since_epoch().as_secs()).unwrap_or(0);
         let offset_s = wall_s.wrapping_sub(monotonic_s());
-        // Both clocks go on while they are read.
+        // Tolerate one second, because the two clocks are not read at the same instant.
         if self.settings.clock_offset_s.abs_diff(offset_s) > 1 {
             self.settings.clock_offset_s = offset_s;
             if let Err(error) = self.maps.set_settings(&self.settings) {
@@ -462,7 +463,7 @@ impl Forwarding {
         }
     }
 
-    /// Writes changes into the maps, and has the program look at them.
+    /// Writes changes to the maps, and updates the settings so that the XDP program sees them. Returns any errors.
     fn write(&mut self, changes: &Changes) -> Vec<String> {
         let mut problems = self.maps.write(changes);
         // Flows that the old tables gave have to be synced before a failover.
@@ -492,7 +493,7 @@ pub(crate) fn is_wanted(snapshot: &Snapshot) -> bool {
     servers.any(|server| server.spec.enabled && server.spec.mode.forwards_packets())
 }
 
-/// Everything that the image follows from.
+/// Collects the inputs of the image.
 fn scene<'a>(order: Order<'a>, network: &'a Network, watch: &'a Watch, round: u64) -> Scene<'a> {
     let now_ms = ballast_clock::now_ms();
     Scene {

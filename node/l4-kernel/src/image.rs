@@ -1,7 +1,8 @@
-//! What the maps should hold: a pure function of the configuration, its pools, the time, and who has which place already.
+//! The desired contents of the maps: a pure function of the configuration, its pools, the time and the allocated
+//! indexes.
 //!
-//! Invariant: who may have flows keeps its place. What changes is told in an order in which no packet sees half of it, and
-//! nothing is told that stands there already.
+//! Invariant: an object keeps its index while it may have flows. Changes are ordered so that no packet sees a partial
+//! update, and unchanged entries are not rewritten.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -36,7 +37,7 @@ use sources::{Sources, port_share};
 
 use crate::obstacles::{Obstacle, Obstacles};
 
-/// What the maps should hold, and as far as changes were told, do.
+/// The desired contents of the maps. The maps match it once all returned changes have been written.
 #[derive(Debug)]
 pub(crate) struct Image {
     pools: Pools,
@@ -46,35 +47,35 @@ pub(crate) struct Image {
     lists: Lists,
     blocks: Blocks,
     sources: Sources,
-    /// Epochs of virtual servers, by place: a process goes on where the one before ended.
+    /// The epochs of virtual servers by index, so that a process continues from the previous one's values.
     epochs: Vec<u32>,
-    /// Places of virtual servers that were deleted: their flows are to be ended.
+    /// The indexes of deleted virtual servers, whose flows must be removed.
     doomed: HashSet<u32>,
-    /// What `SELECTIONS` has.
+    /// The contents of `SELECTIONS`.
     selections: HashMap<u32, Selection>,
 }
 
-/// A virtual server that the kernel has, or one of its two parts.
+/// A virtual server in the maps, or one of its two address families.
 #[derive(Debug)]
 pub(crate) struct Served {
     pub(crate) place: u32,
     pub(crate) resource: Arc<Resource<VirtualServerSpec>>,
     pub(crate) part: Part,
-    /// The uids of its pools, its own first.
+    /// The UIDs of its pools, starting with the default pool.
     pub(crate) pools: Vec<Arc<str>>,
-    /// As it was declared.
+    /// The element as configured.
     declared: Service,
-    /// As it was told last.
+    /// The element as last written.
     told: Option<Service>,
     pub(crate) standing: Standing,
-    /// What keeps the program from serving it.
+    /// What prevents the XDP program from serving it.
     pub(crate) obstacle: Option<Obstacle>,
     entries: Vec<Entry>,
-    /// The round of ageing in which it left, where it has.
+    /// The ageing round in which it started draining, if it has.
     pub(crate) left: Option<u64>,
 }
 
-/// What stands in the maps when a process begins.
+/// The contents of the maps when a process starts.
 #[derive(Debug, Default)]
 pub(crate) struct Before {
     pub(crate) pools: Found,
@@ -83,7 +84,7 @@ pub(crate) struct Before {
     pub(crate) listeners: Vec<(Entry, u32)>,
 }
 
-/// What the image follows from.
+/// The inputs of the image.
 #[derive(Clone, Copy)]
 pub(crate) struct Scene<'a> {
     pub(crate) config: &'a Config,
@@ -92,18 +93,18 @@ pub(crate) struct Scene<'a> {
     pub(crate) node_id: u64,
 }
 
-/// What a round of ageing has seen.
+/// The virtual servers, members and draining listeners for which an ageing round found flows.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) services: FxHashSet<u32>,
     pub(crate) members: FxHashSet<u32>,
     pub(crate) left_by: HashSet<Entry>,
-    /// Members that were removed during this round or later keep their places, even without flows.
+    /// Members that were removed during this round or later keep their indexes, even without flows.
     pub(crate) grace_round: Option<u64>,
 }
 
 impl Image {
-    /// With what another process has written, or nothing.
+    /// Creates an image from what a previous process wrote, which may be empty.
     pub(crate) fn new(before: Before) -> Self {
         let used =
             before.services.iter().flat_map(|it| [it.deny_list, it.allow_list, it.region_list]);
@@ -123,7 +124,7 @@ impl Image {
         }
     }
 
-    /// Takes a configuration up: what is to be written, and what has no room, in sentences.
+    /// Applies a configuration. Returns the changes to write, and an error message for anything that does not fit.
     pub(crate) fn follow(&mut self, scene: &Scene<'_>) -> (Changes, Vec<String>) {
         let mut changes = Changes { has_other_addresses: true, ..Changes::default() };
         let (mut touched, mut networks) = (HashSet::new(), Vec::new());
@@ -153,7 +154,7 @@ impl Image {
         (changes, problems)
     }
 
-    /// Takes up what has changed of members, and by time: nothing else of the configuration.
+    /// Applies changes in member state and changes due to time, without rereading the configuration.
     pub(crate) fn refresh(&mut self, scene: &Scene<'_>, is_due: impl Fn(&str) -> bool) -> Changes {
         let (mut changes, mut touched) = (Changes::default(), HashSet::new());
         self.pools.refresh(scene.conditions, is_due, &mut changes, &mut touched);
@@ -166,7 +167,7 @@ impl Image {
         changes
     }
 
-    /// Notes what has changed while virtual servers serve, by place.
+    /// Updates the runtime state of virtual servers, keyed by index.
     pub(crate) fn stand(&mut self, standings: &HashMap<u32, Standing>) -> Changes {
         let mut changes = Changes::default();
         for served in self.served.values_mut() {
@@ -176,7 +177,7 @@ impl Image {
         changes
     }
 
-    /// Notes which virtual servers have devices in their way.
+    /// Records which virtual servers the XDP program cannot serve because of their devices.
     pub(crate) fn obstruct(&mut self, obstacles: &Obstacles<'_>) -> Changes {
         for served in self.served.values_mut() {
             let members = served.pools.iter().flat_map(|uid| self.pools.members_of(uid));
@@ -189,8 +190,8 @@ impl Image {
         changes
     }
 
-    /// Takes in what a round of ageing has seen: whoever had left before it began and has no flows any more gives up its
-    /// place.
+    /// Processes the result of an ageing round. Anything that started draining before the round and has no flows left
+    /// releases its index.
     pub(crate) fn end_round(&mut self, round: u64, seen: &Seen) -> Changes {
         let mut changes = Changes::default();
         self.listeners.release(round, &seen.left_by, &mut changes);
@@ -213,7 +214,7 @@ impl Image {
         changes
     }
 
-    /// Reckons anew in which lists blocks of addresses stand, where that was left open.
+    /// Rebuilds `BLOCKS` from the lists, if it is stale.
     pub(crate) fn reckon_blocks(&mut self) -> Changes {
         let blocks = match self.blocks.is_stale() {
             true => self.blocks.reckon(&self.lists.plain()),
@@ -222,7 +223,7 @@ impl Image {
         Changes { blocks, ..Changes::default() }
     }
 
-    /// Enters the addresses that the program has to look at.
+    /// Adds the addresses that the XDP program must handle to the bitmaps in `settings`.
     pub(crate) fn enter_addresses(&self, settings: &mut Settings) {
         if !self.is_any_leaving() {
             (settings.served, settings.answering) =
@@ -234,18 +235,18 @@ impl Image {
         members.chain(self.sources.addresses()).for_each(|it| settings.answer(&Address::from(it)));
     }
 
-    /// Whether somebody has left and may have flows still.
+    /// Whether anything is draining and may still have flows.
     pub(crate) fn is_any_leaving(&self) -> bool {
         let served = || self.served.values().any(|served| served.left.is_some());
         self.pools.is_any_leaving() || self.listeners.is_any_leaving() || served()
     }
 
-    /// One more than the highest place of a virtual server.
+    /// The highest index of a virtual server, plus one.
     pub(crate) fn service_end(&self) -> u32 {
         self.served.values().map(|served| served.place + 1).max().unwrap_or(0)
     }
 
-    /// In each half of `MEMBERS`, the places up to the highest one of a member.
+    /// For each half of `MEMBERS`, the range of indexes up to the highest one in use.
     pub(crate) fn member_ranges(&self) -> [std::ops::Range<u32>; 2] {
         let mut ranges = [0, 1].map(members::MemberPlaces::first_of).map(|first| first..first);
         let uids = self.pools.all().map(|(uid, ..)| uid);
@@ -256,59 +257,59 @@ impl Image {
         ranges
     }
 
-    /// Whether connections are limited, of a virtual server or a member.
+    /// Whether any virtual server or member has a connection limit.
     pub(crate) fn has_limits(&self) -> bool {
         let mut pools = self.pools.all().flat_map(|(_, pool, _)| pool.members());
         self.served.values().any(|served| served.resource.spec.connection_limit.is_some())
             || pools.any(|member| member.state.limit().is_some())
     }
 
-    /// Whether the program has anything to do.
+    /// Whether the XDP program has nothing to serve.
     pub(crate) fn is_empty(&self) -> bool {
         self.served.is_empty() && !self.listeners.is_any_leaving()
     }
 
-    /// When the next network leaves a list by itself, in ms since the Unix epoch.
+    /// When the next temporary network expires, in milliseconds since the Unix epoch.
     pub(crate) fn next_change_ms(&self) -> Option<u64> {
         self.lists.next_change_ms()
     }
 
-    /// Numbers of lists that the process before wrote, and nobody asks for any more.
+    /// Takes the IDs of the lists that the previous process wrote, which are no longer used.
     pub(crate) fn take_stale_lists(&mut self) -> HashSet<u32> {
         self.lists.take_avoided()
     }
 
-    /// Every virtual server that the kernel has.
+    /// All virtual servers in the maps.
     pub(crate) fn served(&self) -> impl Iterator<Item = &Served> {
         self.served.values()
     }
 
-    /// The pools, with their members' places.
+    /// The pools, with the indexes of their members.
     pub(crate) fn pools(&self) -> &Pools {
         &self.pools
     }
 
-    /// Whether there are flows to be ended.
+    /// Whether any deleted virtual server may still have flows to remove.
     pub(crate) fn is_any_doomed(&self) -> bool {
         !self.doomed.is_empty()
     }
 
-    /// Whether the flows of a virtual server are to be ended.
+    /// Whether a virtual server was deleted, so that its flows must be removed.
     pub(crate) fn is_doomed(&self, place: u32) -> bool {
         self.doomed.contains(&place)
     }
 
-    /// Whether a region that a list is made of has an address.
+    /// Whether a region that is used in a list contains an address.
     pub(crate) fn is_in_region(&self, region: &str, address: IpAddr, now_ms: u64) -> bool {
         self.lists.is_in_region(region, address, now_ms)
     }
 
-    /// The entry that a flow came by, where that has left.
+    /// The listener entry that a flow matches, if that entry is draining.
     pub(crate) fn left_by(&self, protocol: u8, key: &FlowKey) -> Option<Entry> {
         self.listeners.left_by(protocol, key)
     }
 
-    /// Finds out where the things stand that a virtual server goes by.
+    /// Finds or allocates the indexes of a virtual server's pool, lists and SNAT addresses.
     fn locate(
         &mut self,
         resource: &Resource<VirtualServerSpec>,
@@ -344,7 +345,7 @@ impl Image {
         (services::Places { sources, ..places }, uids)
     }
 
-    /// Has a part of a virtual server served as it is declared; why not all of it, if so.
+    /// Adds or updates one address family of a virtual server. Returns an error message if some of it does not fit.
     fn serve(
         &mut self,
         key: &(Arc<str>, bool),
@@ -424,7 +425,7 @@ impl Image {
         lacks_sources.then_some("source_addresses do not fit in the eBPF maps, so SNAT is not applied and members see client addresses")
     }
 
-    /// Takes new clients from virtual servers that are not to serve any more; the flows of those that were deleted end.
+    /// Drains the virtual servers that are no longer wanted. The flows of deleted ones are removed.
     fn leave(
         &mut self,
         stays: &HashSet<(Arc<str>, bool)>,
@@ -445,7 +446,8 @@ impl Image {
         }
     }
 
-    /// Has flows compared anew with tables that have changed.
+    /// Increments the epochs of the virtual servers that use these changed tables, so that their flows are checked
+    /// again.
     fn touch(&mut self, tables: &HashSet<u32>) {
         if tables.is_empty() {
             return;
@@ -477,7 +479,7 @@ impl Image {
         self.selections = wanted;
     }
 
-    /// Tells of virtual servers that stand otherwise than they were told.
+    /// Emits the virtual servers whose elements differ from those last written.
     fn tell_services(&mut self, changes: &mut Changes) {
         for served in self.served.values_mut() {
             let mut element = served.element();
@@ -492,7 +494,7 @@ impl Image {
         }
     }
 
-    /// Removes lists and addresses that no virtual server goes by any more.
+    /// Releases the lists and SNAT addresses that no virtual server uses any more.
     fn release_lists(&mut self, networks: &mut Vec<Cidr>, changes: &mut Changes) {
         let services = || self.served.values().map(|served| &served.declared);
         let lists = services().flat_map(|it| [it.deny_list, it.allow_list, it.region_list]);
@@ -504,7 +506,7 @@ impl Image {
 }
 
 impl Served {
-    /// What `SERVICES` has of it.
+    /// The element for `SERVICES`.
     pub(crate) fn element(&self) -> Service {
         let mut service = self.standing.apply(self.declared);
         if self.left.is_some() || self.obstacle.as_ref().is_some_and(|it| it.is_left_to_workers) {
@@ -514,13 +516,13 @@ impl Served {
     }
 }
 
-/// Virtual servers that are to be served by the kernel.
+/// The enabled virtual servers that use a kernel mode.
 fn declared(config: &Config) -> impl Iterator<Item = &Arc<Resource<VirtualServerSpec>>> {
     let all = config.virtual_servers.iter();
     all.filter(|server| server.spec.enabled && server.spec.mode.forwards_packets())
 }
 
-/// Their pools, and how members are reached.
+/// The pools of those virtual servers, and how their members must be reachable.
 fn wanted(scene: &Scene<'_>) -> Wanted {
     let mut wanted = Wanted::new();
     for resource in declared(scene.config) {
@@ -535,7 +537,7 @@ fn wanted(scene: &Scene<'_>) -> Wanted {
     wanted
 }
 
-/// The identity of a pool; none that any has where it is not compiled yet.
+/// The UID of a pool, or an empty string if the pool is not compiled yet.
 fn uid_of(pools: &PoolMap, name: &str) -> Arc<str> {
     Arc::from(pools.get(name).map_or("", |pool| pool.uid()))
 }

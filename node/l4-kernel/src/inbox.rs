@@ -1,7 +1,6 @@
-//! What the plane's thread is asked for.
+//! The request queue of the control thread.
 //!
-//! Invariant: it is bounded: of configurations only the last one waits, and of next hops that lack a hardware address each
-//! stands there once.
+//! Invariant: the queue is bounded. It keeps only the latest configuration, and holds each unresolved next hop once.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::SyncSender;
@@ -16,29 +15,29 @@ use tokio::sync::{mpsc, oneshot};
 use crate::forwarding::connections::Listing;
 use crate::ways::NextHop;
 
-/// Questions that wait for the thread; whoever asks more gets no answer.
+/// Maximum number of queued requests. Further requests are dropped.
 const QUESTION_MAX_COUNT: usize = 1_024;
-/// Next hops that lack a hardware address.
+/// Maximum number of queued unresolved next hops.
 const NEIGHBOUR_MAX_COUNT: usize = 4_096;
-/// Clients that workers have.
+/// Maximum number of queued UDP sessions of user-space workers.
 const LOCAL_MAX_COUNT: usize = 1 << 20;
 
-/// What waits for the thread.
+/// The work that is pending for the thread.
 #[derive(Default)]
 pub(crate) struct Orders {
     pub(crate) configuration: Option<(Arc<Snapshot>, PoolMap)>,
-    /// Clients of UDP that workers have, and keep.
+    /// The UDP sessions that stay with user-space workers.
     pub(crate) local: Vec<FiveTuple>,
-    /// Next hops whose hardware address is not known.
+    /// Next hops whose MAC address is unresolved.
     pub(crate) neighbours: BTreeSet<NextHop>,
     pub(crate) questions: Vec<Question>,
-    /// Nobody takes orders any more.
+    /// Whether the thread has exited.
     is_closed: bool,
 }
 
-/// What somebody waits for.
+/// A request to the control thread.
 pub(crate) enum Question {
-    /// Has the status put together.
+    /// Rebuilds the status.
     Status(SyncSender<()>),
     Explain(FiveTuple, SyncSender<Result<PacketVerdict, String>>),
     Sample {
@@ -46,9 +45,9 @@ pub(crate) enum Question {
         of: u32,
         reply: SyncSender<Sampled>,
     },
-    /// Asks for access to the flow table; none if no program is loaded.
+    /// Requests access to the flow table. The reply is `None` if no program is loaded.
     Connections(SyncSender<Result<Option<Listing>, String>>),
-    /// Has members looked at now.
+    /// Polls the members immediately.
     Look,
     Rest(oneshot::Sender<()>),
     GoOn,
@@ -58,10 +57,10 @@ pub(crate) enum Question {
     },
 }
 
-/// Copies of packets, or why there are none.
+/// A receiver of captured packets, or the reason why the capture cannot start.
 pub(crate) type Sampled = Result<mpsc::Receiver<PacketSample>, String>;
 
-/// Where orders wait.
+/// The queue of pending work.
 #[derive(Default)]
 pub(crate) struct Inbox {
     orders: Mutex<Orders>,
@@ -69,7 +68,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    /// Has a configuration carried out, instead of one that waits.
+    /// Queues a configuration, replacing any pending one.
     pub(crate) fn apply(&self, snapshot: Arc<Snapshot>, pools: PoolMap) {
         let mut orders = self.lock();
         if !orders.is_closed {
@@ -78,14 +77,14 @@ impl Inbox {
         }
     }
 
-    /// Leaves clients to workers, from the next configuration on.
+    /// Queues UDP sessions that stay with user-space workers. They take effect with the next configuration.
     pub(crate) fn leave_to_workers(&self, clients: Vec<FiveTuple>) {
         let mut orders = self.lock();
         let room = if orders.is_closed { 0 } else { LOCAL_MAX_COUNT - orders.local.len() };
         orders.local.extend(clients.into_iter().take(room));
     }
 
-    /// Has the hardware address of a next hop found out.
+    /// Queues a next hop for neighbour resolution.
     pub(crate) fn seek_neighbour(&self, hop: NextHop) {
         let mut orders = self.lock();
         if orders.neighbours.len() < NEIGHBOUR_MAX_COUNT && orders.neighbours.insert(hop) {
@@ -93,7 +92,7 @@ impl Inbox {
         }
     }
 
-    /// Asks something; where too much is asked, the question is dropped with its way back.
+    /// Queues a request. If the queue is full, the request is dropped together with its reply channel.
     pub(crate) fn ask(&self, question: Question) {
         let mut orders = self.lock();
         if !orders.is_closed && orders.questions.len() < QUESTION_MAX_COUNT {
@@ -102,12 +101,12 @@ impl Inbox {
         }
     }
 
-    /// Drops all that waits, and whatever comes: who asks gets no answer, and need not wait for one.
+    /// Drops all pending and future work, so that callers fail immediately instead of waiting for a reply.
     pub(crate) fn close(&self) {
         *self.lock() = Orders { is_closed: true, ..Orders::default() };
     }
 
-    /// Takes what there is, after a wait where there is nothing; none: until there is something.
+    /// Takes the pending work. If there is none, it waits for up to `limit`, or indefinitely if that is `None`.
     pub(crate) fn take(&self, limit: Option<Duration>) -> Orders {
         let is_idle = |orders: &mut Orders| {
             orders.configuration.is_none()
@@ -124,7 +123,7 @@ impl Inbox {
                 waited.unwrap_or_else(PoisonError::into_inner).0
             }
         };
-        // Clients wait for the configuration that comes with them.
+        // UDP sessions stay queued until their configuration arrives.
         let local = if orders.configuration.is_some() {
             std::mem::take(&mut orders.local)
         } else {

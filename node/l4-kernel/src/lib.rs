@@ -1,4 +1,4 @@
-//! Layer 4 in the kernel: loads the eBPF program, fills its maps, hears from it.
+//! The kernel data plane for layer 4: loads the XDP program, fills its maps and reads its events.
 //!
 //! ```text
 //! snapshot, pools ─► image (pure): what the maps should hold ─► changes, in order ─► maps
@@ -6,7 +6,7 @@
 //! status, explain, sample ◄── counts, events ◄────────────────────────────────────────┘
 //! ```
 //!
-//! Invariant: whatever the kernel refuses, the node goes on: the status says what is missing and what to do.
+//! Invariant: the node keeps running whatever the kernel rejects. The status says what is missing and how to fix it.
 
 #![deny(unsafe_code)]
 
@@ -63,12 +63,12 @@ pub use maps::flows::Flows;
 pub use options::{Driver, Interfaces, KernelOptions};
 pub use store::FlowStore;
 
-/// Longest wait for an answer of the plane's thread, which may be filling the kernel's tables.
+/// Timeout for a reply from the control thread, which may be busy filling the maps.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// The same for the status, of which there is one from before.
+/// Timeout for a fresh status. It is short, because the previous status can be returned instead.
 const STATUS_LIMIT: Duration = Duration::from_millis(50);
 
-/// Layer 4 in the kernel of this node. Cloning is cheap.
+/// A handle to this node's kernel data plane. Cloning is cheap.
 #[derive(Clone)]
 pub struct KernelPlane(Arc<Inner>);
 
@@ -76,7 +76,7 @@ struct Inner {
     inbox: Arc<Inbox>,
     store: FlowStore,
     applied: channel::Receiver<u64>,
-    /// As the thread has put it together last.
+    /// The latest status that the thread has built.
     status: Arc<Mutex<KernelStatus>>,
     vitals: Arc<Mutex<Vitals>>,
     turn: AttachTurn,
@@ -92,15 +92,15 @@ impl fmt::Debug for KernelPlane {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // Where it was shut down, nobody hears it.
+        // After a shutdown, this request is ignored.
         let (done, _) = oneshot::channel();
         self.inbox.ask(Question::Stop { keeps_serving: false, done });
     }
 }
 
 impl KernelPlane {
-    /// Starts it. No program is loaded before a virtual server needs it, and nothing pinned is touched before the first
-    /// [`apply`](Self::apply). What is missing is told by [`status`](Self::status).
+    /// Starts the control thread. No program is loaded until a virtual server needs it, and no pins are touched before
+    /// the first [`apply`](Self::apply). [`status`](Self::status) reports what is missing.
     pub fn start(options: KernelOptions, runtime: &tokio::runtime::Handle) -> Self {
         let (inbox, store) = (Arc::new(Inbox::default()), FlowStore::default());
         let (applied, receiver) = channel::channel(0);
@@ -129,30 +129,30 @@ impl KernelPlane {
         }))
     }
 
-    /// Has a configuration carried out, with pools that belong to it; also where only pools changed. Returns at once.
+    /// Queues a configuration with its pools, and returns immediately. Call it also when only the pools have changed.
     pub fn apply(&self, snapshot: Arc<Snapshot>, pools: PoolMap) {
         self.0.inbox.apply(snapshot, pools);
     }
 
-    /// Has the datagrams of these clients left to the workers that have their sessions, from the next
-    /// [`apply`](Self::apply) on, where a virtual server of the kernel has the address that they go to.
+    /// Keeps these UDP sessions with the user-space workers that own them, even if a virtual server in a kernel mode
+    /// has their destination address. This takes effect with the next [`apply`](Self::apply).
     pub fn leave_to_workers(&self, clients: Vec<FiveTuple>) {
         self.0.inbox.leave_to_workers(clients);
     }
 
-    /// Has the kernel know at once that a member came up or went down. Returns at once.
+    /// Requests an immediate update of the maps because a member came up or went down. Does not block.
     pub fn look_at_members(&self) {
         self.0.inbox.ask(Question::Look);
     }
 
-    /// The index of the configuration that is carried out, as far as this machine can.
+    /// The index of the configuration that has been applied, as far as this machine supports it.
     pub fn applied(&self) -> channel::Receiver<u64> {
         self.0.applied.clone()
     }
 
-    /// What the kernel does, and what is missing; as it was a moment ago, where the thread has more to do.
+    /// The state of the data plane, including what is missing. If the thread is busy, this returns the previous status.
     pub fn status(&self) -> KernelStatus {
-        // Where it does not come in time, it is there the next time.
+        // If the reply is late, the next call returns that status.
         let _is_new = self.ask(STATUS_LIMIT, Question::Status);
         self.0.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -175,7 +175,7 @@ impl KernelPlane {
     /// Up to `filter.limit` matching connections, and how many match in total. Reads the whole flow table; blocks.
     ///
     /// # Errors
-    /// Why the table can't be read.
+    /// Fails if the flow table cannot be read.
     pub fn connections(&self, filter: &ConnectionFilter) -> Result<(Vec<Connection>, u64), String> {
         let _one_at_a_time = self.0.listing.lock().unwrap_or_else(PoisonError::into_inner);
         let listing = self.ask(ANSWER_LIMIT, Question::Connections);
@@ -185,20 +185,21 @@ impl KernelPlane {
         listing.read(filter).map_err(|error| format!("reading the flow table failed: {error}"))
     }
 
-    /// What would become of the first packet with that protocol, these addresses and ports, or of one of a flow that
-    /// is known. Asks the program that runs; blocks.
+    /// What would happen to a packet with this 5-tuple, either as a first packet or as part of an existing flow. This
+    /// does a dry run of the loaded XDP program, and blocks.
     ///
     /// # Errors
-    /// Why it can't be asked.
+    /// Fails if the XDP program cannot be queried.
     pub fn explain(&self, tuple: &FiveTuple) -> Result<PacketVerdict, String> {
         let answer = self.ask(ANSWER_LIMIT, |reply| Question::Explain(*tuple, reply));
         answer.unwrap_or_else(|| Err(BUSY.to_owned()))
     }
 
-    /// Copies one of `of` packets of a virtual server, until the receiver is dropped. One virtual server at a time.
+    /// Captures one in `of` packets of a virtual server, until the receiver is dropped. Only one capture runs at a
+    /// time.
     ///
     /// # Errors
-    /// Why there are none.
+    /// Fails if the capture cannot start.
     pub fn sample(
         &self,
         virtual_server_uid: &str,
@@ -209,13 +210,13 @@ impl KernelPlane {
         answer.unwrap_or_else(|| Err(BUSY.to_owned()))
     }
 
-    /// The flows that the program remembers.
+    /// A handle to the XDP program's flow table.
     pub fn flows(&self) -> FlowStore {
         self.0.store.clone()
     }
 
-    /// Stops writing into the maps; the program goes on with what it has. Another process may take it over from then
-    /// on. What is applied meanwhile is carried out after [`go_on`](Self::go_on).
+    /// Stops writing to the maps, so that another process may take over. The XDP program keeps forwarding with their
+    /// current contents. A configuration that arrives in the meantime is applied after [`go_on`](Self::go_on).
     pub async fn rest(&self) {
         let (done, rests) = oneshot::channel();
         self.0.inbox.ask(Question::Rest(done));
@@ -223,12 +224,13 @@ impl KernelPlane {
         let _ended = rests.await;
     }
 
-    /// Takes the maps back after [`rest`](Self::rest), as they are by now, and writes what has changed since.
+    /// Takes the maps back in their current state after [`rest`](Self::rest), and writes what has changed since.
     pub fn go_on(&self) {
         self.0.inbox.ask(Question::GoOn);
     }
 
-    /// Ends it. `keeps_serving`: the program stays where it is pinned, for the next process to take over.
+    /// Stops the data plane. With `keeps_serving`, a pinned XDP program keeps running for the next process to take
+    /// over.
     pub async fn shutdown(&self, keeps_serving: bool) {
         let (done, ended) = oneshot::channel();
         self.0.inbox.ask(Question::Stop { keeps_serving, done });
@@ -236,7 +238,7 @@ impl KernelPlane {
         let _ended = ended.await;
     }
 
-    /// Asks the thread; none where it does not answer in time.
+    /// Sends a request to the thread and waits for the reply. Returns `None` if none arrives in time.
     fn ask<T>(
         &self,
         limit: Duration,

@@ -1,6 +1,6 @@
-//! What is between a program and an interface (`bpf_link`).
+//! BPF links (`bpf_link`), which attach an XDP program to an interface.
 //!
-//! Invariant: the program is gone from the interface once the link is dropped, unless it is pinned.
+//! Invariant: dropping a link detaches its program, unless the link is pinned.
 #![expect(unsafe_code, reason = "attributes of bpf(2) are marked as such")]
 
 use std::ffi::CString;
@@ -15,7 +15,7 @@ const BPF_XDP: u32 = 37;
 const XDP_FLAGS_SKB_MODE: u32 = 1 << 1;
 const XDP_FLAGS_DRV_MODE: u32 = 1 << 2;
 
-/// Joins a program and an interface.
+/// A BPF link between a program and an interface.
 #[derive(Debug)]
 pub(crate) struct Link(OwnedFd);
 
@@ -47,17 +47,17 @@ struct PathAttributes {
     flags: u32,
 }
 
-// SAFETY: numbers without padding.
+// SAFETY: the type consists of integers without padding.
 unsafe impl Attributes for CreateAttributes {}
-// SAFETY: numbers without padding.
+// SAFETY: the type consists of integers without padding.
 unsafe impl Attributes for UpdateAttributes {}
-// SAFETY: a number.
+// SAFETY: the type is a single integer.
 unsafe impl Attributes for DetachAttributes {}
-// SAFETY: numbers without padding; `path` is the address of a string that outlives the call, see `at`.
+// SAFETY: the type consists of integers without padding. `path` points to a string that outlives the call, see `at`.
 unsafe impl Attributes for PathAttributes {}
 
 impl Link {
-    /// Has a program see the packets of an interface, in its driver or in the network stack.
+    /// Attaches a program to an interface, as native or generic XDP.
     pub(crate) fn create(
         program: BorrowedFd<'_>,
         interface: u32,
@@ -69,20 +69,20 @@ impl Link {
         bpf::open(Command::CreateLink, &mut attributes).map(Self)
     }
 
-    /// Puts another program in the place of the one that is there; no packet is lost.
+    /// Atomically replaces the attached program, without packet loss.
     pub(crate) fn replace(&self, program: BorrowedFd<'_>) -> io::Result<()> {
         let (link, program) = (number(self.0.as_fd()), number(program));
         let mut attributes = UpdateAttributes { link, program, flags: 0, old_program: 0 };
         bpf::call(Command::UpdateLink, &mut attributes).map(drop)
     }
 
-    /// Takes the program away at once. The kernel ends a link that was pinned only some time after its name is gone.
+    /// Detaches the program immediately. The kernel releases a pinned link only some time after it is unpinned.
     pub(crate) fn detach(&self) -> io::Result<()> {
         let mut attributes = DetachAttributes { link: number(self.0.as_fd()) };
         bpf::call(Command::DetachLink, &mut attributes).map(drop)
     }
 
-    /// Has it outlive the process.
+    /// Pins the link, so that it outlives the process.
     pub(crate) fn pin(&self, path: &Path) -> io::Result<()> {
         let object = number(self.0.as_fd());
         at(path, |path| {
@@ -91,7 +91,7 @@ impl Link {
         })
     }
 
-    /// The one that is pinned there.
+    /// Opens a pinned link.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         at(path, |path| {
             let mut attributes = PathAttributes { path, object: 0, flags: 0 };
@@ -100,7 +100,7 @@ impl Link {
     }
 }
 
-/// Calls `act` with the address of a path as the kernel reads it.
+/// Calls `act` with the address of the path as a NUL-terminated string.
 fn at<T>(path: &Path, act: impl FnOnce(u64) -> io::Result<T>) -> io::Result<T> {
     let path = CString::new(path.as_os_str().as_bytes())?;
     act(path.as_ptr() as u64)

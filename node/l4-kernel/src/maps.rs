@@ -1,6 +1,6 @@
-//! The maps that the program reads, and what it counts there.
+//! The XDP program's configuration maps and counters.
 //!
-//! Invariant: what is to be written is written in the order that [`Changes`] has.
+//! Invariant: updates are written in the order of the fields of [`Changes`].
 
 use std::collections::HashSet;
 use std::io;
@@ -34,8 +34,8 @@ use gate::GateMaps;
 use loads::Loads;
 use raw::{BATCH_COUNT, RawMap};
 
-/// The maps that one process takes over from another, where they are pinned. The array of the XDP program's parts and
-/// `EXPLAINED` are not among them: each program has its own.
+/// The maps that a process takes over from its predecessor if they are pinned. The tail call array and `EXPLAINED` are
+/// not shared: each loaded program has its own.
 pub(crate) const MAP_NAMES: &[&str] = &[
     program::SETTINGS,
     program::LISTENERS,
@@ -96,7 +96,7 @@ pub(crate) struct Maps {
     cpu_count: usize,
 }
 
-/// Who has which place, for the next process: the program does not read them.
+/// The index assignments, for the next process. The XDP program does not read them.
 #[derive(Debug)]
 struct NameMaps {
     services: RawMap<u32, u64>,
@@ -105,7 +105,7 @@ struct NameMaps {
 }
 
 impl Maps {
-    /// Takes the maps of a program that was loaded.
+    /// Takes the maps of a loaded eBPF object.
     pub(crate) fn open(parts: &mut Ebpf) -> io::Result<Self> {
         let flows = Flows::of(parts)?;
         let cpu_count = aya::util::nr_cpus().map_err(|(_, error)| error)?;
@@ -140,7 +140,7 @@ impl Maps {
         })
     }
 
-    /// Keeps who has which place in that directory, for the next process.
+    /// Opens or creates the pinned maps in this directory that record the index assignments for the next process.
     pub(crate) fn keep_names(&mut self, pins: &Path) -> io::Result<()> {
         let open = |name: &str, count: u32| -> io::Result<RawMap<u32, u64>> {
             let path = pins.join(name);
@@ -182,7 +182,7 @@ impl Maps {
         })
     }
 
-    /// Carries changes out; what could not be, in sentences.
+    /// Writes changes to the maps, and returns an error message for each write that failed.
     pub(crate) fn write(&self, changes: &Changes) -> Vec<String> {
         let mut problems = Vec::new();
         let mut note = |name: &str, result: io::Result<()>| {
@@ -222,17 +222,17 @@ impl Maps {
         problems
     }
 
-    /// What holds for the node, as it stands in the kernel.
+    /// Reads the node-wide settings.
     pub(crate) fn settings(&self) -> io::Result<Settings> {
         Ok(self.settings.get(&0)?.unwrap_or(Settings::EMPTY))
     }
 
-    /// Writes what holds for the node.
+    /// Writes the node-wide settings.
     pub(crate) fn set_settings(&self, settings: &Settings) -> io::Result<()> {
         self.settings.set(&0, settings, 0)
     }
 
-    /// Writes what frames of interfaces look like on the wire, and forgets those that are gone.
+    /// Replaces the contents of `LINKS`.
     pub(crate) fn set_links(&self, links: &[(u32, Link)]) -> io::Result<()> {
         let mut gone = Vec::new();
         read_all(&self.links, |interface, _| {
@@ -261,7 +261,7 @@ impl Maps {
         self.own_macs.set_all(&missing.into_iter().map(|mac| (mac, 1)).collect::<Vec<_>>())
     }
 
-    /// Removes the networks of lists that nobody goes by.
+    /// Removes all networks of the lists with these IDs.
     pub(crate) fn remove_lists(&self, numbers: &HashSet<u32>) -> io::Result<()> {
         let mut gone = Vec::new();
         read_all(&self.networks, |key, _| {
@@ -270,7 +270,7 @@ impl Maps {
         self.networks.remove_all(&gone)
     }
 
-    /// What was counted of the first virtual servers.
+    /// The counters of the first `count` virtual servers.
     pub(crate) fn counts(&self, count: u32) -> io::Result<Vec<Counts>> {
         self.counts.read_by_cpu(0..count, self.cpu_count, |sum, one| {
             sum.packets_in += one.packets_in;
@@ -284,15 +284,15 @@ impl Maps {
         })
     }
 
-    /// What was dropped of the first virtual servers, by reason.
+    /// The drop counters of the first `count` virtual servers, by reason.
     pub(crate) fn drops(&self, count: u32) -> io::Result<Vec<Drops>> {
         self.drops.read_by_cpu(0..count, self.cpu_count, |sum, one| {
             sum.0.iter_mut().zip(one.0).for_each(|(sum, one)| *sum += one);
         })
     }
 
-    /// What was counted of members, by place. Only the places in these ranges are read: the kernel copies each for
-    /// every CPU.
+    /// The counters of members, by index. Only these ranges are read, because the kernel copies each element for every
+    /// CPU.
     pub(crate) fn member_counts(&self, [low, high]: [Range<u32>; 2]) -> io::Result<ByMember> {
         let read = |range: Range<u32>| {
             let first = range.start;
@@ -307,13 +307,13 @@ impl Maps {
         Ok(ByMember([read(low)?, read(high)?]))
     }
 
-    /// Has the next question be told from those before.
+    /// Clears `EXPLAINED`, so that the result of the next dry run can be told from earlier ones.
     pub(crate) fn forget_explained(&self) -> io::Result<()> {
         let nothing = Explained { verdict: u32::MAX, ..Explained::default() };
         self.explained.set_by_cpu(0, &nothing, self.cpu_count)
     }
 
-    /// What was decided about the last question, on whichever CPU that was.
+    /// The result of the last dry run, on whichever CPU it ran.
     pub(crate) fn explained(&self) -> io::Result<Option<Explained>> {
         let found = self.explained.read_by_cpu(0..1, self.cpu_count, |sum, one| {
             if sum.verdict == u32::MAX {
@@ -324,7 +324,7 @@ impl Maps {
     }
 }
 
-/// Whether maps that are pinned there, if any, have the elements that this process knows.
+/// Whether the maps that are pinned in this directory, if any, have the key and value sizes that this process expects.
 pub(crate) fn fit(pins: &Path) -> bool {
     fn sizes<K, V>() -> (u32, u32) {
         (size_of::<K>() as u32, size_of::<V>() as u32)
@@ -376,7 +376,7 @@ fn keys<D: aya::Pod>(prefixes: &[Prefix<D>]) -> Vec<Key<D>> {
 
 fn refused(name: &str, error: &io::Error) -> String {
     match error.raw_os_error() {
-        // Hash maps say the one, tries the other.
+        // A full hash map returns `E2BIG`, and a full LPM trie returns `ENOSPC`.
         Some(libc::E2BIG | libc::ENOSPC) => {
             format!("the eBPF map for {name} is full, so some entries are missing")
         }

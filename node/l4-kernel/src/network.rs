@@ -1,6 +1,6 @@
-//! The machine's devices, routes and neighbours, as far as members and virtual servers need them.
+//! Tracks the devices, routes and neighbours that members and virtual servers need.
 //!
-//! Invariant: the kernel is asked again only where it told of a change, or has refused an answer.
+//! Invariant: the kernel is queried again only after a change notification or a failed query.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -14,13 +14,14 @@ pub(crate) mod return_hops;
 
 use return_hops::ReturnHops;
 
-/// Addresses that nobody has (RFC 5737, RFC 3849): the way there is that to everybody who is not near. Nothing is sent.
+/// Documentation addresses (RFC 5737, RFC 3849), which are looked up to find the default routes. Nothing is sent to
+/// them.
 const ELSEWHERE: [IpAddr; 2] = [
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(std::net::Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
-/// What is known of the machine's network.
+/// The cached state of the machine's network.
 #[derive(Debug)]
 pub(crate) struct Network {
     netlink: Netlink,
@@ -30,19 +31,19 @@ pub(crate) struct Network {
     pub(crate) devices: Vec<Device>,
     pub(crate) ways: Ways,
     pub(crate) return_hops: ReturnHops,
-    /// The routers on the way to everybody else: answers go there after a takeover, before a client has shown the way.
+    /// The default gateways. After a failover, replies go there until a client's packet provides the return hop.
     routers: Vec<NextHop>,
-    /// Next hops whose hardware addresses are kept fresh.
+    /// Next hops that the kernel is asked to keep resolved.
     kept: HashSet<NextHop>,
-    /// Whether the kernel may have dropped some of them, as it does when a cable is pulled.
+    /// Whether the kernel may have flushed some of those entries, as it does on carrier loss.
     doubts_kept: bool,
     is_stale: bool,
 }
 
 impl Network {
-    /// Begins to follow it.
+    /// Opens the netlink sockets, and subscribes to changes.
     pub(crate) fn open() -> io::Result<Self> {
-        // First the monitors, so that no change is missed between a list and them.
+        // Subscribe first, so that no change is missed between a dump and the subscription.
         let (devices_monitor, route_monitor) = (Monitor::open()?, RouteMonitor::open()?);
         Ok(Self {
             netlink: Netlink::open()?,
@@ -59,18 +60,18 @@ impl Network {
         })
     }
 
-    /// Whether something has changed, or was never asked for.
+    /// Whether the network has changed, or has never been read.
     pub(crate) fn is_stale(&mut self) -> io::Result<bool> {
         self.is_stale |= self.devices_monitor.drain()?;
         self.is_stale |= self.route_monitor.drain()?;
         Ok(self.is_stale)
     }
 
-    /// Lists devices anew, and asks for the ways to all members; whether any has changed.
+    /// Rereads the devices and the routes to all members, and returns whether any route changed.
     pub(crate) fn renew(&mut self, members: &HashSet<IpAddr>) -> io::Result<bool> {
         self.is_stale = false;
         let listed = self.list(members);
-        // It is asked again the next time.
+        // Retry on the next call.
         self.is_stale |= listed.is_err();
         listed
     }
@@ -88,7 +89,7 @@ impl Network {
         self.ask(&all)
     }
 
-    /// Asks for the ways to members of which nothing is known; whether there were any.
+    /// Looks up the routes to new members, and returns whether there were any.
     pub(crate) fn meet(&mut self, members: &HashSet<IpAddr>) -> io::Result<bool> {
         let unknown = members.iter().filter(|address| self.ways.to(**address) == Reached::Unknown);
         let unknown: Vec<IpAddr> = unknown.copied().collect();
@@ -103,13 +104,13 @@ impl Network {
         Ok(is_news)
     }
 
-    /// The interfaces on the ways to members.
+    /// The egress interfaces of the routes to members.
     pub(crate) fn used(&self) -> Vec<u32> {
         let used: HashSet<u32> = self.ways.all().map(|way| way.interface).collect();
         used.into_iter().collect()
     }
 
-    /// The interfaces on the way to everybody else.
+    /// The interfaces of the default routes.
     pub(crate) fn elsewhere(&mut self) -> Vec<u32> {
         self.toward(&ELSEWHERE)
     }
@@ -120,7 +121,7 @@ impl Network {
         routes.filter(|route| !route.is_local).map(|route| route.interface).collect()
     }
 
-    /// Has the kernel keep the hardware addresses of all next hops.
+    /// Asks the kernel to keep all next hops resolved.
     pub(crate) fn keep_neighbours(&mut self) {
         let ways = self.ways.all().map(|way| (way.interface, way.next));
         let wanted: HashSet<_> = ways.chain(self.routers.iter().copied()).collect();
@@ -133,20 +134,20 @@ impl Network {
         let before = std::mem::replace(&mut self.kept, wanted);
         let is_kept = |hop| before.contains(hop) && found.get(hop).is_some_and(|it| it.is_known);
         let lacking = self.kept.iter().filter(|hop| !is_kept(hop));
-        // Entries that somebody has made for good would be taken for others.
+        // Skip permanent entries, which the request would turn into dynamic ones.
         let is_ours = |hop: &&NextHop| !found.get(*hop).is_some_and(|it| it.is_permanent);
         let hops: Vec<_> =
             lacking.chain(before.difference(&self.kept)).filter(is_ours).copied().collect();
         hops.into_iter().for_each(|hop| self.seek(hop));
     }
 
-    /// Reads the neighbour table; whether a MAC address that responses may be sent to has become stale.
+    /// Reads the neighbour table, and returns whether the MAC address of a return hop has become stale.
     pub(crate) fn check_return_hops(&mut self) -> bool {
         let neighbours = self.netlink.neighbours();
         neighbours.is_ok_and(|neighbours| self.return_hops.follow(&neighbours, &self.routers))
     }
 
-    /// Has the kernel seek a hardware address. It keeps the address fresh if the hop is in `kept`.
+    /// Starts neighbour resolution for a next hop. The kernel keeps the entry resolved if the hop is in `kept`.
     pub(crate) fn seek(&mut self, hop: NextHop) {
         let (interface, address) = hop;
         if let Err(error) =

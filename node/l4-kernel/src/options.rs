@@ -1,27 +1,28 @@
-//! What the plane is started with.
+//! Startup options of the kernel data plane.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::Defenses;
 
-/// What the plane is started with.
+/// Startup options of the kernel data plane.
 #[derive(Clone, Debug)]
 pub struct KernelOptions {
-    /// Where the program is attached.
+    /// The interfaces to attach the XDP program to.
     pub interfaces: Interfaces,
-    /// How it runs there.
+    /// The XDP mode.
     pub driver: Driver,
     /// Whether the XDP program is attached before any virtual server needs it.
     pub attach_at_start: bool,
-    /// A directory on a BPF file system (bpffs) where program and maps outlive the process; it is made, and the file
-    /// system mounted, where that is allowed. None: they go with the process.
+    /// A directory on a BPF file system (bpffs) in which the XDP program and its maps are pinned. The directory is
+    /// created and the file system is mounted if permitted. With `None`, the program and maps are removed when the
+    /// process exits.
     pub pin_dir: Option<PathBuf>,
-    /// The key of SYN cookies, the same on every node.
+    /// The secret key for SYN cookies, which is the same on every node.
     pub cookie_key: [u64; 2],
-    /// This node's number, by which nodes share the ports of full NAT.
+    /// This node's ID, which determines its share of the SNAT ports.
     pub node_id: u64,
-    /// Most flows of TCP, and as many of UDP, that are remembered. NAT has two for each connection.
+    /// Capacity of the flow table for TCP, and again for UDP. NAT takes two entries for each connection.
     pub flow_max_count: u32,
     /// Another process serves until this one has applied its first configuration.
     pub is_successor: bool,
@@ -29,27 +30,27 @@ pub struct KernelOptions {
     pub defenses: Option<Arc<dyn Defenses>>,
 }
 
-/// Where the program is attached.
+/// The interfaces to attach the XDP program to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Interfaces {
-    /// Where virtual addresses are, and where the ways to members lead. Not on `veth` devices: the one at the other end
-    /// would need a program too.
+    /// The interfaces that have virtual IP addresses or routes to members. `veth` devices are excluded, because their
+    /// peer would need an XDP program too.
     #[default]
     Auto,
-    /// On these.
+    /// The listed interfaces.
     Named(Vec<String>),
-    /// Nowhere: no packet is forwarded in the kernel.
+    /// No interfaces: the kernel data plane is disabled.
     Off,
 }
 
-/// How the program runs.
+/// The XDP mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Driver {
-    /// In the device's driver, and where that can't, in the kernel's network stack.
+    /// Native XDP, falling back to generic XDP if the driver does not support it.
     #[default]
     Auto,
-    /// In the device's driver or not at all.
+    /// Native XDP only, which runs in the driver.
     Native,
-    /// In the kernel's network stack: with any device, and slower.
+    /// Generic XDP, which runs in the network stack. It works with any device, but is slower.
     Generic,
 }

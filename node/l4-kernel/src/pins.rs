@@ -1,10 +1,10 @@
-//! Where program and maps outlive the process: a directory on a BPF file system (bpffs).
+//! The directory on a BPF file system (bpffs) in which links and maps are pinned, so that they outlive the process.
 //!
 //! ```text
-//! PIN_DIR/v1/NAME    maps of that version of their layout
-//! PIN_DIR/native_7   what joins the program and interface 7, named by its [`Hook`]
+//! PIN_DIR/v1/NAME    the maps of that layout version
+//! PIN_DIR/native_7   the BPF link of interface 7, prefixed with its [`Hook`]
 //! ```
-//! Invariant: one process at a time has it; the next one waits.
+//! Invariant: only one process at a time holds the directory's lock. The next process waits for it.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,17 +14,17 @@ use ballast_l4_packet::layout::VERSION;
 use rustix::fs::{FlockOperation, flock, statfs};
 use rustix::mount::{MountFlags, mount};
 
-/// What statfs(2) says of a BPF file system.
+/// The type that statfs(2) reports for a BPF file system.
 pub(crate) const BPF_FS_MAGIC: u64 = 0xcafe_4a11;
 
-/// Where the program runs at an interface.
+/// The XDP mode on an interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hook {
-    /// In its driver.
+    /// Native XDP, in the driver.
     Native,
-    /// In the network stack.
+    /// Generic XDP, in the network stack.
     Generic,
-    /// There too, but only because it does so at another interface.
+    /// Generic XDP, but only because another interface uses it.
     Following,
 }
 
@@ -40,23 +40,23 @@ impl Hook {
     }
 }
 
-/// The directory, for as long as this process has it.
+/// The pin directory, locked by this process.
 #[derive(Debug)]
 pub(crate) struct Pins {
     directory: PathBuf,
     _lock: File,
 }
 
-/// Why there is none.
+/// Why the pin directory cannot be used.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum NoPins {
-    /// Another process has it.
+    /// Another process holds the lock.
     Taken,
-    /// Why things can't be pinned there, in a sentence.
+    /// Pinning is not possible there. Holds the error message.
     Impossible(String),
 }
 
-/// Whether a directory is there, on a BPF file system.
+/// Whether a directory exists and is on a BPF file system.
 pub(crate) fn is_there(directory: &Path) -> bool {
     statfs(directory).is_ok_and(|found| found.f_type as u64 == BPF_FS_MAGIC)
 }
@@ -68,7 +68,7 @@ pub(crate) fn has_native(directory: &Path) -> bool {
 }
 
 impl Pins {
-    /// Takes the directory, which is made where it is missing.
+    /// Locks the directory, and creates it first if it is missing.
     pub(crate) fn open(directory: &Path) -> Result<Self, NoPins> {
         let impossible = |what: &str, error: &io::Error| {
             NoPins::Impossible(format!("{}: {what}: {error}", directory.display()))
@@ -95,18 +95,18 @@ impl Pins {
         Ok(pins)
     }
 
-    /// Where maps of this version are.
+    /// The directory for the maps of this layout version.
     pub(crate) fn maps(&self) -> PathBuf {
         self.directory.join(format!("v{VERSION}"))
     }
 
-    /// Where the link of an interface is, by how the program runs there.
+    /// The path of an interface's link in this XDP mode.
     pub(crate) fn link(&self, interface: u32, hook: Hook) -> PathBuf {
-        // Names of interfaces have dots, which the file system keeps for itself.
+        // Use the index, because interface names may contain dots, which bpffs reserves.
         self.directory.join(format!("{}{interface}", hook.prefix()))
     }
 
-    /// The interfaces that have a link, and where the program runs at each.
+    /// The interfaces that have a pinned link, each with its XDP mode.
     pub(crate) fn linked(&self) -> Vec<(u32, Hook)> {
         let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let linked = entries.filter_map(|entry| {
@@ -117,7 +117,7 @@ impl Pins {
         linked.collect()
     }
 
-    /// Removes maps: those of other versions, or all.
+    /// Unpins the maps of other layout versions, and with `of_this_version` also those of this one.
     pub(crate) fn remove_maps(&self, of_this_version: bool) {
         let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let is_stale = |path: &PathBuf| path.is_dir() && (of_this_version || *path != self.maps());

@@ -1,6 +1,6 @@
-//! Whether this machine can forward packets in the kernel, asked before a virtual server needs it.
+//! Checks whether this machine supports the kernel modes, before a virtual server needs them.
 //!
-//! Invariant: nothing is attached, mounted or pinned: on some cards the first XDP program interrupts the traffic.
+//! Invariant: nothing is attached, mounted or pinned, because attaching an XDP program interrupts traffic on some NICs.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -16,11 +16,11 @@ use crate::pins::BPF_FS_MAGIC;
 use crate::program::Program;
 use crate::rights;
 
-/// Flows that the program is tried with: few take little memory.
+/// Flow table size for the trial load. It is small to save memory.
 const FLOW_COUNT: u32 = 1_024;
-/// Longest packet that drivers give to programs of one piece, in bytes: what fits into a page beside its own needs.
+/// The largest MTU that drivers allow for single-buffer XDP programs: one page minus the driver's overhead, in bytes.
 const MTU_MAX: u32 = 3_498;
-/// Drivers of Linux that run XDP programs by themselves.
+/// Linux drivers that support native XDP.
 const NATIVE_DRIVERS: &[&str] = &[
     "atlantic",
     "bnxt_en",
@@ -61,32 +61,32 @@ const NATIVE_DRIVERS: &[&str] = &[
     "xen_netfront",
 ];
 
-/// Something that was looked at.
+/// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What, such as `device eth0`.
+    /// What was checked, such as `interface eth0`.
     pub what: String,
-    /// How good it is.
+    /// The severity of the result.
     pub grade: Grade,
-    /// What was found, a sentence without its full stop.
+    /// What was found, as a sentence without a final period.
     pub found: String,
-    /// What to do, where something can be done.
+    /// How to fix it, if that is possible.
     pub remedy: Option<String>,
 }
 
-/// How good something is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
-    /// As it should be.
+    /// No problem was found.
     Fine,
-    /// It works, and not as well as it could.
+    /// Forwarding works, but with limitations.
     Limited,
-    /// Packets can't be forwarded so.
+    /// Forwarding does not work.
     Impossible,
 }
 
-/// Looks at the kernel, the devices that would be used and where things would be pinned. Loads the program for a moment,
-/// and leaves nothing behind.
+/// Checks the kernel, the candidate devices and the pin directory. It briefly loads the XDP program, and leaves nothing
+/// behind.
 pub fn check(interfaces: &Interfaces, driver: Driver, pin_dir: Option<&Path>) -> Vec<Finding> {
     if *interfaces == Interfaces::Off {
         return Vec::new();
@@ -99,7 +99,7 @@ pub fn check(interfaces: &Interfaces, driver: Driver, pin_dir: Option<&Path>) ->
             link.map_or_else(|| missing(name), |link| device(link, driver, &links))
         })),
         Interfaces::Auto | Interfaces::Off => {
-            // Which of them are used depends on virtual servers and members.
+            // Check all physical devices, because virtual servers and members determine which ones are used.
             let hardware = links.iter().filter(|link| {
                 link.is_up && !link.is_loopback && !link.lacks_ethernet && link.kind.is_empty()
             });
@@ -169,7 +169,7 @@ pub fn forwarding(gateways: &[IpAddr]) -> Vec<Finding> {
     findings
 }
 
-/// The per-interface sysctls that override the machine-wide one. Only IPv4 has such.
+/// The per-interface sysctls that override the global one. Only IPv4 has these.
 fn interfaces_not_forwarding(sysctls: &Sysctls, family: Family) -> Vec<String> {
     let devices = Netlink::open().and_then(|mut netlink| netlink.devices()).unwrap_or_default();
     let with_ipv4 = devices.iter().filter(|device| {

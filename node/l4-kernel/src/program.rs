@@ -1,7 +1,8 @@
-//! The eBPF program, with maps that may be another process's.
+//! Loads the XDP programs, reusing another process's maps if they are pinned.
 //!
-//! The kernel takes seconds to look at all parts. They come in the order in which they are needed: the entry and the long way,
-//! which decide about ordinary packets; parts for fragments and errors; at last those for cookies.
+//! The verifier takes seconds to check all programs, so they are loaded in the order of need: first the entry program
+//! and the slow path, which handle ordinary packets, then the programs for fragments and errors, and finally those for
+//! SYN cookies.
 
 use std::error::Error;
 use std::fs;
@@ -25,45 +26,45 @@ use crate::maps::flows::Flows;
 use crate::maps::{MAP_NAMES, Maps};
 use crate::signals;
 
-/// Made from `node/l4-xdp` by `cargo xtask fix`.
+/// Built from `node/l4-xdp` by `cargo xtask fix`.
 pub(crate) static OBJECT: &[u8] = aya::include_bytes_aligned!("../program/ballast.bpf.o");
 
-/// Before the time at which an array of parts was pinned.
+/// File name prefix of a pinned tail call array. A timestamp follows it.
 const TAILS_PREFIX: &str = "tails_";
 
-/// How often a part is tried that the kernel could not look at to the end.
+/// Maximum number of attempts to load a program if the verifier is interrupted.
 const LOAD_ATTEMPT_MAX_COUNT: u32 = 10;
 
-/// What tunnels may add to a packet, in bytes.
+/// Maximum number of bytes that encapsulation adds to a packet.
 const ADDED_MAX_BYTES: usize = 256;
 
-/// The program in the kernel.
+/// The loaded XDP program.
 pub(crate) struct Program {
     entry: ProgramFd,
     parts: Arc<Parts>,
     loading: Option<JoinHandle<()>>,
-    /// Where the array of its parts is pinned, if anything is.
+    /// The file name of the tail call array, if it is pinned.
     tails_name: String,
     _frames: FrameSender,
 }
 
-/// What the entry goes on in, and what is asked by hand.
+/// The tail call programs and the dry-run program.
 struct Parts {
     loaded: Mutex<(Ebpf, ProgramArray<MapData>)>,
-    /// Whether all are there but those for cookies.
+    /// Whether all tail call programs are loaded, except those for SYN cookies.
     is_ready: AtomicBool,
-    /// How that ended.
+    /// The final result of loading.
     end: OnceLock<Result<(), String>>,
-    /// Whether nobody needs the others any more.
+    /// Whether loading was canceled.
     is_stopped: AtomicBool,
 }
 
-/// What is loaded: the program, its maps, and where it tells events.
+/// The loaded program, its maps and its event ring buffer.
 pub(crate) type Loaded = (Program, Maps, RingBuf<MapData>);
 
 impl Program {
-    /// Loads the first two parts, and goes on with the other parts by itself. Maps that are pinned in `pins` are taken as they
-    /// are; others are made, and pinned there.
+    /// Loads the entry program and the slow path, and continues with the other programs in the background. Maps that
+    /// are pinned in `pins` are reused. The others are created and pinned there.
     pub(crate) fn load(flow_max_count: u32, pins: Option<&Path>) -> Result<Loaded, String> {
         let mut loader = EbpfLoader::new();
         loader.btf(None);
@@ -78,7 +79,8 @@ impl Program {
         let entry = loaded(&mut parts, ENTRY)?.fd().and_then(|fd| Ok(fd.try_clone()?));
         let entry = entry.map_err(|error| why(&error))?;
         let tails = parts.take_map(TAILS).ok_or("the XDP program has no tail call map")?;
-        // The kernel empties one that nobody holds. That of the program before is held until this one is in its place.
+        // The kernel clears a program array that has no user reference. The previous one stays pinned until it is
+        // replaced.
         let tails_name = format!("{TAILS_PREFIX}{}", ballast_clock::since_epoch().as_nanos());
         if let Some(pins) = pins {
             tails.pin(pins.join(&tails_name)).map_err(|error| why(&error))?;
@@ -106,24 +108,24 @@ impl Program {
         Ok((Self { entry, parts, loading, tails_name, _frames: frames }, maps, events))
     }
 
-    /// Whether it does all that virtual servers need but ask for cookies.
+    /// Whether everything that virtual servers need is loaded, except SYN cookies.
     pub(crate) fn is_ready(&self) -> bool {
         self.parts.is_ready.load(Ordering::Relaxed)
     }
 
-    /// Whether all parts are there, or why one never will be; none while they are being loaded.
+    /// The result of loading all programs, or `None` while loading is in progress.
     pub(crate) fn state(&self) -> Option<Result<(), String>> {
         self.parts.end.get().cloned()
     }
 
-    /// Waits until all parts are there.
+    /// Waits until all programs are loaded.
     pub(crate) fn finish(&mut self) -> Result<(), String> {
         let ended = self.loading.take().map_or(Ok(()), JoinHandle::join);
         ended.map_err(|_| "the loader thread panicked".to_owned())?;
         self.state().unwrap_or_else(|| Err("the XDP program was not fully loaded".to_owned()))
     }
 
-    /// Gives up the parts of programs that were pinned there before this one, and are attached nowhere any more.
+    /// Unpins the tail call arrays of previous programs, which are no longer attached.
     pub(crate) fn drop_others(&self, pins: &Path) {
         let entries = fs::read_dir(pins).into_iter().flatten().flatten();
         let is_other = |name: &str| name.starts_with(TAILS_PREFIX) && name != self.tails_name;
@@ -143,12 +145,12 @@ impl Program {
         GATE_PROGRAMS.iter().try_for_each(|(place, name)| enter(parts, tails, *place, name))
     }
 
-    /// What interfaces are given.
+    /// The entry program, which is attached to interfaces.
     pub(crate) fn entry(&self) -> BorrowedFd<'_> {
         self.entry.as_fd()
     }
 
-    /// Runs it with a packet, leaving no trace; what became of that.
+    /// Runs a packet through the dry-run program, and returns the output frame.
     pub(crate) fn explain(&self, packet: &[u8]) -> Result<Vec<u8>, String> {
         let mut out = vec![0; packet.len() + ADDED_MAX_BYTES];
         let options = TestRunOptions {
@@ -165,7 +167,7 @@ impl Program {
 }
 
 impl Drop for Program {
-    /// The kernel looks at the part that it is at to the end: its maps are to be there until then.
+    /// Waits for the verifier to finish the current program, whose maps must exist until then.
     fn drop(&mut self) {
         self.parts.is_stopped.store(true, Ordering::Relaxed);
         let _ended = self.finish();
@@ -173,7 +175,7 @@ impl Drop for Program {
 }
 
 impl Parts {
-    /// Loads one after the other: the kernel takes long to look at them, and the workers need the CPU, too.
+    /// Loads the programs one at a time, because verification is slow and the workers need the CPU too.
     fn load(&self) -> Result<(), String> {
         signals::leave_to_others();
         let is_for_cookies = |place: u32| COOKIE_TAILS.contains(&place);
@@ -194,7 +196,7 @@ impl Parts {
         enter(parts, tails, place, name)
     }
 
-    /// What is loaded, unless nobody needs it any more.
+    /// Locks the loaded programs. Fails if loading was canceled.
     fn lock(&self) -> Result<MutexGuard<'_, (Ebpf, ProgramArray<MapData>)>, String> {
         if self.is_stopped.load(Ordering::Relaxed) {
             return Err("loading was canceled".to_owned());
@@ -203,7 +205,7 @@ impl Parts {
     }
 }
 
-/// Loads a part, and has others go on in it.
+/// Loads a program, and installs it in the tail call array.
 fn enter(
     parts: &mut Ebpf,
     tails: &mut ProgramArray<MapData>,
@@ -214,7 +216,7 @@ fn enter(
     tails.set(place, part, 0).map_err(|error| why(&error))
 }
 
-/// A part, which is loaded unless it is.
+/// Returns a program, and loads it first if necessary.
 fn loaded<'a>(parts: &'a mut Ebpf, name: &str) -> Result<&'a mut Xdp, String> {
     let part =
         parts.program_mut(name).ok_or_else(|| format!("the XDP object has no program {name}"))?;
@@ -227,7 +229,7 @@ fn loaded<'a>(parts: &'a mut Ebpf, name: &str) -> Result<&'a mut Xdp, String> {
     Ok(part)
 }
 
-/// Loads a part. Whatever ends the kernel's look at it, that begins anew then.
+/// Loads a program, and retries if the verifier is interrupted (`EAGAIN`).
 fn load(part: &mut Xdp) -> Result<(), String> {
     let mut attempt_count = 1;
     loop {
@@ -243,7 +245,7 @@ fn load(part: &mut Xdp) -> Result<(), String> {
     }
 }
 
-/// An error with its causes, without the pages that the kernel writes about a program that it refuses.
+/// Formats an error with its causes, but without the lengthy verifier log.
 fn why(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |error| (**error).source());
     let texts = causes.map(|cause| {

@@ -1,13 +1,13 @@
-//! What the process and the machine must have.
+//! Checks the kernel version and the Linux capabilities that the XDP program needs.
 
 use ballast_model::{Message, message};
 use rustix::system::uname;
 use rustix::thread::{CapabilitySet, capabilities};
 
-/// The oldest kernel that the program is tried with: that of Debian 12. Before 5.18 a helper is missing.
+/// The oldest kernel that the XDP program is tested on, that of Debian 12. Kernels before 5.18 lack a required helper.
 const OLDEST: (u32, u32) = (6, 1);
 
-/// What is missing, and what to do, in a sentence.
+/// A message that names the unmet requirement and how to fix it, if there is one.
 pub(crate) fn missing() -> Option<Message> {
     let release = uname().release().to_string_lossy().into_owned();
     if version(&release).is_some_and(|version| version < OLDEST) {
@@ -20,7 +20,7 @@ pub(crate) fn missing() -> Option<Message> {
             release
         ));
     }
-    // Root of a container may lack them as well.
+    // Even root may lack capabilities in a container.
     let held = capabilities(None).map(|sets| sets.effective).unwrap_or(CapabilitySet::empty());
     let administers = held.contains(CapabilitySet::SYS_ADMIN);
     let needed = [
@@ -39,7 +39,7 @@ pub(crate) fn missing() -> Option<Message> {
     })
 }
 
-/// The first two numbers of a release such as `6.1.0-18-amd64`.
+/// The major and minor version of a kernel release such as `6.1.0-18-amd64`.
 fn version(release: &str) -> Option<(u32, u32)> {
     let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))

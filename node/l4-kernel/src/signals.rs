@@ -1,15 +1,15 @@
-//! Signals, of which threads that load programs get none.
+//! Blocks signals in the threads that load eBPF programs, because a signal interrupts the verifier.
 //!
-//! Invariant: the process still takes them, by its other threads.
+//! Invariant: the process still receives signals on its other threads.
 #![expect(unsafe_code, reason = "only the C library blocks signals for one thread")]
 
 use std::mem::MaybeUninit;
 use std::ptr;
 
-/// Has other threads take the signals that are sent to the process, until this one ends.
+/// Blocks all signals in the calling thread, so that other threads receive those sent to the process.
 pub(crate) fn leave_to_others() {
     let mut all = MaybeUninit::uninit();
-    // SAFETY: the set is filled before it is read, and nobody wants to know of the one before.
+    // SAFETY: the set is initialized before it is read, and a null pointer for the old mask is allowed.
     unsafe {
         libc::sigfillset(all.as_mut_ptr());
         libc::pthread_sigmask(libc::SIG_BLOCK, all.as_ptr(), ptr::null_mut());

@@ -1,7 +1,7 @@
-//! The flows that the program remembers, and the names of who has them, for telling other nodes.
+//! Gives flow sync access to the flow table, and maps between map indexes and names.
 //!
-//! Invariant: what the program tells of flows waits for its reader in a bounded queue; where that is full, the reader is
-//! told that something was lost.
+//! Invariant: flow events wait for their reader in a bounded queue. If it overflows, the reader learns that events were
+//! lost.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -17,18 +17,18 @@ use crate::flows::{FlowCursor, FlowTable};
 use crate::image::Image;
 use crate::maps::Maps;
 
-/// Words of the program about flows that wait for their reader.
+/// Capacity of the queue of flow events.
 const EVENT_MAX_COUNT: usize = 64 * 1024;
 /// The protocols that have flows, in the order of [`FlowCursor::map`].
 const PROTOCOLS: [u8; 2] = [6, 17];
 
-/// The flows that the program remembers. Cloning is cheap.
+/// A handle to the XDP program's flow table. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct FlowStore(Arc<Store>);
 
 #[derive(Debug, Default)]
 struct Store {
-    /// None while no program is loaded, or another process writes.
+    /// `None` while no program is loaded, or while another process owns the maps.
     maps: RwLock<Option<Arc<Maps>>>,
     names: RwLock<Names>,
     events: Mutex<Events>,
@@ -41,18 +41,18 @@ struct Events {
     has_lost_some: bool,
 }
 
-/// What places in the maps stand for.
+/// The mapping between map indexes and names.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     version: u64,
     services: HashMap<u32, Arc<str>>,
     /// The virtual servers that use least connections.
     counted: HashSet<u32>,
-    /// The places of a virtual server, each with its family where it has one.
+    /// The indexes of each virtual server, each with its address family if it is limited to one.
     places: HashMap<Arc<str>, Vec<(u32, Option<bool>)>>,
     pools: HashMap<u32, Vec<Arc<str>>>,
     members: HashMap<u32, (u32, SocketAddr)>,
-    /// By pool and address.
+    /// The index and generation of each member, keyed by pool and address.
     member_places: HashMap<(Arc<str>, SocketAddr), (u32, u32)>,
 }
 
@@ -105,12 +105,13 @@ impl Names {
 }
 
 impl FlowStore {
-    /// Gives it the maps, or takes them away.
+    /// Sets or clears the maps.
     pub(crate) fn set_maps(&self, maps: Option<Arc<Maps>>) {
         *self.0.maps.write().unwrap_or_else(PoisonError::into_inner) = maps;
     }
 
-    /// Notes who has which place by now; none: no virtual server is the kernel's. `is_wanted`: one is to be.
+    /// Updates the mapping between indexes and names. `image` is `None` if the XDP program serves no virtual server.
+    /// `is_wanted` is whether any virtual server uses a kernel mode.
     pub(crate) fn note_names(&self, image: Option<&Image>, is_wanted: bool) {
         let mut fresh = image.map(Names::of).unwrap_or_default();
         if let Some(image) = image {
@@ -121,7 +122,7 @@ impl FlowStore {
         *names = Names { version, ..fresh };
     }
 
-    /// Takes in what the program, or ageing, tells of flows.
+    /// Queues flow events from the XDP program or from ageing.
     pub(crate) fn tell(&self, told: impl IntoIterator<Item = FlowEvent>) {
         let mut events = self.0.events.lock().unwrap_or_else(PoisonError::into_inner);
         for event in told {
@@ -152,7 +153,7 @@ impl FlowStore {
         ask(&self.0.names.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The same flow at the place that its virtual server has for its family.
+    /// Returns the flow with the index that its virtual server has for the flow's address family.
     fn at_home(&self, key: &FlowKey, flow: &Flow) -> Flow {
         let is_ipv4 = key.source.is_ipv4();
         let service = self.named(|names| {
@@ -292,7 +293,7 @@ impl FlowTable for FlowStore {
     }
 }
 
-/// The seconds since the machine started, as the program counts them.
+/// The time since boot in seconds, on the XDP program's clock.
 pub(crate) fn monotonic_s() -> u32 {
     u32::try_from(clock_gettime(ClockId::Monotonic).tv_sec).unwrap_or(0)
 }

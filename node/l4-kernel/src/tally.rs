@@ -1,16 +1,17 @@
-//! How many flows are open: counted in rounds, and reckoned from the program's counters in between.
+//! Tracks the number of open flows. Ageing rounds count them, and the XDP program's counters provide estimates in
+//! between.
 //!
-//! Invariant: what was reckoned is put right by the next round.
+//! Invariant: the next round corrects any estimate.
 
 use ballast_l4_packet::layout::{Counts, Flow, MemberCounts, flow_state};
 use rustc_hash::FxHashMap;
 
 use crate::maps::ByMember;
 
-/// The flows that a round of ageing has counted.
+/// The flows that an ageing round has counted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
-    /// All of them; NAT has two for each connection.
+    /// The total number of entries. NAT has two for each connection.
     pub(crate) flow_count: u64,
     services: FxHashMap<u32, Open>,
     members: FxHashMap<u32, u64>,
@@ -21,11 +22,11 @@ pub(crate) struct Tally {
     member_counts: ByMember,
 }
 
-/// The flows of a virtual server.
+/// The open flows of a virtual server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Open {
     pub(crate) open: u64,
-    /// Those whose client or member has not answered.
+    /// The flows that are not established yet.
     pub(crate) half_open: u64,
 }
 
@@ -35,7 +36,7 @@ impl Tally {
         Self { service_counts: services, member_counts: members, ..Self::default() }
     }
 
-    /// Counts a flow, in the client's direction.
+    /// Counts the original direction of a flow.
     pub(crate) fn count(&mut self, flow: &Flow) {
         if flow.state == flow_state::CLOSED {
             return;
@@ -82,7 +83,7 @@ impl Tally {
         (self.service_counts, self.member_counts) = (services, members);
     }
 
-    /// The flows of a virtual server by now; `ended_since` of them are known to have ended since the round.
+    /// Estimates the open flows of a virtual server. `ended_since` flows are known to have ended since the round.
     pub(crate) fn service(&self, place: u32, now: &Counts, ended_since: u64) -> Open {
         let Open { open, half_open } = self.services.get(&place).copied().unwrap_or_default();
         let then = self.service_counts.get(place as usize).copied().unwrap_or_default();
@@ -94,24 +95,24 @@ impl Tally {
         }
     }
 
-    /// The flows that a virtual server got since the round.
+    /// The number of new flows of a virtual server since the round.
     pub(crate) fn begun(&self, place: u32, now: &Counts) -> u64 {
         let then = self.service_counts.get(place as usize).copied().unwrap_or_default();
         now.flows.saturating_sub(then.flows)
     }
 
-    /// The flows of a member by now.
+    /// Estimates the open flows of a member.
     pub(crate) fn member(&self, place: u32, now: &MemberCounts) -> u64 {
         let open = self.members.get(&place).copied().unwrap_or_default();
         (open + self.begun_at(place, now)).saturating_sub(self.ended_at(place, now))
     }
 
-    /// The flows that a member got since the round.
+    /// The number of new flows of a member since the round.
     pub(crate) fn begun_at(&self, place: u32, now: &MemberCounts) -> u64 {
         now.flows.saturating_sub(self.member_then(place).flows)
     }
 
-    /// Those that have ended there since.
+    /// The number of a member's flows that have ended since the round.
     pub(crate) fn ended_at(&self, place: u32, now: &MemberCounts) -> u64 {
         now.ended.saturating_sub(self.member_then(place).ended)
     }

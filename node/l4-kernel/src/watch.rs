@@ -1,6 +1,6 @@
-//! Watches what changes while virtual servers serve: floods, and limits on connections.
+//! Monitors the load on virtual servers, to detect SYN floods and enforce connection limits.
 //!
-//! Invariant: it only reads the program's counters; what follows from them is told to the [`Image`].
+//! Invariant: this module only reads the XDP program's counters. Its decisions are applied through the [`Image`].
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
@@ -14,22 +14,22 @@ use crate::image::{Image, Served};
 use crate::maps::ByMember;
 use crate::tally::Tally;
 
-/// What was seen the last time.
+/// The state from the previous poll.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    /// By place in `SERVICES`.
+    /// Keyed by index into `SERVICES`.
     switches: HashMap<u32, CookieSwitch>,
-    /// Places of members that have as many connections as they may.
+    /// The indexes of members that are at their connection limit.
     pub(crate) full: HashSet<u32>,
-    /// Places of members that complete no handshakes.
+    /// The indexes of members that complete no handshakes.
     pub(crate) ejected: HashSet<u32>,
-    /// By place in `SERVICES`: the packets dropped as `no_member`, and when that count last changed.
+    /// By index into `SERVICES`: the packets dropped as `no_member`, and when that count last changed.
     pub(crate) no_member_drops: HashMap<u32, (u64, Instant)>,
     cookies: HashMap<u32, u64>,
     at_ms: u64,
 }
 
-/// The program's counters, by place.
+/// The XDP program's counters, by index.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Counters<'a> {
     pub(crate) services: &'a [Counts],
@@ -37,7 +37,7 @@ pub(crate) struct Counters<'a> {
 }
 
 impl Watch {
-    /// How virtual servers stand by now.
+    /// Computes the current runtime state of each virtual server.
     pub(crate) fn stand(
         &mut self,
         image: &Image,
@@ -47,7 +47,7 @@ impl Watch {
     ) -> HashMap<u32, Standing> {
         let passed_ms = now_ms.saturating_sub(self.at_ms).max(1);
         self.at_ms = now_ms;
-        // One with addresses of both families has two places, and one limit.
+        // A dual-stack virtual server has two indexes, which share one limit.
         let mut open = HashMap::<&str, u64>::new();
         let limited = |served: &&Served| served.resource.spec.connection_limit.is_some();
         for served in image.served().filter(limited) {
@@ -70,7 +70,7 @@ impl Watch {
         standings
     }
 
-    /// Whether clients are to be asked for cookies.
+    /// Whether SYN cookies should be on.
     fn asks(
         &mut self,
         served: &Served,
@@ -89,7 +89,8 @@ impl Watch {
         switch.judge(packets.syn_cookies, packets.half_open_max_count, seen, now_ms)
     }
 
-    /// Looks at members with a limit: the uids of the pools of which one has become full, or has room again.
+    /// Checks the members' connection limits. Returns the UIDs of the pools in which a member reached its limit or fell
+    /// below it.
     pub(crate) fn limit(
         &mut self,
         image: &Image,
@@ -123,7 +124,7 @@ impl Watch {
     }
 }
 
-/// The flows of a virtual server that are open.
+/// Estimates the open flows of a virtual server.
 pub(crate) fn open_flows(
     served: &Served,
     image: &Image,
@@ -135,7 +136,7 @@ pub(crate) fn open_flows(
     tally.service(served.place, counts, ended).open
 }
 
-/// The flows of a virtual server that have ended since the last round: its part of those that its members count.
+/// Estimates a virtual server's flows that ended since the last round, as its share of those that its members counted.
 fn ended_since(
     served: &Served,
     image: &Image,

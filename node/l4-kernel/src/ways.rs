@@ -1,34 +1,34 @@
-//! Which way packets go to members.
+//! A cache of the routes to members.
 
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 use ballast_netlink::{Link, Route};
 
-/// Largest packet where nothing else is known: that of Ethernet.
+/// The default MTU, which is that of Ethernet.
 const USUAL_MTU: u16 = 1_500;
 
-/// An interface, and who gets packets on its link.
+/// An interface index and the address of a next hop on that interface.
 pub(crate) type NextHop = (u32, IpAddr);
 
-/// The way to an address.
+/// The route to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Way {
-    /// The device that packets leave by.
+    /// Index of the egress interface.
     pub(crate) interface: u32,
-    /// Who gets them on the link.
+    /// The next hop: the gateway, or the destination itself.
     pub(crate) next: IpAddr,
-    /// Whether the address itself is on the link.
+    /// Whether the destination is on-link.
     pub(crate) is_on_link: bool,
-    /// Whether the program can send by the device.
+    /// Whether the egress device uses Ethernet, which the XDP program requires.
     pub(crate) is_ethernet: bool,
-    /// The node's address towards it.
+    /// The preferred source address.
     pub(crate) source: Option<IpAddr>,
-    /// Largest packet, in bytes.
+    /// The lower of the device's and the route's MTU, in bytes.
     pub(crate) mtu: u16,
 }
 
-/// What is known of the ways to members.
+/// The cached routes to members.
 #[derive(Debug, Default)]
 pub(crate) struct Ways {
     ways: HashMap<IpAddr, Option<Way>>,
@@ -36,14 +36,14 @@ pub(crate) struct Ways {
     local: HashSet<IpAddr>,
 }
 
-/// Whether packets get to an address.
+/// Whether an address is reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reached {
-    /// By that way.
+    /// It is reachable over this route.
     By(Way),
-    /// There is none, or it is the node's own address.
+    /// There is no route, or the address is local.
     Never,
-    /// Nobody has asked yet.
+    /// The route has not been looked up yet.
     Unknown,
 }
 
@@ -61,7 +61,7 @@ impl Ways {
         self.local.contains(&address)
     }
 
-    /// Notes what the kernel said of an address; whether that is news.
+    /// Stores the result of a route lookup, and returns whether it changed.
     pub(crate) fn note(&mut self, address: IpAddr, route: Option<Route>, links: &[Link]) -> bool {
         let has_moved = match route.is_some_and(|route| route.is_local) {
             true => self.local.insert(address),
@@ -82,13 +82,13 @@ impl Ways {
         self.ways.insert(address, way) != Some(way) || has_moved
     }
 
-    /// Forgets addresses that nobody needs any more.
+    /// Removes the addresses that are no longer needed.
     pub(crate) fn keep(&mut self, is_needed: impl Fn(IpAddr) -> bool) {
         self.ways.retain(|address, _| is_needed(*address));
         self.local.retain(|address| is_needed(*address));
     }
 
-    /// Every way that there is.
+    /// All cached routes.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Way> {
         self.ways.values().flatten()
     }

@@ -1,4 +1,5 @@
-//! The plane on a real kernel, in network and mount namespaces of its own: what it loads, attaches, tells and leaves.
+//! Tests loading, attaching, status and cleanup of the data plane on a real kernel, in private network and mount
+//! namespaces.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,12 +25,12 @@ use tokio::runtime::Runtime;
 #[path = "plane/devices.rs"]
 mod devices;
 
-/// The kernel proves each program before it takes it, which takes seconds of a core.
+/// The verifier takes seconds of CPU time for each program.
 const PATIENCE: Duration = Duration::from_secs(240);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const LISTEN: &str = "10.77.0.10:80";
 
-/// A machine with one device, whose members are behind it.
+/// A machine with one device, which leads to the members.
 struct Site {
     runtime: Runtime,
     config: Config,
@@ -39,11 +40,11 @@ struct Site {
 }
 
 impl Site {
-    /// Has the calling thread, and those that it starts, in namespaces of their own.
+    /// Moves the calling thread, and the threads that it starts, into new namespaces.
     fn new() -> Self {
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
             .expect("this test makes namespaces: run it as root");
-        // What is mounted here is seen nowhere else.
+        // Keep mounts from propagating to other namespaces.
         mount_change("/", MountPropagationFlags::REC | MountPropagationFlags::PRIVATE).unwrap();
         for arguments in [
             "link set lo up",
@@ -104,7 +105,7 @@ impl Site {
         plane.apply(Arc::new(snapshot), self.registry.pools());
     }
 
-    /// Has the plane carry out what is declared, and waits until it has.
+    /// Applies the current configuration, and waits until it has taken effect.
     fn apply(&self, plane: &KernelPlane) {
         self.send(plane);
         let mut applied = plane.applied();
@@ -136,7 +137,7 @@ fn ip(arguments: &str) -> String {
     String::from_utf8(output.stdout).expect("ip writes UTF-8")
 }
 
-/// The number of the program on the device.
+/// The ID of the XDP program on the device.
 fn program() -> Option<u32> {
     let said = ip("link show v0");
     let at = said.find("prog/xdp id ")?;
@@ -163,7 +164,7 @@ fn tuple(port: u16) -> FiveTuple {
     }
 }
 
-/// Whom a client gets.
+/// The member that a client would get.
 fn member(plane: &KernelPlane, port: u16) -> String {
     let verdict = plane.explain(&tuple(port)).unwrap();
     assert_eq!(verdict.fate, PacketFate::Forwarded, "{verdict:?}");
@@ -171,7 +172,7 @@ fn member(plane: &KernelPlane, port: u16) -> String {
     verdict.member.unwrap()
 }
 
-/// What is pinned in a directory, but for what each BPF file system has.
+/// The objects pinned in a directory, without the debug files that every BPF file system has.
 fn pinned(directory: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(directory).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());

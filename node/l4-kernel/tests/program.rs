@@ -1,4 +1,4 @@
-//! The program in the kernel, packet by packet, beside its model: both must do the same, and that must be right.
+//! Runs packets through both the XDP program and its model. Both must produce the same, correct result.
 
 #[path = "program/behaviours.rs"]
 mod behaviours;

@@ -1,6 +1,6 @@
-//! Hears clients who were asked whether they are there; and those of NAT whose flow nobody knows.
+//! Validates responses to SYN cookies and challenges, and handles TCP segments in NAT mode that match no flow.
 //!
-//! Invariant: a flow is remembered of who has sent back what only its address was sent.
+//! Invariant: a challenged client gets a flow only after it has returned a value that was sent only to its address.
 
 use crate::begin::admit;
 use crate::carry::{Scene, Served, count_in, counted, is_good, served, to_member};
@@ -15,21 +15,21 @@ use crate::verdict::{Fate, Verdict};
 use crate::way;
 use crate::world::World;
 
-/// For how long a client of `dr` or `tunnel` need not show again that it is there, in s.
+/// How long a client in mode `dr` or `tunnel` is exempt from further challenges, in seconds.
 const PROVEN_S: u32 = 3_600;
 
-/// What a client has sent back with a cookie.
+/// The connection parameters recovered from a valid SYN cookie.
 struct Returned {
-    /// Its flow, as it begins.
+    /// The initial state of the flow.
     start: Flow,
-    /// What its member is asked with.
+    /// This field and the following ones make up the SYN to the member.
     sequence: u32,
     flags: u8,
     window: u16,
     options: Options,
 }
 
-/// Decides about a packet that may answer a question.
+/// Processes a segment that may be the response to a SYN cookie or a challenge.
 #[inline(always)]
 pub fn answer<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -59,7 +59,7 @@ fn hear<W: World>(
         let known = scene.world.flow(packet.protocol, &packet.key);
         if let Some(returned) = returned(frame, scene, packet, numbers) {
             if let Some(flow) = known.filter(|flow| flow.state == flow_state::ASKING) {
-                // Our question to the member, or its answer, was lost.
+                // Our SYN to the member, or its SYN-ACK, was lost.
                 draft.flow = *flow;
             } else {
                 admit(frame, scene, packet, served, &mut draft, &returned.start)?;
@@ -70,7 +70,7 @@ fn hear<W: World>(
             if flow.state == flow_state::ASKING {
                 return Err(Drop::Asking.into());
             }
-            // The last words of a connection that has ended. Whose member serves no more is to begin anew.
+            // A late segment of a closed connection. If its member no longer serves, a new member is selected below.
             if flow.state == flow_state::CLOSED && is_good(scene, packet, &flow) {
                 if flow.flags & flow_flags::SPLICED != 0 {
                     return Ok(Verdict::of(Fate::Spliced));
@@ -82,12 +82,13 @@ fn hear<W: World>(
             return Err(Drop::BadCookie.into());
         }
     }
-    // A connection whose flow was forgotten: the table finds its member again.
+    // The connection has no flow entry any more, so the lookup table selects its member again.
     admit(frame, scene, packet, served, &mut draft, &Flow::default())?;
     to_member(frame, scene, packet, served, &draft.flow, Sum::default())
 }
 
-/// A client of `dr` or `tunnel` says that our answer was not for its SYN: it is there, and sends that again.
+/// Checks whether a RST from a client in mode `dr` or `tunnel` answers our challenge. If so, the client's address is
+/// not spoofed, and its retransmitted SYN will be forwarded.
 #[inline(always)]
 fn prove<W: World>(
     scene: &Scene<'_, W>,
@@ -104,11 +105,11 @@ fn prove<W: World>(
     if let Some(mut counts) = scene.world.counts(served.at) {
         counts.cookies_good += 1;
     }
-    // No member knows of it.
+    // Consume the RST: no member has seen this connection.
     Err(Verdict::TAKEN)
 }
 
-/// What came back, where it is a cookie of ours.
+/// Decodes the connection parameters, if the segment acknowledges a valid SYN cookie.
 #[inline(always)]
 fn returned<W: World>(
     frame: &W::Frame,
@@ -139,13 +140,13 @@ fn returned<W: World>(
         },
         sequence: answer.client_sequence,
         flags: frame.veiled((tcp_flags::SYN | ecn).into()) as u8,
-        // Windows of SYNs have no scale.
+        // The window in a SYN is never scaled.
         window: options::window(numbers.window, scale),
         options: Options::new(frame, &request.options),
     })
 }
 
-/// Asks the member for a connection, in the client's name.
+/// Sends a SYN to the member on behalf of the client.
 #[inline(always)]
 fn connect<W: World>(
     frame: &mut W::Frame,

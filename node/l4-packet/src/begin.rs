@@ -1,6 +1,6 @@
-//! New flows: whether they are let in, which member they get, and what is remembered of them.
+//! Creates new flows: checks admission, selects the member and inserts the flow entry.
 //!
-//! Invariant: no flow is remembered before its client has passed all that may refuse it.
+//! Invariant: a flow is inserted only after its client has passed every check that can reject it.
 
 use crate::carry::{Scene, Served, has_expired, limit};
 use crate::choice::choose;
@@ -14,7 +14,7 @@ use crate::verdict::{Fate, Verdict};
 use crate::way;
 use crate::world::World;
 
-/// Begins a flow in `draft`; or says what becomes of its first packet instead.
+/// Creates a flow in `draft`. If the packet starts no flow here, returns its verdict as the error.
 #[inline(always)]
 pub(crate) fn begin<W: World>(
     frame: &W::Frame,
@@ -34,7 +34,7 @@ pub(crate) fn begin<W: World>(
             if scene.world.has_connection(&packet.key) {
                 return Err(Verdict::PASS);
             }
-            // It may answer a question of ours.
+            // The segment may be the response to a SYN cookie or a challenge.
             if is_nat && scene.world.asks() || asks && packet.tcp_flags & tcp_flags::RST != 0 {
                 return Err(Verdict::of(Fate::Answer));
             }
@@ -45,7 +45,7 @@ pub(crate) fn begin<W: World>(
     admit(frame, scene, packet, served, draft, &Flow::default())
 }
 
-/// Whether a client of `dr` or `tunnel` has shown that it is there.
+/// Whether a client in mode `dr` or `tunnel` has recently answered a challenge.
 #[inline(always)]
 fn is_proven<W: World>(scene: &Scene<'_, W>, packet: &Packet) -> bool {
     let client = packet.key.source;
@@ -53,7 +53,8 @@ fn is_proven<W: World>(scene: &Scene<'_, W>, packet: &Packet) -> bool {
     proof.is_some_and(|proof| proof.until_s > scene.now_s())
 }
 
-/// Gives a client that need not show any more a member, and remembers the flow: as `start`, where that says something.
+/// Selects a member for a client that needs no further validation, and inserts the flow. `start` supplies initial
+/// values for the flow entry.
 #[inline(always)]
 pub(crate) fn admit<W: World>(
     frame: &W::Frame,
@@ -67,7 +68,7 @@ pub(crate) fn admit<W: World>(
     if guard::is_nobody(&packet.key.source, &packet.key.destination) {
         return Err(Drop::Malformed.into());
     }
-    // Its last router was the one before: the kernel answers who traces the way, and nothing goes round for ever.
+    // The TTL expires here. The network stack answers traceroute probes, and packets cannot loop forever.
     if has_expired(packet, service.mode) {
         return Err(Verdict::PASS);
     }
@@ -100,13 +101,13 @@ pub(crate) fn admit<W: World>(
         draft.flow.back = way::back(frame, packet).ok_or(Drop::Malformed)?;
         claim(scene.world, packet.protocol, &packet.key, service, member, draft)?;
     } else if !packet.is_tcp() {
-        // Nothing comes back this way that would tell more.
+        // Without NAT, replies bypass the node, so no later packet would establish the flow.
         draft.flow.state = flow_state::OPEN;
     }
     remember(scene, packet, service.flags, draft)
 }
 
-/// Enters the client's direction of a new flow.
+/// Inserts the original (client-to-member) direction of a new flow.
 #[inline(always)]
 fn remember<W: World>(
     scene: &Scene<'_, W>,
@@ -114,7 +115,7 @@ fn remember<W: World>(
     service_flags: u32,
     draft: &Draft,
 ) -> Result<(), Verdict> {
-    // Nothing follows a reset, nor does one datagram another where each has a choice of its own.
+    // A RST needs no entry because nothing follows it. Neither does a datagram with one-packet scheduling.
     if packet.tcp_flags & tcp_flags::RST != 0 || service_flags & service_flags::ONE_WAY != 0 {
         return Ok(());
     }

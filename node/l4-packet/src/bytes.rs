@@ -1,19 +1,19 @@
-//! Numbers among the bytes of headers, as they stand there.
+//! Unaligned loads and stores of header fields, without byte swapping.
 //!
-//! Invariant: places are known when the program is compiled, and lie inside of the bytes.
+//! Invariant: offsets are compile-time constants and within bounds.
 #![allow(
     unsafe_code,
     reason = "eBPF reads any number at once, which Rust can't say of numbers that are not aligned"
 )]
 
-/// Two bytes from `AT` on.
+/// Loads 16 bits from offset `AT`.
 #[inline(always)]
 pub fn half<const AT: usize, const N: usize>(bytes: &[u8; N]) -> u16 {
     const { assert!(AT + 2 <= N) };
     #[cfg(target_arch = "bpf")]
     {
         let number: u64;
-        // SAFETY: it reads two bytes of those that are lent, as was just asserted.
+        // SAFETY: the assertion above proves that both bytes are within `bytes`.
         unsafe {
             core::arch::asm!("{number} = *(u16 *)({bytes} + {at})", number = out(reg) number,
                 bytes = in(reg) bytes, at = const AT, options(pure, readonly, nostack));
@@ -24,14 +24,14 @@ pub fn half<const AT: usize, const N: usize>(bytes: &[u8; N]) -> u16 {
     u16::from_ne_bytes([bytes[AT], bytes[AT + 1]])
 }
 
-/// Four bytes from `AT` on.
+/// Loads 32 bits from offset `AT`.
 #[inline(always)]
 pub fn word<const AT: usize, const N: usize>(bytes: &[u8; N]) -> u32 {
     const { assert!(AT + 4 <= N) };
     #[cfg(target_arch = "bpf")]
     {
         let number: u64;
-        // SAFETY: it reads four bytes of those that are lent, as was just asserted.
+        // SAFETY: the assertion above proves that all four bytes are within `bytes`.
         unsafe {
             core::arch::asm!("{number} = *(u32 *)({bytes} + {at})", number = out(reg) number,
                 bytes = in(reg) bytes, at = const AT, options(pure, readonly, nostack));
@@ -42,12 +42,12 @@ pub fn word<const AT: usize, const N: usize>(bytes: &[u8; N]) -> u32 {
     u32::from_ne_bytes([bytes[AT], bytes[AT + 1], bytes[AT + 2], bytes[AT + 3]])
 }
 
-/// Writes two bytes at `AT`.
+/// Stores 16 bits at offset `AT`.
 #[inline(always)]
 pub fn set_half<const AT: usize, const N: usize>(bytes: &mut [u8; N], number: u16) {
     const { assert!(AT + 2 <= N) };
     #[cfg(target_arch = "bpf")]
-    // SAFETY: it writes two bytes of those that are lent, as was just asserted.
+    // SAFETY: the assertion above proves that both bytes are within `bytes`.
     unsafe {
         core::arch::asm!("*(u16 *)({bytes} + {at}) = {number}", number = in(reg) u64::from(number),
             bytes = in(reg) bytes, at = const AT, options(nostack));
@@ -58,12 +58,12 @@ pub fn set_half<const AT: usize, const N: usize>(bytes: &mut [u8; N], number: u1
     }
 }
 
-/// Writes four bytes at `AT`.
+/// Stores 32 bits at offset `AT`.
 #[inline(always)]
 pub fn set_word<const AT: usize, const N: usize>(bytes: &mut [u8; N], number: u32) {
     const { assert!(AT + 4 <= N) };
     #[cfg(target_arch = "bpf")]
-    // SAFETY: it writes four bytes of those that are lent, as was just asserted.
+    // SAFETY: the assertion above proves that all four bytes are within `bytes`.
     unsafe {
         core::arch::asm!("*(u32 *)({bytes} + {at}) = {number}", number = in(reg) u64::from(number),
             bytes = in(reg) bytes, at = const AT, options(nostack));

@@ -1,7 +1,7 @@
-//! Where a packet of TCP or UDP goes: to the member of its flow, back to its client, or on into the kernel.
+//! Forwards a TCP or UDP packet to the member or the client of its flow, or passes it to the network stack.
 //!
-//! Invariant: what no virtual server has is passed on as it came. A flow that is known keeps its member while that serves,
-//! unless a QUIC connection ID names another.
+//! Invariant: a packet that belongs to no virtual server is passed unmodified. An existing flow keeps its member while
+//! that member serves, unless a QUIC connection ID names another.
 
 use crate::begin::begin;
 use crate::bytes::word;
@@ -24,13 +24,12 @@ use crate::way;
 use crate::world::{Time, World};
 use crate::wrap::{self, Wrapping};
 
-/// The largest packet that every link of today takes: smaller ones are not compared with the client's.
+/// The standard Ethernet MTU. Replies up to this size are not checked against the MTU of the client-side interface.
 pub(crate) const PLAIN_MTU: usize = 1_500;
-/// For how long a silent connection of which one side is seen is taken for one that goes on, in s: a SYN may begin a new one
-/// then.
+/// Idle time, in seconds, after which a SYN may replace an established flow of which the node sees only one direction.
 const SILENT_S: u32 = 60;
 
-/// What there is beside the packet.
+/// The context in which a packet is processed: the maps, the settings and the current time.
 pub(crate) struct Scene<'a, W> {
     pub(crate) world: &'a W,
     pub(crate) settings: &'a Settings,
@@ -39,43 +38,43 @@ pub(crate) struct Scene<'a, W> {
 }
 
 impl<'a, W: World> Scene<'a, W> {
-    /// That of this moment.
+    /// Creates a context with the current time.
     #[inline(always)]
     pub(crate) fn new(world: &'a W, settings: &'a Settings) -> Self {
         Self::at(world, settings, world.now())
     }
 
-    /// The same where the time is known.
+    /// Creates a context with a time that the caller has already read.
     #[inline(always)]
     pub(crate) const fn at(world: &'a W, settings: &'a Settings, now: Time) -> Self {
         Self { world, settings, now_ns: now.ns, now_s: now.s as u32 }
     }
 
-    /// The time in s since the machine started.
+    /// The time since boot, in seconds.
     #[inline(always)]
     pub(crate) const fn now_s(&self) -> u32 {
         self.now_s
     }
 
-    /// The time in s since 1970, as all nodes have it.
+    /// The Unix time in seconds, which all nodes share.
     #[inline(always)]
     pub(crate) const fn clock_s(&self) -> u64 {
         self.now_s().wrapping_add(self.settings.clock_offset_s) as u64
     }
 }
 
-/// A virtual server that a packet came to.
+/// The virtual server that a packet is addressed to.
 #[derive(Clone, Copy)]
 pub(crate) struct Served<'a> {
-    /// Its place in `SERVICES`.
+    /// Index into `SERVICES`.
     pub(crate) at: u32,
     pub(crate) service: &'a Service,
-    /// Not 0 where new clients are none of its any more.
+    /// Nonzero if the listener or the virtual server is draining, and accepts no new clients.
     pub(crate) leaves: u32,
 }
 
 impl ListenerKey {
-    /// Where a packet goes to.
+    /// The listener key for a packet's destination.
     #[inline(always)]
     pub(crate) const fn of(packet: &Packet) -> Self {
         let (address, port) = (packet.key.destination, packet.key.destination_port);
@@ -83,7 +82,7 @@ impl ListenerKey {
     }
 }
 
-/// Who has the address and port that a packet goes to.
+/// Looks up the virtual server for a packet's destination address and port.
 #[inline(always)]
 pub(crate) fn served<'a, W: World>(
     world: &'a W,
@@ -100,7 +99,7 @@ pub(crate) fn served<'a, W: World>(
     Some(Served { at, service, leaves })
 }
 
-/// Decides about a packet whose addresses are known.
+/// Processes a packet whose IP header has been parsed.
 #[inline(always)]
 pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) -> Verdict {
     if matches!(packet.protocol, protocol::ICMP | protocol::ICMPV6) {
@@ -122,7 +121,7 @@ pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Pack
         return Verdict::PASS;
     }
     if is_served && let Some(served) = served(world, settings, packet) {
-        // A packet whose member was selected is here for the second time.
+        // If a member has been selected, this is the packet's second pass, and it was sampled in the first.
         if served.at == settings.sampled_service && world.selected() == 0 {
             world.sample(frame, served.at, settings);
         }
@@ -135,13 +134,13 @@ pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Pack
     Verdict::PASS
 }
 
-/// Whether a packet may be from a member of NAT to a client.
+/// Whether a packet may be a reply from a NAT member to a client.
 #[inline(always)]
 pub(crate) fn is_answer(settings: &Settings, packet: &Packet) -> bool {
     settings.may_answer(&packet.key.source) || settings.may_answer(&packet.key.destination)
 }
 
-/// The verdict, whichever way it was come to; dropped packets are counted.
+/// Unwraps the verdict from either variant, and counts the packet if it is dropped.
 #[inline(always)]
 pub(crate) fn counted(
     world: &impl World,
@@ -171,7 +170,7 @@ fn from_client<W: World>(
         return Err(Drop::Denied.into());
     }
     let scene = &Scene::new(world, settings);
-    // The kernel is shown a copy, which has to be in memory: so the packet itself can be in registers.
+    // BPF helpers need the key in memory. Passing a copy lets the parsed packet stay in registers.
     let key = packet.key;
     let mut known = None;
     if service.flags & service_flags::ONE_WAY == 0
@@ -201,7 +200,7 @@ fn from_client<W: World>(
             progress::supersede(scene, packet.protocol, &key, &mut flow);
         }
     }
-    // One place sends them all: the verifier follows it once for each place that does.
+    // Existing and new flows share one call to `to_member`, because the verifier checks every inlined copy.
     let mut draft = scene.world.draft().ok_or(Drop::NoRoom)?;
     let flow: &Flow = if let Some(flow) = &known {
         flow
@@ -221,14 +220,15 @@ fn from_client<W: World>(
     to_member(frame, scene, packet, served, flow, Sum::default())
 }
 
-/// Whether a flow may go on with its member.
+/// Whether a packet can use this existing flow and its member.
 #[inline(always)]
 pub(crate) fn is_good<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &Flow) -> bool {
     let Some(member) = scene.world.member(flow.member) else { return false };
     if !serves(member, packet, flow) {
         return false;
     }
-    // A SYN for a connection that is open goes to its member, who knows whether it is an old one or made up (RFC 5961 §4).
+    // A SYN on an established connection goes to its member, which can tell whether it is stale or spoofed
+    // (RFC 5961 §4).
     !packet.is_syn()
         || flow.state == flow_state::OPENING
         || flow.state == flow_state::OPEN
@@ -236,14 +236,15 @@ pub(crate) fn is_good<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &Fl
                 || scene.now_s().wrapping_sub(flow.seen_s) < SILENT_S)
 }
 
-/// Whether a member is the one that a flow has, and takes its packets.
+/// Whether `member` is still the flow's member, and accepts the flow's packets.
 #[inline(always)]
 pub(crate) const fn serves(member: &Member, packet: &Packet, flow: &Flow) -> bool {
     let needed = member_flags::SERVES | if packet.is_tcp() { 0 } else { member_flags::IS_UP };
     flow.generation == member.generation && member.flags & needed == needed
 }
 
-/// Whether a packet may answer a cookie: clients come again by the port of a connection that has just ended.
+/// Whether a packet on a closed flow may acknowledge a SYN cookie. Clients reuse the ports of recently closed
+/// connections.
 #[inline(always)]
 pub(crate) fn may_begin_anew(packet: &Packet, service: &Service, flow: &Flow) -> bool {
     flow.state == flow_state::CLOSED
@@ -252,7 +253,7 @@ pub(crate) fn may_begin_anew(packet: &Packet, service: &Service, flow: &Flow) ->
         && packet.tcp_flags & (tcp_flags::SYN | tcp_flags::RST | tcp_flags::ACK) == tcp_flags::ACK
 }
 
-/// Takes a packet from what its source may send.
+/// Applies the per-source rate limits to a packet.
 #[inline(always)]
 pub(crate) fn limit<W: World>(
     scene: &Scene<'_, W>,
@@ -272,7 +273,7 @@ pub(crate) fn limit<W: World>(
     rate::take(&mut left, service, scene.now_ns, is_new_flow).map_or(Ok(()), Err)
 }
 
-/// Sends a packet to the member of its flow. `change` is what was changed of its content already.
+/// Sends a packet to the member of its flow. `change` is the checksum delta of any changes already made to it.
 #[inline(always)]
 pub(crate) fn to_member<W: World>(
     frame: &mut W::Frame,
@@ -322,7 +323,7 @@ pub(crate) const fn has_expired(packet: &Packet, mode: u8) -> bool {
     packet.hops_left <= 1 && (mode <= mode::DR || packet.hops_left == 0)
 }
 
-/// Whether the packet fits on the way to its member, with what this mode puts around it.
+/// Checks that the packet fits the MTU of the route to its member, including any encapsulation overhead.
 #[inline(always)]
 pub(crate) fn fits(
     member: &Member,
@@ -338,7 +339,7 @@ pub(crate) fn fits(
     Ok(())
 }
 
-/// Counts a packet that went to a member.
+/// Counts a packet that was forwarded to a member.
 #[inline(always)]
 pub(crate) fn count_in(world: &impl World, service: u32, member: u32, packet: &Packet) {
     if let Some(mut counts) = world.counts(service) {
@@ -351,7 +352,7 @@ pub(crate) fn count_in(world: &impl World, service: u32, member: u32, packet: &P
     }
 }
 
-/// Sends a member's answer to the client of its flow.
+/// Forwards a member's reply to the client of its flow.
 #[inline(always)]
 fn from_member<W: World>(frame: &mut W::Frame, scene: &Scene<'_, W>, packet: &Packet) -> Verdict {
     let key = packet.key;
@@ -370,7 +371,7 @@ fn from_member<W: World>(frame: &mut W::Frame, scene: &Scene<'_, W>, packet: &Pa
     counted(scene.world, service, to_client(frame, scene, packet, &flow, Sum::default()))
 }
 
-/// Sends a packet to the client of a flow. `change` is what was changed of its content already.
+/// Sends a packet to the client of its flow. `change` is the checksum delta of any changes already made to it.
 #[inline(always)]
 pub(crate) fn to_client<W: World>(
     frame: &mut W::Frame,
@@ -402,7 +403,7 @@ pub(crate) fn to_client<W: World>(
     Ok(verdict)
 }
 
-/// Counts a packet that went to a client.
+/// Counts a packet that was forwarded to a client.
 #[inline(always)]
 pub(crate) fn count_out(world: &impl World, service: u32, packet: &Packet) {
     if let Some(mut counts) = world.counts(service) {

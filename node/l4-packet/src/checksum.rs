@@ -1,41 +1,41 @@
-//! The Internet checksum (RFC 1071), whole or by what has changed (RFC 1624).
+//! The Internet checksum (RFC 1071), and its incremental update (RFC 1624).
 //!
-//! Invariant: numbers are added as they stand in packets, and sums and checksums stand so too: nothing is swapped.
+//! Invariant: inputs, sums and checksums all stay in network byte order, so no byte swapping is needed.
 
 #[cfg(test)]
 mod tests;
 
 use crate::layout::Address;
 
-/// A ones' complement sum of 16-bit words, with its carries still to be added.
+/// A ones' complement sum of 16-bit words whose carries are not folded in yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sum(u64);
 
 impl Sum {
-    /// With one more word.
+    /// Adds a 16-bit word.
     #[inline(always)]
     #[must_use]
     pub const fn add_u16(self, word: u16) -> Self {
         Self(self.0.wrapping_add(word as u64))
     }
 
-    /// With two more words.
+    /// Adds two 16-bit words.
     #[inline(always)]
     #[must_use]
     pub const fn add_u32(self, words: u32) -> Self {
-        // A word in the upper half counts 65,536 times as much, which is once when carries are added.
+        // The upper word is weighted by 65,536, which equals 1 once the carries are folded in.
         Self(self.0.wrapping_add(words as u64))
     }
 
-    /// With all of another sum.
+    /// Adds another sum.
     #[inline(always)]
     #[must_use]
     pub const fn add_sum(self, other: Self) -> Self {
         Self(self.0.wrapping_add(other.0))
     }
 
-    /// With the address as packets have it. Of IPv4 that is 4 bytes: what stands before them adds up to 0xffff, which
-    /// is nothing in ones' complement.
+    /// Adds an address. For IPv4 only the last 4 bytes count, because the IPv4-mapped prefix sums to 0xffff, which is
+    /// zero in ones' complement.
     #[inline(always)]
     #[must_use]
     pub const fn add_address(self, address: &Address) -> Self {
@@ -43,8 +43,8 @@ impl Sum {
         self.add_u32(a).add_u32(b).add_u32(c).add_u32(d)
     }
 
-    /// With these bytes, which begin at an even place; a last odd one is followed by 0. For headers: the compiler
-    /// unrolls it.
+    /// Adds bytes that start at an even offset, padding an odd last byte with 0. The compiler unrolls the loop, so use
+    /// this only for headers.
     #[inline(always)]
     #[must_use]
     pub fn add_bytes<const N: usize>(self, bytes: &[u8; N]) -> Self {
@@ -59,21 +59,21 @@ impl Sum {
         }
     }
 
-    /// With a word that was exchanged for another.
+    /// Adds the delta of replacing a 16-bit word.
     #[inline(always)]
     #[must_use]
     pub const fn replace_u16(self, old: u16, new: u16) -> Self {
         self.add_u16(!old).add_u16(new)
     }
 
-    /// With two words that were exchanged.
+    /// Adds the delta of replacing two 16-bit words.
     #[inline(always)]
     #[must_use]
     pub const fn replace_u32(self, old: u32, new: u32) -> Self {
         self.add_u32(!old).add_u32(new)
     }
 
-    /// With an address that was exchanged.
+    /// Adds the delta of replacing an address.
     #[inline(always)]
     #[must_use]
     pub const fn replace_address(self, old: &Address, new: &Address) -> Self {
@@ -81,19 +81,18 @@ impl Sum {
         self.replace_u32(a, e).replace_u32(b, f).replace_u32(c, g).replace_u32(d, h)
     }
 
-    /// The same for bytes that begin at an odd place of the packet (RFC 1071 §2 B): each stands in the other half of a
-    /// word there.
+    /// Byte-swaps the sum, for data that starts at an odd offset in the packet (RFC 1071 §2 B).
     #[inline(always)]
     #[must_use]
     pub const fn at_odd_place(self) -> Self {
         Self(self.fold().swap_bytes() as u64)
     }
 
-    /// The sum in 16 bits.
+    /// Folds the sum to 16 bits.
     #[inline(always)]
     pub const fn fold(self) -> u16 {
-        // The product adds up the sum's words with their carries in its highest one. That holds below 2^48: for the words
-        // of 256 KiB.
+        // The multiplication adds the 16-bit words of the sum, with their carries, into the top word. This is correct
+        // for sums below 2^48, which covers 256 KiB of data.
         (self.0.wrapping_mul(0x0001_0001_0001_0001) >> 48) as u16
     }
 
@@ -103,7 +102,7 @@ impl Sum {
         !self.fold()
     }
 
-    /// The checksum of UDP, where 0 would say that there is none (RFC 768).
+    /// The UDP checksum. A result of 0 is sent as 0xffff, because 0 means "no checksum" (RFC 768).
     #[inline(always)]
     pub const fn udp_checksum(self) -> u16 {
         match self.checksum() {
@@ -112,15 +111,15 @@ impl Sum {
         }
     }
 
-    /// Whether a packet is as it was sent, when this is the sum of all of it, checksum included.
+    /// Whether the checksum is valid, given that this sum covers all the data including the checksum field.
     #[inline(always)]
     pub const fn is_intact(self) -> bool {
         self.fold() == 0xffff
     }
 }
 
-/// The sum of the pseudo-header that the checksums of TCP, UDP and ICMPv6 count (RFC 9293 §3.1, RFC 8200 §8.1):
-/// `length` is that of their header and content, in bytes.
+/// The sum of the pseudo-header of TCP, UDP and ICMPv6 (RFC 9293 §3.1, RFC 8200 §8.1). `length` is the length of the
+/// upper-layer header and payload, in bytes.
 #[inline(always)]
 pub const fn pseudo_header(
     source: &Address,
@@ -132,13 +131,13 @@ pub const fn pseudo_header(
     addresses.add_u32((protocol as u32).to_be()).add_u32(length.to_be())
 }
 
-/// The checksum after a change (RFC 1624, equation 3): of IPv4 headers, TCP, ICMP and ICMPv6.
+/// Incrementally updates an IPv4 header, TCP, ICMP or ICMPv6 checksum (RFC 1624, equation 3).
 #[inline(always)]
 pub const fn changed(checksum: u16, change: Sum) -> u16 {
     change.add_u16(!checksum).checksum()
 }
 
-/// The checksum of UDP after a change: 0 says that there is none, and stays.
+/// Incrementally updates a UDP checksum. A checksum of 0 means "no checksum" and stays 0.
 #[inline(always)]
 pub const fn changed_udp(checksum: u16, change: Sum) -> u16 {
     match checksum {

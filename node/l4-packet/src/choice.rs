@@ -1,12 +1,12 @@
-//! Which member a new flow gets.
+//! Selects the member for a new flow from the pool's lookup table.
 //!
-//! Invariant: all nodes with the same tables and the same key choose the same member for the same packet.
+//! Invariant: nodes with the same tables and the same key select the same member for the same packet.
 
 use crate::layout::{Address, FlowKey, NetworkData, Pool, Service, Settings, service_flags};
 use crate::world::World;
 
-/// The member for a flow, in `MEMBERS`: that of the slot which its addresses and ports lead to. Nothing where no member takes
-/// new clients.
+/// Hashes a flow to a slot of the lookup table, and returns the index into `MEMBERS` of that slot's member. Returns
+/// `None` if no member accepts new clients.
 #[inline(always)]
 pub(crate) fn choose(
     world: &impl World,
@@ -19,7 +19,7 @@ pub(crate) fn choose(
     choose_in(world, settings, service, pool, key, chance)
 }
 
-/// The same in a pool. `chance` is 0 where all packets of a flow have the same member.
+/// Like [`choose`], for a given pool. `chance` is random with one-packet scheduling, and 0 otherwise.
 #[inline(always)]
 pub(crate) fn choose_in(
     world: &impl World,
@@ -36,7 +36,7 @@ pub(crate) fn choose_in(
     Some(pool.member_at + u32::from(world.slot(pool, slot)?))
 }
 
-/// The pool of a client: that of its region, where there is one.
+/// The pool for a client: the pool of its region if one matches, or else the default pool.
 #[inline(always)]
 pub(crate) fn pool_of(world: &impl World, service: &Service, client: &Address) -> u32 {
     if service.region_list == 0 {
@@ -46,15 +46,15 @@ pub(crate) fn pool_of(world: &impl World, service: &Service, client: &Address) -
     world.network(&network).unwrap_or(service.pool)
 }
 
-/// Each slot is as likely as any other, without a division.
+/// Maps a hash uniformly to a slot, without a division.
 #[inline(always)]
 const fn slot(pool: &Pool, hash: u32) -> u32 {
     ((hash as u64 * pool.slot_count as u64) >> 32) as u32
 }
 
-/// What decides about a flow: the client's address and port, and what it came to; or its network alone.
+/// Hashes the client's address and both ports, or only the client's network with `BY_SOURCE`.
 ///
-/// The key keeps strangers from finding out which ports lead to the same member.
+/// The secret key prevents outsiders from computing which ports map to the same member.
 #[inline(always)]
 fn hash(key: u64, service: &Service, flow: &FlowKey) -> u32 {
     let (source, ports) = if service.flags & service_flags::BY_SOURCE == 0 {
@@ -67,12 +67,12 @@ fn hash(key: u64, service: &Service, flow: &FlowKey) -> u32 {
         (flow.source.network(bits), 0)
     };
     let [a, b, c, d] = source.0.map(|word| u64::from(u32::from_le(word)));
-    // Each round waits for the one before, and the rest of the packet's way for the last one.
+    // The rounds run serially and the rest of the packet's processing depends on them, so IPv4 uses only one.
     let key = if source.is_ipv4() { key } else { mixed(mixed(key ^ (a << 32 | b)) ^ c) };
     (mixed(key ^ (d << 32 | u64::from(ports))) >> 32) as u32
 }
 
-/// Each bit of the result depends on all of `number` (the finalizer of MurmurHash3, with the constants of David Stafford's
+/// Makes each output bit depend on every input bit (the MurmurHash3 finalizer, with the constants of David Stafford's
 /// variant 13).
 #[inline(always)]
 const fn mixed(number: u64) -> u64 {

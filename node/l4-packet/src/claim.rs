@@ -1,18 +1,18 @@
-//! Remembers new flows, and finds ports for those of NAT.
+//! Sets up the translation of a new NAT flow, and allocates its source port.
 //!
-//! Invariant: two clients never look the same to one member. A port is taken by entering the member's direction, which fails
-//! where somebody has it.
+//! Invariant: two clients never have the same address and port at one member. A port is allocated by inserting the
+//! reply direction, which fails if that key is already in use.
 
 use crate::flow::{Draft, reverse};
 use crate::layout::{Drop, FlowKey, Member, Service, SourceAddress, flow_flags, service_flags};
 use crate::world::World;
 
-/// How many ports are tried.
+/// Maximum number of attempts to find a free port.
 const TRY_MAX_COUNT: u32 = 16;
-/// Ports below are for servers.
+/// Lower ports are reserved for servers.
 const FIRST_CLIENT_PORT: u32 = 1_024;
 
-/// Finds out what the packets of a new flow of NAT become, and remembers the member's direction of it.
+/// Computes the translated addresses and ports of a new NAT flow, and inserts its reply direction.
 #[inline(always)]
 pub(crate) fn claim<W: World>(
     world: &W,
@@ -32,7 +32,7 @@ pub(crate) fn claim<W: World>(
         (port_at, port_count) = (u32::from(source.port_at), u32::from(source.port_count));
     }
     (draft.answer, draft.answering) = reverse(key, &draft.flow);
-    // Without a source of the node's own, the client keeps its port unless another client has that at this member.
+    // Without SNAT the client keeps its port, unless another flow to this member already uses that address and port.
     let (mut needs_port, mut is_new) = (has_own_source, true);
     for _ in 0..TRY_MAX_COUNT {
         if needs_port {
@@ -48,10 +48,10 @@ pub(crate) fn claim<W: World>(
     Err(Drop::NoPort)
 }
 
-/// What a client's packets become that keep their source.
+/// The translated key with destination NAT only: the source is unchanged.
 #[inline(always)]
 pub(crate) fn towards(key: &FlowKey, service: &Service, member: &Member) -> FlowKey {
-    // All ones where the port stays. A choice between two places in memory would keep the packet out of registers.
+    // All ones if the port is kept. Selecting between two memory locations would force the packet out of registers.
     let keeps_port = (((service.flags / service_flags::KEEP_PORT) & 1) as u16).wrapping_neg();
     FlowKey {
         source: key.source,
@@ -61,7 +61,7 @@ pub(crate) fn towards(key: &FlowKey, service: &Service, member: &Member) -> Flow
     }
 }
 
-/// One of the addresses of full NAT, by chance.
+/// Picks a random SNAT address.
 #[inline(always)]
 pub(crate) fn own_source<'a>(
     world: &'a impl World,
@@ -70,13 +70,13 @@ pub(crate) fn own_source<'a>(
     world.source(service.source_at + share(world.random(), service.source_count))
 }
 
-/// One of `count` ports, by chance, as in packets.
+/// Picks a random port out of `count` from `first`, and returns it in network byte order.
 #[inline(always)]
 pub(crate) fn port(world: &impl World, first: u32, count: u32) -> u16 {
     ((first + share(world.random(), count)) as u16).to_be()
 }
 
-/// Whether it is the same client that has the member's direction already.
+/// Whether the existing entry for the reply direction belongs to the same client.
 #[inline(always)]
 fn comes_again<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
     world.flow(protocol, &draft.answer).is_some_and(|known| {
@@ -84,7 +84,7 @@ fn comes_again<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
     })
 }
 
-/// A place below `count`, by chance.
+/// Scales a random number to the range `0..count`.
 #[inline(always)]
 const fn share(chance: u32, count: u32) -> u32 {
     ((chance as u64 * count as u64) >> 32) as u32

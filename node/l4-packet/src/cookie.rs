@@ -1,19 +1,19 @@
-//! What clients have to send back before anybody remembers them: SYN cookies (RFC 4987 §3.6) and wrong
-//! acknowledgements.
+//! Stateless validation of client addresses: SYN cookies (RFC 4987 §3.6), and challenges that use a deliberately wrong
+//! acknowledgment number.
 //!
-//! Invariant: a number can be checked by any node that has the cluster's key and its clock, and nothing else is kept
-//! of it.
+//! Invariant: any node that has the cluster's key and a synchronized clock can validate a value. No state is kept.
 //!
 //! ```text
-//!  cookie: the sequence number of our SYN-ACK        wrong acknowledgement: the last bits of that of our SYN-ACK
+//!  cookie: the sequence number of our SYN-ACK        challenge: the low bits of its acknowledgment number
 //!   31  30 29     27 26                       0       15  14 13                     0
 //!  +------+---------+--------------------------+     +------+------------------------+
-//!  | step | MSS     | hash + client's number   |     | step | hash                   |
+//!  | step | MSS     | hash + client's ISN      |     | step | hash                   |
 //!  +------+---------+--------------------------+     +------+------------------------+
 //! ```
 //!
-//! Steps last 64 s. The hash is made of the whole number of the step; its last two bits say which one that was. What
-//! was made in this step or the one before is good, and so is the next one: nodes' clocks differ a little.
+//! A time step lasts 64 seconds. The hash covers the full step number, and the value carries its two low bits. Values
+//! from the current and the previous step are valid. So are those from the next step, to tolerate clock skew between
+//! nodes.
 
 mod hash;
 #[cfg(test)]
@@ -23,48 +23,50 @@ use crate::layout::FlowKey;
 use crate::options::{SynOptions, Timestamps};
 use hash::hash;
 
-/// What segments may hold for clients that are known by a cookie: the greatest that is not above their own. Nearly all
-/// clients on the internet say one of the upper half, or a little more; the first one is for small devices.
+/// The MSS values that an IPv4 cookie can encode. A client gets the largest one that does not exceed its own. Nearly
+/// all clients on the internet advertise a value in the upper half, or slightly more. The first value is for small
+/// devices.
 const IPV4_MSS: [u16; 8] = [88, 512, 1_200, 1_300, 1_380, 1_420, 1_460, 8_960];
-/// The same for IPv6.
+/// The MSS values that an IPv6 cookie can encode.
 const IPV6_MSS: [u16; 8] = [88, 512, 1_220, 1_320, 1_380, 1_420, 1_440, 8_940];
-/// What holds where a client does not say it (RFC 9293 §3.7.1), for IPv4 and IPv6.
+/// The default MSS for IPv4 and IPv6, if the client sends no MSS option (RFC 9293 §3.7.1).
 const UNSAID_MSS: (u16, u16) = (536, 1_220);
 
-/// The bits of a cookie that are the hash and the client's number.
+/// Number of bits in a cookie that hold the hash and the client's initial sequence number (ISN).
 const HASH_BITS: u32 = 27;
-/// The same of a wrong acknowledgement.
+/// Number of hash bits in a challenge.
 const SHORT_HASH_BITS: u32 = 14;
-/// Odd, and within `HASH_BITS`. Without it, a later ACK would pass as a cookie if both sides had sent equally many bytes.
+/// Must be odd and fit in `HASH_BITS`. Without this factor, a later ACK would pass as a cookie if both sides had sent
+/// the same number of bytes.
 const SEQUENCE_FACTOR: u32 = 0x04f1_bbcf;
-/// What the hash of wrong acknowledgements is for: no cookie has this place in a table of MSS.
+/// Separates the hashes of challenges from those of cookies: no MSS index has this value.
 const ACKNOWLEDGEMENT: u8 = 0xff;
 
-/// By how many bits clients are told that our windows are shifted. Most members say the same, so nothing is rounded.
+/// The window scale that is advertised to clients. Most members use the same, so no precision is lost in translation.
 pub const WINDOW_SCALE: u8 = 7;
 
-/// A client that sent a cookie back.
+/// The values recovered from a valid cookie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The sequence number of its SYN.
+    /// The sequence number of the client's SYN.
     pub client_sequence: u32,
-    /// The largest segment that it takes, or somewhat less.
+    /// The client's MSS, rounded down to a value that a cookie can encode.
     pub mss: u16,
 }
 
-/// What the member is asked for in the name of a client that sent a cookie back.
+/// The parameters of the SYN that is sent to the member after a client has returned a valid cookie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The options of the SYN. It has nothing that the client did not ask for.
+    /// The options of the SYN. They include only what the client asked for.
     pub options: SynOptions,
-    /// The client wants to hear of congestion (ECN).
+    /// Whether the client requested ECN.
     pub has_ecn: bool,
-    /// By how much less than the client was told the member's windows are shifted so far: its answer's `window_scale`
-    /// is to be added. The window of that answer itself has no scale.
+    /// The negated window scale that was advertised to the client. Add the `window_scale` of the member's SYN-ACK to
+    /// get the shift for the flow. The window of the SYN-ACK itself is not scaled.
     pub window_shift: i8,
 }
 
-/// The step at a time, in s since 1970.
+/// The time step for a Unix time in seconds.
 #[inline(always)]
 pub const fn step(clock_s: u64) -> u32 {
     (clock_s >> 6) as u32
@@ -85,11 +87,11 @@ pub fn make(
     (step & 3) << 30 | u32::from(place) << HASH_BITS | hash & mask(HASH_BITS)
 }
 
-/// Checks a packet with an ACK by its two numbers.
+/// Validates the cookie in an ACK, given the segment's sequence and acknowledgment numbers.
 ///
-/// It is mostly the one that ends the handshake, whose sequence number is one more than the SYN's. Where that was
-/// lost, the client asks for our window by one with the SYN's own number, as keep-alives have it (RFC 9293 §3.8.4).
-/// The number is added to the hash, not hashed, so that one hash tells both.
+/// Usually the segment is the final ACK of the handshake, whose sequence number is the ISN plus one. If that was lost,
+/// the client sends a window probe with the ISN itself, like a keep-alive (RFC 9293 §3.8.4). The ISN is added to the
+/// hash rather than hashed, so that one hash validates both.
 #[inline(always)]
 pub fn check(
     key: &[u64; 2],
@@ -111,11 +113,11 @@ pub fn check(
     })
 }
 
-/// The options of the SYN-ACK with a cookie, for a client whose SYN had these. `mss` is what members take, and
-/// `clock_ms` any clock.
+/// The options of a SYN-ACK with a cookie, given the options of the client's SYN. `mss` is the members' MSS, and
+/// `clock_ms` may be any clock.
 ///
-/// What the client asked for is kept in our timestamp, which it sends back. Without timestamps nothing but its MSS is
-/// kept, so nothing else is offered then: nor is ECN.
+/// The client's options are encoded in our timestamp, which the client echoes. Without timestamps only the MSS can be
+/// recovered, so no other option is offered, and neither is ECN.
 #[inline(always)]
 pub fn offer(client: &SynOptions, mss: u16, has_ecn: bool, clock_ms: u32) -> SynOptions {
     let Some(times) = client.timestamps else {
@@ -129,7 +131,7 @@ pub fn offer(client: &SynOptions, mss: u16, has_ecn: bool, clock_ms: u32) -> Syn
     }
 }
 
-/// What to ask the member for, by the MSS and the timestamps that came back with a cookie.
+/// Reconstructs the SYN for the member from the MSS and the timestamps that came back with a cookie.
 #[inline(always)]
 pub fn request(mss: u16, timestamps: Option<Timestamps>) -> Request {
     let options = SynOptions { mss: Some(mss), ..SynOptions::default() };
@@ -149,12 +151,13 @@ pub fn request(mss: u16, timestamps: Option<Timestamps>) -> Request {
     }
 }
 
-/// The acknowledgement of a SYN-ACK that no client takes: it answers with a RST that has this number (RFC 9293
-/// §3.10.7.3), and sends its SYN again. So a client of `dr` and `tunnel` proves that it is there.
+/// An unacceptable acknowledgment number for a SYN-ACK. The client answers with a RST that has this sequence number
+/// (RFC 9293 §3.10.7.3), and retransmits its SYN. In modes `dr` and `tunnel`, this proves that its address is not
+/// spoofed.
 ///
-/// It is less than the SYN's own number by at most 65,535: firewalls and NAT in front of the client would not let
-/// others through. For the same reason the SYN-ACK must have the greatest window. That leaves 16 bits, so that who
-/// guesses needs some 20,000 packets for each address that it pretends to have.
+/// The number is at most 65,535 below the client's ISN, because firewalls and NAT devices in front of the client would
+/// drop other values. For the same reason, the SYN-ACK must advertise the maximum window. That leaves 16 bits, so a
+/// blind attacker needs about 20,000 packets for each spoofed address.
 #[inline(always)]
 pub fn wrong_acknowledgement(
     key: &[u64; 2],
@@ -167,14 +170,14 @@ pub fn wrong_acknowledgement(
     client_sequence.wrapping_sub(client_sequence.wrapping_sub(last) & 0xffff)
 }
 
-/// Whether a RST with this sequence number answers a wrong acknowledgement.
+/// Whether a RST with this sequence number answers a challenge.
 #[inline(always)]
 pub fn is_answered(key: &[u64; 2], flow: &FlowKey, sequence: u32, step: u32) -> bool {
     let Some(made) = made_in(sequence >> SHORT_HASH_BITS & 3, step) else { return false };
     (hash(key, flow, made, ACKNOWLEDGEMENT) as u32 ^ sequence) & mask(SHORT_HASH_BITS) == 0
 }
 
-/// The step whose last two bits are these, unless that was too long ago.
+/// Recovers the full time step from its two low bits. Returns `None` if that step has expired.
 #[inline(always)]
 const fn made_in(bits: u32, step: u32) -> Option<u32> {
     let next = step.wrapping_add(1);
@@ -182,7 +185,7 @@ const fn made_in(bits: u32, step: u32) -> Option<u32> {
     if age < 3 { Some(next.wrapping_sub(age)) } else { None }
 }
 
-/// As many bits.
+/// A mask of the `bits` low bits.
 #[inline(always)]
 const fn mask(bits: u32) -> u32 {
     (1 << bits) - 1
@@ -193,7 +196,7 @@ const fn mss_table(is_ipv4: bool) -> &'static [u16; 8] {
     if is_ipv4 { &IPV4_MSS } else { &IPV6_MSS }
 }
 
-/// The place in the table of the greatest MSS that is not above the client's.
+/// The index of the largest MSS in the table that does not exceed the client's.
 #[inline(always)]
 fn mss_place(is_ipv4: bool, mss: Option<u16>) -> u8 {
     let unsaid = if is_ipv4 { UNSAID_MSS.0 } else { UNSAID_MSS.1 };
@@ -207,19 +210,19 @@ fn mss_place(is_ipv4: bool, mss: Option<u16>) -> u8 {
     found
 }
 
-/// The last bits of our timestamps, as Linux has them too.
+/// The options encoded in the low bits of our timestamps. The layout is the same as in Linux.
 mod kept {
-    /// How many there are.
+    /// Number of bits that hold options.
     pub(super) const BITS: u32 = 6;
-    /// By how much the client's windows are shifted; 15: it did not say.
+    /// The client's window scale, or 15 if it sent none.
     pub(super) const WINDOW_SCALE: u32 = 15;
-    /// It takes selective acknowledgements.
+    /// The client permits SACK.
     pub(super) const SACK: u32 = 1 << 4;
-    /// It wants to hear of congestion.
+    /// The client requested ECN.
     pub(super) const ECN: u32 = 1 << 5;
 }
 
-/// Our timestamp for a client whose SYN had these options. It never goes back while the clock does not.
+/// Our timestamp for a client whose SYN had these options. It is monotonic as long as the clock is.
 #[inline(always)]
 fn stamp(client: &SynOptions, has_ecn: bool, clock_ms: u32) -> u32 {
     let window_scale = client.window_scale.map_or(kept::WINDOW_SCALE, u32::from);

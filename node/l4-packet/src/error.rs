@@ -1,6 +1,6 @@
-//! ICMP errors about packets of flows: they go to who sent those packets, who knows them as they were there.
+//! Forwards ICMP errors about packets of flows to the original sender, with the addresses that this sender used.
 //!
-//! Invariant: an error about anything else is left to the kernel as it came.
+//! Invariant: any other ICMP error is passed to the network stack unmodified.
 
 use crate::bytes::{half, set_half, set_word, word};
 use crate::carry::{Scene, Served, counted, has_expired, served, to_member};
@@ -15,7 +15,7 @@ use crate::verdict::{Fate, Verdict};
 use crate::way;
 use crate::world::World;
 
-/// Decides about an ICMP error.
+/// Processes an ICMP error.
 #[inline(always)]
 pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -35,7 +35,7 @@ pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         return Verdict::PASS;
     };
     let scene = Scene::new(world, settings);
-    // What members send to clients has a virtual server's address, if it comes by here or not.
+    // A reply from a member has the virtual IP address as its source, whether or not it passed through this node.
     if settings.may_serve(&quoted.key.destination)
         && let Some(served) = served(world, settings, &quoted)
     {
@@ -52,7 +52,7 @@ pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     if mtu == 0 { Verdict::PASS } else { Verdict::of(Fate::Relay) }
 }
 
-/// What would fit, in bytes, where an error says that a packet is too large; else 0.
+/// The MTU reported by a "fragmentation needed" or "packet too big" error, in bytes. Returns 0 for other errors.
 #[inline(always)]
 pub(crate) fn mtu(is_ipv4: bool, header: &[u8; HEADER_BYTES]) -> u32 {
     match (is_ipv4, header[0], header[1]) {
@@ -62,8 +62,8 @@ pub(crate) fn mtu(is_ipv4: bool, header: &[u8; HEADER_BYTES]) -> u32 {
     }
 }
 
-/// The headers of the packet that an error is about, of which 8 bytes after the IP header are mostly all. Its key is that of
-/// the answer to it, by which its flow is known.
+/// Parses the packet that an ICMP error quotes, which often ends 8 bytes after the IP header. The key is reversed,
+/// because the flow is stored under the key of the opposite direction.
 #[inline(always)]
 pub(crate) fn quoted(frame: &impl Frame, at: usize, is_ipv4: bool) -> Option<Packet> {
     let mut quoted = Packet { network_at: at, ..Packet::default() };
@@ -86,7 +86,7 @@ pub(crate) fn quoted(frame: &impl Frame, at: usize, is_ipv4: bool) -> Option<Pac
     Some(quoted)
 }
 
-/// An error about what a member sent: the member gets it.
+/// Forwards an error about a member's reply to that member.
 #[inline(always)]
 fn about_answer<W: World>(
     frame: &mut W::Frame,
@@ -102,7 +102,7 @@ fn about_answer<W: World>(
     if let Some(flow) = scene.world.flow(quoted.protocol, &quoted.key) {
         draft.flow = *flow;
     } else {
-        // A connection that the kernel itself has, or nobody: NAT would know it.
+        // Every NAT connection has a flow, so this one belongs to a local socket or does not exist.
         if served.service.mode == mode::NAT || served.leaves != 0 {
             return Err(Verdict::PASS);
         }
@@ -116,14 +116,14 @@ fn about_answer<W: World>(
     }
     let member = scene.world.member(flow.member).ok_or(Drop::NoMember)?;
     let hop = way::to_member(scene.world, flow.member, member, false, scene.now_ns)?;
-    // What the client knows as more than the member does is less again.
+    // Translate the quoted sequence number back from the client's sequence space to the member's.
     let shift = 0_u32.wrapping_sub(flow.sequence_delta);
     turn(frame, packet, quoted, &flow.becomes, shift).ok_or(Drop::Malformed)?;
     way::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
     Ok(Verdict::send(hop.interface))
 }
 
-/// An error about what a client sent to a member of NAT: the client gets it.
+/// Forwards an error about a client's packet to a NAT member back to that client.
 #[inline(always)]
 fn about_request<W: World>(
     frame: &mut W::Frame,
@@ -141,8 +141,8 @@ fn about_request<W: World>(
     Ok(Verdict::send(hop.interface))
 }
 
-/// Gives an error, and the packet in it, the addresses that its receiver knows. `answer` is what that one would get in answer;
-/// `shift` is added to the sequence number.
+/// Translates an ICMP error and its quoted packet to the addresses that its receiver knows. `answer` is the key of the
+/// packets that the receiver gets. `shift` is added to the quoted sequence number.
 #[inline(always)]
 fn turn(
     frame: &mut impl Frame,
@@ -155,7 +155,7 @@ fn turn(
         return None;
     }
     let mut change = turn_quoted(frame, quoted, answer, shift)?;
-    // Who did not take the packet speaks for itself; routers on the way keep their names.
+    // Translate the source only if the quoted packet's destination sent the error. Routers keep their own addresses.
     let is_from_receiver = packet.key.source.is(&quoted.key.source);
     let source = if is_from_receiver { &answer.source } else { &packet.key.source };
     let addresses = readdress(frame, packet, source, &answer.destination)?;
@@ -168,7 +168,7 @@ fn turn(
     Some(())
 }
 
-/// The same for the packet inside. Returns by how much the sum of its bytes has changed.
+/// Translates the quoted packet, and returns the delta for the ICMP checksum.
 #[inline(always)]
 fn turn_quoted(
     frame: &mut impl Frame,
@@ -182,7 +182,7 @@ fn turn_quoted(
     let mut change = Sum::default();
     if quoted.has(marks::IPV4) {
         let header = frame.bytes_mut::<IPV4_BYTES>(quoted.network_at)?;
-        // The header's checksum makes up for its addresses, so that its sum stays.
+        // The updated header checksum compensates for the new addresses, so the sum of the header is unchanged.
         let checksum = changed(half::<10, _>(header), addresses);
         set_half::<10, _>(header, checksum);
         set_word::<12, _>(header, answer.destination.0[3]);
@@ -203,7 +203,7 @@ fn turn_quoted(
         let new = u32::from_be(old).wrapping_add(shift).to_be();
         set_word::<4, _>(header, new);
         content = content.replace_u32(old, new);
-        // Often cut off before it.
+        // The quote often ends before the TCP checksum.
         if let Some(checksum) = frame.bytes_mut::<2>(quoted.transport_at + 16) {
             let old = half::<0, _>(checksum);
             let new = changed(old, content.add_sum(addresses));

@@ -1,11 +1,11 @@
-//! The two directions of a flow of NAT.
+//! The two directions of a NAT flow: original (client to member) and reply.
 //!
-//! Invariant: each is made from the other, so that they can't contradict each other.
+//! Invariant: each direction is derived from the other, so they cannot be inconsistent.
 
 use crate::layout::{Flow, FlowKey, flow_flags};
 
 impl FlowKey {
-    /// Whether both are the same: one comparison, where `==` makes many.
+    /// Tests for equality with one comparison, whereas `==` compiles to many.
     #[inline(always)]
     pub const fn is(&self, other: &Self) -> bool {
         let ports = (self.source_port ^ other.source_port)
@@ -16,7 +16,7 @@ impl FlowKey {
             == 0
     }
 
-    /// The same by many comparisons, which are shorter where the compiler knows some of the numbers.
+    /// Tests for equality field by field. This compiles to less code when some of the fields are constants.
     #[inline(always)]
     pub const fn equals(&self, other: &Self) -> bool {
         self.source_port == other.source_port
@@ -25,7 +25,7 @@ impl FlowKey {
             && self.destination.equals(&other.destination)
     }
 
-    /// The same as the answer's packets have it.
+    /// The key with source and destination swapped.
     #[inline(always)]
     #[must_use]
     pub const fn answer(&self) -> Self {
@@ -38,7 +38,7 @@ impl FlowKey {
     }
 }
 
-/// The other direction of a flow that is translated: the member's, where the client's is given, or the client's.
+/// Derives the key and entry of the opposite direction of a NAT flow.
 #[inline(always)]
 pub const fn reverse(key: &FlowKey, flow: &Flow) -> (FlowKey, Flow) {
     let mut other = *flow;
@@ -47,14 +47,14 @@ pub const fn reverse(key: &FlowKey, flow: &Flow) -> (FlowKey, Flow) {
     (flow.becomes.answer(), other)
 }
 
-/// A new flow, before it is entered: too much for the kernel's stack.
+/// Scratch space for a new flow before it is inserted. It is too large for the BPF stack.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Draft {
-    /// The client's direction.
+    /// The entry for the original direction.
     pub flow: Flow,
-    /// The key of the member's direction.
+    /// The key of the reply direction.
     pub answer: FlowKey,
-    /// The member's direction.
+    /// The entry for the reply direction.
     pub answering: Flow,
 }

@@ -1,44 +1,44 @@
-//! A frame on its way, as the program and the model both have it.
+//! Access to an Ethernet frame, shared by the XDP program and the model.
 //!
-//! Invariant: nothing outside of the frame is ever read or written; whoever asks for more than there is gets nothing.
+//! Invariant: nothing outside the frame is ever read or written. An access that is out of bounds returns `None`.
 
-/// An Ethernet frame that can be read, changed, and made longer or shorter at both ends. Places are bytes from its start.
+/// An Ethernet frame that can be read, modified, and resized at both ends. Offsets are in bytes from its start.
 ///
-/// The kernel's verifier wants each access checked in one piece: take what belongs together at once, by one call with as
-/// many bytes, and read numbers from there by [`half`](crate::bytes::half) and [`word`](crate::bytes::word).
+/// The BPF verifier requires a bounds check for each access. Borrow a whole header with one call, and read its fields
+/// with [`half`](crate::bytes::half) and [`word`](crate::bytes::word).
 pub trait Frame {
-    /// The interface that it came by.
+    /// Index of the ingress interface.
     fn interface(&self) -> u32;
 
-    /// Its length, in bytes.
+    /// Length of the frame, in bytes.
     fn length(&self) -> usize;
 
-    /// `N` bytes from `at` on; nothing where the frame ends before. `at` is below 65,536.
+    /// Borrows `N` bytes at offset `at`, or returns `None` if the frame is too short. `at` must be below 65,536.
     fn bytes<const N: usize>(&self, at: usize) -> Option<&[u8; N]>;
 
-    /// The same, to be changed.
+    /// Like [`bytes`](Self::bytes), but borrows the bytes mutably.
     fn bytes_mut<const N: usize>(&mut self, at: usize) -> Option<&mut [u8; N]>;
 
-    /// The number itself. The kernel's verifier knows nothing of it any more, and so does not follow each value that it may have by
-    /// itself.
+    /// Returns `number` unchanged, but hides its value from the compiler and the verifier. The verifier can then prune
+    /// states instead of exploring each possible value separately.
     fn veiled(&self, number: u32) -> u32 {
         number
     }
 
-    /// Does nothing to the frame. The verifier forgets how much of it was seen to be there, and so does not follow each length
-    /// that was looked for by itself.
+    /// Makes the verifier forget earlier bounds checks, so that it does not explore each checked length separately. The
+    /// frame is unchanged.
     fn forget_checks(&mut self) {}
 
-    /// Makes it begin `by` bytes earlier, or later where that is negative. What new bytes hold is not known. False where
-    /// there is no room; the frame is as it was then.
+    /// Adds `by` uninitialized bytes at the start, or removes bytes if `by` is negative. Returns false and leaves the
+    /// frame unchanged if there is not enough headroom.
     fn grow_head(&mut self, by: i32) -> bool;
 
-    /// Makes it end `by` bytes later, or earlier where that is negative. What new bytes hold is not known. False where there
-    /// is no room; the frame is as it was then.
+    /// Adds `by` uninitialized bytes at the end, or removes bytes if `by` is negative. Returns false and leaves the
+    /// frame unchanged if there is not enough tailroom.
     fn grow_tail(&mut self, by: i32) -> bool;
 
-    /// The sum of `length` bytes from `at` on as ones' complement checksums have it: of 16-bit numbers in the machine's order,
-    /// a last odd byte followed by 0, folded to 16 bits. Nothing where the frame ends before, or where there is no time for it:
-    /// the entry of the program leaves what takes time for each byte to its tails.
+    /// The folded ones' complement sum of `length` bytes at offset `at`, without byte swapping. An odd last byte is
+    /// padded with 0. Returns `None` if the frame is too short, or if this program cannot compute sums: the entry
+    /// program leaves per-byte work to tail calls.
     fn sum(&self, at: usize, length: usize) -> Option<u16>;
 }

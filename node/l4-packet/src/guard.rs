@@ -1,11 +1,11 @@
-//! Who is let in: lists of networks, and sources that no packet has.
+//! Source address filters: allow and deny lists, and martian addresses.
 //!
-//! Invariant: it is asked about packets to virtual servers alone.
+//! Invariant: the filters apply only to packets that are addressed to a virtual server.
 
 use crate::layout::{Address, NetworkData, Service, block};
 use crate::world::World;
 
-/// Whether the lists of a virtual server let a source in.
+/// Whether the allow and deny lists of a virtual server permit a source address.
 #[inline(always)]
 pub(crate) fn lets_in(world: &impl World, service: &Service, source: &Address) -> bool {
     if service.deny_list | service.allow_list == 0 {
@@ -18,7 +18,7 @@ pub(crate) fn lets_in(world: &impl World, service: &Service, source: &Address) -
     })
 }
 
-/// The same, where the source's block alone says so.
+/// Like [`lets_in`], but uses only `BLOCKS`. Returns `None` if the answer needs a lookup in `NETWORKS`.
 #[inline(always)]
 pub(crate) fn lets_in_by_block(
     world: &impl World,
@@ -29,14 +29,15 @@ pub(crate) fn lets_in_by_block(
     (block != block::MIXED).then(|| is_let_in(service, |list| u32::from(block) == list))
 }
 
-/// `has` says whether the source stands in a list. No list has the number of [`block::NOWHERE`].
+/// `has` returns whether a list contains the source. No list has the ID [`block::NOWHERE`].
 #[inline(always)]
 fn is_let_in(service: &Service, has: impl Fn(u32) -> bool) -> bool {
     (service.deny_list == 0 || !has(service.deny_list))
         && (service.allow_list == 0 || has(service.allow_list))
 }
 
-/// Whether nobody can have this address: who answers it talks to itself, or to many (RFC 1122 §3.2.1.3, RFC 4291 §2.7).
+/// Whether the source is a martian address, to which a reply would loop back or reach many hosts (RFC 1122 §3.2.1.3,
+/// RFC 4291 §2.7).
 #[inline(always)]
 pub(crate) fn is_nobody(source: &Address, destination: &Address) -> bool {
     let first = source.0[3].to_ne_bytes()[0];

@@ -1,6 +1,6 @@
-//! Headers of packets that the node makes itself: around others, or in answer to them.
+//! Builds the IP headers of packets that the node originates: tunnel packets and replies.
 //!
-//! Invariant: whoever writes a header gives the length of all that follows it.
+//! Invariant: the caller supplies the full length of the payload.
 
 use crate::bytes::{set_half, set_word, word};
 use crate::checksum::Sum;
@@ -9,32 +9,32 @@ use crate::layout::Address;
 use crate::packet::{IPV4_BYTES, IPV6_BYTES};
 use crate::translate::set_addresses;
 
-/// How many routers such a packet may pass.
+/// The initial TTL or hop limit.
 const HOPS: u8 = 64;
-/// In the header of IPv4: routers say when it is too large, instead of cutting it.
+/// The IPv4 Don't Fragment (DF) flag: routers send an ICMP error instead of fragmenting the packet.
 const DONT_FRAGMENT: u16 = 0x4000_u16.to_be();
 
-/// What an IP header says.
+/// The fields of an IP header.
 pub(crate) struct Header<'a> {
     pub(crate) source: &'a Address,
     pub(crate) destination: &'a Address,
     pub(crate) protocol: u8,
-    /// Priority and congestion.
+    /// The TOS or Traffic Class byte: DSCP and ECN.
     pub(crate) class: u8,
-    /// A number that packets of one flow share: its upper 20 bits count.
+    /// A flow hash, whose upper 20 bits become the IPv6 flow label.
     pub(crate) flow: u32,
-    /// Bytes that follow the header.
+    /// Payload length, in bytes.
     pub(crate) content: usize,
 }
 
-/// Bytes of a header to this address.
+/// Length of the IP header for this destination's address family, in bytes.
 #[inline(always)]
 pub(crate) const fn header_bytes(destination: &Address) -> usize {
     if destination.is_ipv4() { IPV4_BYTES } else { IPV6_BYTES }
 }
 
 impl Header<'_> {
-    /// Writes it at `at`. Returns where its content begins.
+    /// Writes the header at offset `at`, and returns the offset of the payload.
     #[inline(always)]
     pub(crate) fn write(&self, frame: &mut impl Frame, at: usize) -> Option<usize> {
         if self.destination.is_ipv4() {

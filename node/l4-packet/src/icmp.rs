@@ -1,8 +1,7 @@
-//! Errors of ICMP and ICMPv6: those that tell a client that its packets are too large, and those that routers send
-//! about packets of flows.
+//! ICMP and ICMPv6 errors: builds those for path MTU discovery, and classifies those that routers send about packets of
+//! flows.
 //!
-//! Invariant: an error that anybody could have made up changes nothing that a connection does not check itself (RFC
-//! 5927).
+//! Invariant: an error, which anyone can spoof, changes nothing that the endpoint does not validate itself (RFC 5927).
 
 #[cfg(test)]
 mod tests;
@@ -10,18 +9,18 @@ mod tests;
 use crate::checksum::{Sum, pseudo_header};
 use crate::layout::Address;
 
-/// Bytes of an error before the packet that it quotes.
+/// Length of the ICMP header, which precedes the quoted packet, in bytes.
 pub const HEADER_BYTES: usize = 8;
-/// Most that an error of IPv4 quotes: with both headers it is 576 bytes long (RFC 1812 §4.3.2.3).
+/// Maximum quote in an ICMP error. With both headers the packet is 576 bytes long (RFC 1812 §4.3.2.3).
 pub const IPV4_QUOTED_BYTES: usize = 548;
-/// Most that an error of IPv6 quotes: with both headers it is 1,280 bytes long (RFC 4443 §3.2).
+/// Maximum quote in an ICMPv6 error. With both headers the packet is 1,280 bytes long (RFC 4443 §3.2).
 pub const IPV6_QUOTED_BYTES: usize = 1_232;
 
-/// The protocol's number of ICMPv6.
+/// The IP protocol number of ICMPv6.
 const ICMPV6: u8 = 58;
-/// No link takes less (RFC 791), so no router may say so.
+/// The minimum IPv4 MTU (RFC 791). No router may report less.
 const IPV4_MIN_MTU: u16 = 68;
-/// The same for IPv6 (RFC 8200 §5).
+/// The minimum IPv6 MTU (RFC 8200 §5).
 const IPV6_MIN_MTU: u32 = 1_280;
 
 /// Types and codes of ICMP.
@@ -42,8 +41,7 @@ mod ipv6 {
     pub(super) const PARAMETER_PROBLEM: u8 = 4;
 }
 
-/// The header of an ICMP error that says how large packets may be (RFC 1191 §4). `quoted` is the sum of what follows
-/// it.
+/// Builds the header of an ICMP "fragmentation needed" error (RFC 1191 §4). `quoted` is the sum of the quoted packet.
 #[inline(always)]
 pub fn fragmentation_needed(mtu: u16, quoted: Sum) -> [u8; HEADER_BYTES] {
     let [high, low] = mtu.to_be_bytes();
@@ -51,8 +49,8 @@ pub fn fragmentation_needed(mtu: u16, quoted: Sum) -> [u8; HEADER_BYTES] {
     with_checksum(header, quoted)
 }
 
-/// The same of ICMPv6 (RFC 4443 §3.2), whose checksum counts the addresses too: those of the error, not of what it
-/// quotes.
+/// Builds the header of an ICMPv6 "packet too big" error (RFC 4443 §3.2). Its checksum covers a pseudo-header with the
+/// addresses of the error itself, not those of the quoted packet.
 #[inline(always)]
 pub fn packet_too_big(
     source: &Address,
@@ -99,14 +97,12 @@ pub(crate) fn error(
     with_checksum([kind, code, 0, 0, 0, 0, 0, 0], quoted)
 }
 
-/// Whether a message with this header is an error about a packet of a connection, so that it belongs to who sent that
-/// packet.
+/// Whether an ICMP message is an error that should be delivered to the sender of the quoted packet.
 ///
-/// Source quench is for nobody any more (RFC 6633), and redirects are for the machine that they name as sender, not
-/// for the members behind it. Who says that packets must be smaller than every link takes them wants to slow a
-/// connection down (RFC 5927 §7, RFC 8201 §4). An MTU of 0 is what old routers say, who don't know better (RFC 1191
-/// §5). Whether the quoted sequence number is one that is on its way (RFC 5927 §4.1) is known to the member, who
-/// looks.
+/// Source Quench is deprecated (RFC 6633), and redirects are meant for the node itself, not for the members behind it.
+/// An MTU below the minimum is an attempt to slow a connection down (RFC 5927 §7, RFC 8201 §4). An MTU of 0 comes from
+/// old routers that do not report it (RFC 1191 §5). The member itself checks that the quoted sequence number is in
+/// flight (RFC 5927 §4.1).
 #[inline(always)]
 pub const fn concerns_flows(is_ipv4: bool, header: &[u8; HEADER_BYTES]) -> bool {
     let [kind, code, _, _, a, b, c, d] = *header;

@@ -1,9 +1,9 @@
-//! What the eBPF program and the node write into the same maps: names, keys and values.
+//! The names, keys and values of the eBPF maps that the XDP program shares with the node (user space).
 //!
-//! Invariant: every type is `repr(C)` without padding, and the same for all targets; numbers are in the machine's order,
-//! but for addresses and ports, which stand as in packets. Whoever changes a type raises [`VERSION`]: a node that finds
-//! maps of another version makes new ones, and loses its flows. So a feature adds maps and flags, which the program of the
-//! previous release ignores during an upgrade.
+//! Invariant: every type is `repr(C)`, has no padding, and has the same layout on all targets. Addresses and ports are
+//! in network byte order, and other integers in host byte order. Any change to a type must increment [`VERSION`]. A
+//! node that finds maps of another version recreates them and loses its flows. A new feature therefore adds maps and
+//! flags, which the previous release's program ignores during an upgrade.
 
 mod address;
 pub mod gate;
@@ -28,126 +28,127 @@ pub use selection::{
 };
 pub use settings::Settings;
 
-/// The version of everything below.
+/// Version of the map layout.
 pub const VERSION: u32 = 3;
 
-/// Most virtual servers.
+/// Maximum number of virtual servers.
 pub const SERVICE_MAX_COUNT: u32 = 16_384;
-/// Most pools, in each mode that they are used in.
+/// Maximum number of pools. A pool counts once for each mode in which it is used.
 pub const POOL_MAX_COUNT: u32 = 16_384;
-/// Most members of all pools together.
+/// Maximum number of members across all pools.
 pub const MEMBER_MAX_COUNT: u32 = 131_072;
-/// Most addresses with ports that stand alone.
+/// Maximum number of listeners with a single port.
 pub const LISTENER_MAX_COUNT: u32 = 131_072;
-/// Most prefixes that ranges of ports are made of.
+/// Maximum number of prefixes that make up port ranges.
 pub const RANGE_MAX_COUNT: u32 = 131_072;
-/// Most addresses that clients of full NAT may be given.
+/// Maximum number of source addresses for full NAT (SNAT).
 pub const SOURCE_MAX_COUNT: u32 = 4_096;
-/// Most networks in lists and regions together.
+/// Maximum number of networks across all lists and regions.
 pub const NETWORK_MAX_COUNT: u32 = 2_097_152;
-/// Slots of lookup tables that stand in one element of `SLOTS`.
+/// Number of lookup table slots in one element of `SLOTS`.
 pub const SLOTS_PER_CHUNK: u32 = 256;
-/// Elements of `SLOTS`: 32 MiB.
+/// Number of elements in `SLOTS`, which take 32 MiB.
 pub const CHUNK_MAX_COUNT: u32 = 65_536;
 
-/// Elements of `BLOCKS`: one for each IPv4 /16.
+/// Number of elements in `BLOCKS`: one for each IPv4 /16.
 pub const BLOCK_MAX_COUNT: u32 = 65_536;
-/// Most interfaces that stand for others.
+/// Maximum number of interfaces in `LINKS`.
 pub const LINK_MAX_COUNT: u32 = 4_096;
 
-/// Bit in what `LISTENERS` and `RANGES` have, beside the place in `SERVICES`: the port is no longer the virtual server's.
-/// Flows go on; packets of new clients are left to the kernel.
+/// Flag in a value of `LISTENERS` or `RANGES`, next to the index into `SERVICES`: the port was removed from the virtual
+/// server and is draining. Existing flows continue, and packets of new clients are passed to the network stack.
 pub const LISTENER_LEAVES: u32 = 1 << 31;
 
 /// Key of `LISTENERS`: a virtual server's address and port.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ListenerKey {
-    /// The address.
+    /// The virtual IP address.
     pub address: Address,
-    /// The port, as in packets.
+    /// The port, in network byte order.
     pub port: u16,
-    /// The protocol's number: 6 or 17.
+    /// The IP protocol number: 6 (TCP) or 17 (UDP).
     pub protocol: u8,
-    /// 0.
+    /// Explicit padding, always 0.
     pub zero: u8,
 }
 
-/// Data of `RANGES`, whose key has in front how many of its leading bits count: 136 and those of the port. A range of
-/// ports is a few such prefixes; all ports are one.
+/// Key data of the LPM trie `RANGES`. The prefix length is 136 (address and protocol) plus the significant bits of the
+/// port. A port range takes a few such prefixes, and the range of all ports takes one.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RangeData {
-    /// The address.
+    /// The virtual IP address.
     pub address: Address,
-    /// The protocol's number.
+    /// The IP protocol number.
     pub protocol: u8,
-    /// The port, the higher byte first.
+    /// The port, in network byte order.
     pub port: [u8; 2],
-    /// 0.
+    /// Explicit padding, always 0.
     pub zero: u8,
 }
 
-/// Data of `NETWORKS`, whose key has in front how many leading bits count: 32 and those of the network.
+/// Key data of the LPM trie `NETWORKS`. The prefix length is 32 (the list ID) plus that of the network.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NetworkData {
-    /// Which list the network stands in: [`Service::deny_list`] and its sisters. 0 is none.
+    /// ID of the list that contains the network, as in [`Service::deny_list`] and the other list fields. 0 means none.
     pub list: u32,
-    /// Its first address.
+    /// The network address.
     pub address: Address,
 }
 
-/// Element of `BLOCKS`: of each IPv4 /24 in a /16, in which deny or allow list it stands. It spares nearly all sources the
-/// search in `NETWORKS`.
+/// Element of `BLOCKS`: for each IPv4 /24 in a /16, the deny or allow list that contains it. This avoids the LPM lookup
+/// in `NETWORKS` for nearly all source addresses.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block(pub [u8; 256]);
 
 /// Values of [`Block`].
 pub mod block {
-    /// No list has any of its addresses.
+    /// No list contains any address of the /24.
     pub const NOWHERE: u8 = 0;
-    /// Greatest number of a list that stands here itself: that list has all of its addresses, and no other list has one.
+    /// The highest list ID that can be stored here. An ID means that this list covers the whole /24 and no other list
+    /// overlaps it.
     pub const LIST_MAX: u8 = 254;
-    /// Anything else: `NETWORKS` has to be asked.
+    /// Any other case: the address must be looked up in `NETWORKS`.
     pub const MIXED: u8 = 255;
 }
 
-/// How packets reach members.
+/// Forwarding methods.
 pub mod mode {
-    /// By new addresses, there and back.
+    /// NAT: addresses are translated in both directions.
     pub const NAT: u8 = 1;
-    /// As they came, to the member's hardware address.
+    /// Direct routing: the packet is sent to the member's MAC address without translation.
     pub const DR: u8 = 2;
-    /// In another IP packet.
+    /// IP-in-IP encapsulation.
     pub const IP_TUNNEL: u8 = 3;
-    /// In a UDP datagram (GUE, variant 1: the inner packet follows the UDP header at once).
+    /// UDP encapsulation (GUE variant 1: the inner packet directly follows the UDP header).
     pub const GUE_TUNNEL: u8 = 4;
 }
 
 /// Bits of [`Service::flags`].
 pub mod service_flags {
-    /// New TCP clients are answered by cookies; members hear of them once they have answered.
+    /// New TCP clients get a SYN cookie or a challenge, and reach a member only after they have answered it.
     pub const COOKIES: u32 = 1;
-    /// Members are reached at the port that the client came to.
+    /// The destination port is not translated.
     pub const KEEP_PORT: u32 = 1 << 1;
-    /// The client's port does not count for the choice of a member: clients stay with theirs.
+    /// The hash that selects the member excludes the ports, so a client stays with its member.
     pub const BY_SOURCE: u32 = 1 << 2;
-    /// Members see an address of the node instead of the client's: full NAT.
+    /// Full NAT (SNAT): members see one of the node's addresses instead of the client's.
     pub const OWN_SOURCE: u32 = 1 << 3;
-    /// Each datagram has a choice of its own, and answers are not waited for.
+    /// One-packet scheduling: each datagram is balanced separately, and no replies are expected.
     pub const ONE_WAY: u32 = 1 << 4;
-    /// Sources are limited by `packet_rate` or `flow_rate`.
+    /// `packet_rate` or `flow_rate` limits each source.
     pub const RATES: u32 = 1 << 5;
-    /// It is on its way out: packets of new clients are left to the kernel.
+    /// The virtual server is draining: packets of new clients are passed to the network stack.
     pub const LEAVING: u32 = 1 << 6;
     /// Source persistence: `CLIENTS` records each client's member.
     pub const PERSISTS: u32 = 1 << 7;
     /// One of its pools uses least connections.
     pub const LEAST_CONNECTIONS: u32 = 1 << 8;
-    /// Mode `dr` with this node among the members. Other nodes may be members too, so packets leave with a TTL of 1 and no node
-    /// forwards them again.
+    /// Mode `dr` with this node among the members. Other nodes may be members too, so packets leave with a TTL of 1 and
+    /// no node forwards them again.
     pub const LAST_HOP: u32 = 1 << 9;
     /// A packet goes to the member that its QUIC connection ID names.
     pub const QUIC_LB: u32 = 1 << 10;
@@ -164,45 +165,45 @@ pub mod service_flags {
 pub struct Service {
     /// Bits of [`service_flags`].
     pub flags: u32,
-    /// Its pool, in `POOLS`, for clients of no region.
+    /// Index into `POOLS` of the default pool, for clients that match no region.
     pub pool: u32,
-    /// The list of networks whose clients are dropped; 0: none.
+    /// ID of the list of networks whose clients are dropped, or 0 for none.
     pub deny_list: u32,
-    /// The list of networks that alone are let in, unless the other one has them too; 0: all are.
+    /// ID of the list of networks that are allowed, or 0 to allow all. The deny list takes precedence.
     pub allow_list: u32,
-    /// The list of networks with a pool of their own: what `NETWORKS` has is the pool. 0: none.
+    /// ID of the list of networks that have their own pool, or 0 for none. The value in `NETWORKS` is the pool's index.
     pub region_list: u32,
-    /// Its first address for full NAT, in `SOURCES`.
+    /// Index into `SOURCES` of the first SNAT address.
     pub source_at: u32,
-    /// How many it has.
+    /// Number of SNAT addresses.
     pub source_count: u32,
-    /// Packets per second that a source may send in the long run; 0: no limit.
+    /// Sustained rate limit for each source, in packets per second. 0 means no limit.
     pub packet_rate: u32,
-    /// Those that may come at once.
+    /// Burst size of the packet rate limit.
     pub packet_burst: u32,
-    /// The same of new flows.
+    /// Sustained rate limit for each source, in new flows per second. 0 means no limit.
     pub flow_rate: u32,
-    /// The same of new flows.
+    /// Burst size of the flow rate limit.
     pub flow_burst: u32,
-    /// Longest silence of a flow, in s.
+    /// Idle timeout of a flow, in seconds.
     pub idle_s: u32,
-    /// The same while its member has not answered.
+    /// Idle timeout of a flow that is not established yet, in seconds.
     pub unanswered_s: u32,
     /// One of [`mode`].
     pub mode: u8,
-    /// Leading bits of an IPv4 address that make a source for limits.
+    /// Prefix length by which IPv4 sources are grouped for rate limits.
     pub ipv4_bits: u8,
-    /// The same for IPv6.
+    /// Prefix length by which IPv6 sources are grouped for rate limits.
     pub ipv6_bits: u8,
-    /// Leading bits of an IPv4 address that count for `BY_SOURCE`.
+    /// Prefix length by which IPv4 sources are grouped for `BY_SOURCE`.
     pub ipv4_sticky_bits: u8,
-    /// The same for IPv6.
+    /// Prefix length by which IPv6 sources are grouped for `BY_SOURCE`.
     pub ipv6_sticky_bits: u8,
-    /// 0.
+    /// Explicit padding, always 0.
     pub zero: u8,
-    /// The UDP port of members' ends of a GUE tunnel, as in packets.
+    /// UDP port of the members' GUE endpoints, in network byte order.
     pub tunnel_port: u16,
-    /// Rises after the table of one of its pools has changed: flows are compared with it once more. Never 0.
+    /// Incremented when a pool's lookup table changes, so that flows are checked against it again. Never 0.
     pub epoch: u32,
 }
 
@@ -210,16 +211,16 @@ pub struct Service {
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pool {
-    /// The first slot, in elements of `SLOTS`; or [`POOL_IS_DOWN`].
+    /// Index into `SLOTS` of the first chunk, or [`POOL_IS_DOWN`].
     pub chunk_at: u32,
-    /// Slots, a prime; 0 where no member takes new clients.
+    /// Number of slots: a prime, or 0 if no member accepts new clients.
     pub slot_count: u32,
-    /// Its first member, in `MEMBERS`: slots hold the distance from there.
+    /// Base index into `MEMBERS`. Each slot holds an offset from it.
     pub member_at: u32,
 }
 
-/// In [`Pool::chunk_at`] of a pool without slots: no member is available, so clients are rejected. Without it the pool is at its
-/// connection limit: packets are dropped, and clients retry.
+/// Value of [`Pool::chunk_at`] for a pool without slots: no member is available, so clients are rejected. Any other
+/// pool without slots is at its connection limit: packets are dropped, and clients retry.
 pub const POOL_IS_DOWN: u32 = u32::MAX;
 
 /// Element of `SLOTS`.
@@ -229,9 +230,9 @@ pub struct SlotChunk(pub [u16; SLOTS_PER_CHUNK as usize]);
 
 /// Bits of [`Member::flags`].
 pub mod member_flags {
-    /// Flows that it has may go on.
+    /// The member's existing flows may continue.
     pub const SERVES: u16 = 1;
-    /// It is up: flows of UDP that it has leave it otherwise.
+    /// The member is up. Without this flag, its UDP flows move to another member.
     pub const IS_UP: u16 = 1 << 1;
 }
 
@@ -239,98 +240,99 @@ pub mod member_flags {
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// Where it is.
+    /// The member's IP address.
     pub address: Address,
-    /// The node's address towards it, which packets in a tunnel come from.
+    /// The node's source address on the route to the member. Tunnels use it as the outer source address.
     pub node_address: Address,
-    /// Rises when another member takes this element: a flow of the one before is none of this one's.
+    /// Incremented when another member reuses this element, which invalidates the flows of the previous one.
     pub generation: u32,
-    /// Its port, as in packets.
+    /// The member's port, in network byte order.
     pub port: u16,
     /// Bits of [`member_flags`].
     pub flags: u16,
-    /// Largest IP packet on the way to it, in bytes.
+    /// MTU of the route to the member, in bytes.
     pub mtu: u16,
-    /// 0.
+    /// Explicit padding, always 0.
     pub zero: u16,
 }
 
-/// Element of `SOURCES`: an address that clients of full NAT are given.
+/// Element of `SOURCES`: a source address for full NAT (SNAT).
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SourceAddress {
-    /// The address.
+    /// The SNAT address.
     pub address: Address,
-    /// This node's first port, in the machine's order: other nodes have other ports.
+    /// First port of this node's range, in host byte order. The ranges of different nodes do not overlap.
     pub port_at: u16,
-    /// How many it has.
+    /// Number of ports in the range.
     pub port_count: u16,
 }
 
-/// Where a frame goes on the wire.
+/// A resolved next hop: the egress interface and the Ethernet header for it.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hop {
-    /// The interface; 0: not known.
+    /// Index of the egress interface, or 0 if it is unknown.
     pub interface: u32,
-    /// To whom, and from whom: the first 12 bytes of its frames.
+    /// Destination and source MAC address: the first 12 bytes of the frame.
     pub link: [u32; 3],
-    /// Its VLAN tags, the outer one first, as in packets: 0 is none, [`KEPT_TAGS`] in the first one those that the packet
-    /// came with.
+    /// VLAN tags in network byte order, outer tag first. 0 means no tag. [`KEPT_TAGS`] as the first tag keeps the tags
+    /// that the packet arrived with.
     pub tags: [u32; 2],
 }
 
-/// In [`Hop::tags`]: the packet keeps what it has.
+/// Value in [`Hop::tags`]: the packet keeps its VLAN tags.
 pub const KEPT_TAGS: u32 = u32::MAX;
 
-/// Value of `LINKS`, by the number of an interface that the kernel's routes name: what its frames look like on the
-/// machine's wire. Interfaces that do not stand there send frames of any length, with the tags that they came with.
+/// Value of `LINKS`: how to transmit on an interface, keyed by the interface index that a FIB lookup returns. For an
+/// interface without an entry, the MTU is not checked and frames keep the tags that they arrived with.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Link {
-    /// The interface that sends them: the one below, where it is a VLAN.
+    /// The interface that transmits the frames. For a VLAN this is the lower device.
     pub interface: u32,
-    /// Their VLAN tags, as in [`Hop::tags`].
+    /// The VLAN tags, as in [`Hop::tags`].
     pub tags: [u32; 2],
-    /// Its largest IP packet, in bytes.
+    /// The MTU, in bytes.
     pub mtu: u32,
 }
 
-/// Element of `HOPS`, for each member and CPU: the way to it as the kernel's routes had it a moment ago.
+/// Element of `HOPS`, for each member and CPU: the cached result of the FIB lookup for the member.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KnownHop {
-    /// Until when it holds, in ns since the machine started.
+    /// Expiry time, in nanoseconds since boot.
     pub until_ns: u64,
-    /// The way.
+    /// The next hop.
     pub hop: Hop,
 }
 
-/// Key of the flow table: what a packet says of itself.
+/// Key of the flow table: the addresses and ports of a packet.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FlowKey {
-    /// From where.
+    /// Source address.
     pub source: Address,
-    /// To where.
+    /// Destination address.
     pub destination: Address,
-    /// From which port, as in packets.
+    /// Source port, in network byte order.
     pub source_port: u16,
-    /// To which port, as in packets.
+    /// Destination port, in network byte order.
     pub destination_port: u16,
 }
 
-/// Values of [`Flow::state`], in the order in which they come.
+/// Values of [`Flow::state`].
 pub mod flow_state {
-    /// The member has not answered.
+    /// Not established yet: the TCP handshake is incomplete, or the member has not replied to a UDP datagram.
     pub const OPENING: u8 = 0;
-    /// The client is known to be there: it has answered the member's answer.
+    /// Established: the client has completed the TCP handshake. A UDP flow is established by the member's reply, or
+    /// immediately without NAT.
     pub const OPEN: u8 = 1;
-    /// One side has said that it ends.
+    /// One side has sent a FIN.
     pub const CLOSING: u8 = 2;
-    /// It was reset, or both sides have ended.
+    /// The connection was reset, or both sides have sent a FIN.
     pub const CLOSED: u8 = 3;
-    /// The client has answered a cookie; the member is being asked.
+    /// The client has returned a valid SYN cookie, and the SYN to the member awaits its SYN-ACK.
     pub const ASKING: u8 = 4;
 
     /// Whether a flow in this state is an active connection: neither side has closed it.
@@ -342,19 +344,19 @@ pub mod flow_state {
 
 /// Bits of [`Flow::flags`].
 pub mod flow_flags {
-    /// From the member to the client; else from the client to the member.
+    /// The reply direction, from member to client. Without this flag, the entry is for the original direction.
     pub const TO_CLIENT: u8 = 1;
-    /// Its addresses are written anew.
+    /// NAT: the packet's addresses and ports are rewritten.
     pub const TRANSLATED: u8 = 1 << 1;
-    /// The client knows other sequence numbers than the member: a cookie began it.
+    /// The connection began with a SYN cookie, so sequence numbers are translated between client and member.
     pub const SPLICED: u8 = 1 << 2;
-    /// Other nodes are told of it.
+    /// This node syncs the flow to its peers.
     pub const TOLD: u8 = 1 << 3;
-    /// Another node told of it, and no packet of it has come here yet.
+    /// The flow was synced from a peer, and none of its packets has arrived here yet.
     pub const HEARD: u8 = 1 << 4;
-    /// A worker has it: its packets are left to the kernel.
+    /// A user-space worker owns the session, so its packets are passed to the network stack.
     pub const LOCAL: u8 = 1 << 5;
-    /// Who sends in this direction has said that it ends.
+    /// The sender in this direction has sent a FIN.
     pub const ENDED: u8 = 1 << 6;
     /// It counts in `LOADS` while it is active.
     pub const COUNTED: u8 = 1 << 7;
@@ -364,85 +366,85 @@ pub mod flow_flags {
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flow {
-    /// What the packet says of itself afterwards, where it is `TRANSLATED`.
+    /// The addresses and ports after translation, if the flow is `TRANSLATED`.
     pub becomes: FlowKey,
-    /// The way back to the client: where its last packet came from.
+    /// The return hop to the client, learned from the client's latest packet.
     pub back: Hop,
-    /// The member, in `MEMBERS`.
+    /// Index into `MEMBERS`.
     pub member: u32,
-    /// The member's generation when it was chosen.
+    /// The member's generation when it was selected.
     pub generation: u32,
-    /// The virtual server, in `SERVICES`.
+    /// Index into `SERVICES`.
     pub service: u32,
-    /// The [`Service::epoch`] at which the member was last compared with the table; 0: never.
+    /// The [`Service::epoch`] at which the member was last checked against the lookup table, or 0 if it never was.
     pub epoch: u32,
-    /// When its last packet came, in s since the machine started.
+    /// Arrival time of the latest packet, in seconds since boot.
     pub seen_s: u32,
-    /// What the member's sequence numbers lack of those that the client knows.
+    /// Offset that translates the member's sequence numbers into those that the client sees.
     pub sequence_delta: u32,
-    /// The same of timestamps.
+    /// Offset that translates the member's TCP timestamps into those that the client sees.
     pub time_delta: u32,
     /// One of [`flow_state`].
     pub state: u8,
     /// Bits of [`flow_flags`].
     pub flags: u8,
-    /// By how much the member's windows are shifted further than the client was told.
+    /// The member's window scale minus the window scale that was advertised to the client.
     pub window_shift: i8,
-    /// One of [`mode`]: how it began, which it keeps when its virtual server changes.
+    /// One of [`mode`]. A flow keeps its initial mode when the virtual server's mode changes.
     pub mode: u8,
 }
 
-/// Key of `FRAGMENTS`: which packet a fragment belongs to.
+/// Key of `FRAGMENTS`: identifies the datagram that a fragment belongs to.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FragmentKey {
-    /// From where.
+    /// Source address.
     pub source: Address,
-    /// To where.
+    /// Destination address.
     pub destination: Address,
-    /// Its identification.
+    /// The Identification field.
     pub id: u32,
-    /// The protocol's number.
+    /// The IP protocol number.
     pub protocol: u32,
 }
 
-/// Value of `FRAGMENTS`: the ports that stand in the first one alone.
+/// Value of `FRAGMENTS`: the ports, which only the first fragment carries.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FragmentPorts {
-    /// From which port, as in packets.
+    /// Source port, in network byte order.
     pub source_port: u16,
-    /// To which port, as in packets.
+    /// Destination port, in network byte order.
     pub destination_port: u16,
 }
 
-/// Value of `PROVEN`, by address: a client of `dr` or `tunnel` that has answered a wrong acknowledgement.
+/// Value of `PROVEN`, keyed by address: a client in mode `dr` or `tunnel` that has answered a SYN challenge with a RST.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Proof {
-    /// Until when it needs no other, in s since the machine started.
+    /// Time until which the client is not challenged again, in seconds since boot.
     pub until_s: u32,
 }
 
-/// Key of `RATES`: a source of a virtual server.
+/// Key of `RATES`: a source network of a virtual server.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RateKey {
-    /// The source's first address.
+    /// The source address, masked to the configured prefix length.
     pub address: Address,
-    /// The virtual server, in `SERVICES`.
+    /// Index into `SERVICES`.
     pub service: u32,
 }
 
-/// Value of `RATES`: what a source has left.
+/// Value of `RATES`: the token buckets of a source.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rate {
-    /// When it was last filled up, in ns since the machine started.
+    /// Time of the last refill, in nanoseconds since boot.
     pub at_ns: u64,
-    /// Packets, in millionths.
+    /// Tokens for packets, in millionths of a packet.
     pub packets: u64,
-    /// New flows, in millionths.
+    /// Tokens for new flows, in millionths of a flow.
     pub flows: u64,
 }
 
@@ -450,21 +452,21 @@ pub struct Rate {
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Packets from clients that went to members.
+    /// Packets forwarded from clients to members.
     pub packets_in: u64,
-    /// Their bytes, from the IP header on.
+    /// Bytes forwarded to members, including IP headers.
     pub bytes_in: u64,
-    /// Packets from members that went to clients.
+    /// Packets forwarded from members to clients.
     pub packets_out: u64,
-    /// Their bytes.
+    /// Bytes forwarded to clients, including IP headers.
     pub bytes_out: u64,
     /// New flows.
     pub flows: u64,
-    /// Flows whose client has answered.
+    /// Flows that became established.
     pub opened: u64,
-    /// Clients that were sent a cookie.
+    /// SYN cookies and challenges sent.
     pub cookies_sent: u64,
-    /// Cookies that came back.
+    /// Valid responses to SYN cookies and challenges.
     pub cookies_good: u64,
 }
 
@@ -472,50 +474,50 @@ pub struct Counts {
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemberCounts {
-    /// Packets that went to it.
+    /// Packets forwarded to the member.
     pub packets_in: u64,
-    /// Their bytes.
+    /// Bytes forwarded to the member.
     pub bytes_in: u64,
     /// New flows.
     pub flows: u64,
-    /// Flows that have ended.
+    /// Flows that have closed.
     pub ended: u64,
 }
 
-/// Why a packet was dropped; its place in an element of `DROPS`.
+/// Why a packet was dropped. The value is an index into an element of `DROPS`.
 #[repr(u32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Drop {
-    /// No member takes new clients.
+    /// No member accepts new clients.
     NoMember = 0,
-    /// Its source is on the deny list, or not on the allow list.
+    /// The source is on the deny list, or not on the allow list.
     Denied = 1,
-    /// Its source sends more packets than it may.
+    /// The source exceeded its packet rate limit.
     PacketRate = 2,
-    /// Its source opens more flows than it may.
+    /// The source exceeded its rate limit for new flows.
     FlowRate = 3,
-    /// It is no packet that anybody sends in earnest: flags that exclude each other, lengths that don't fit.
+    /// The packet is invalid, for example because of an illegal combination of TCP flags or inconsistent lengths.
     Malformed = 4,
-    /// The first fragment has not come, or was forgotten. Nobody knows then whose it is: it is counted for the virtual server 0,
-    /// and left to the kernel.
+    /// The first fragment has not arrived, or its entry was evicted. The virtual server is then unknown, so the
+    /// fragment is counted under index 0 and passed to the network stack.
     Fragment = 5,
-    /// More ICMP errors or fragments came than are looked at.
+    /// The per-CPU rate limit for ICMP errors and fragments was exceeded.
     Budget = 6,
-    /// It is too large for the way to its member, and the client was told.
+    /// The packet exceeds the MTU of the next hop, and its sender was sent an ICMP error.
     TooBig = 7,
-    /// The kernel knows no way to the member, or not its hardware address yet; or the TTL has expired.
+    /// There is no route to the member, its MAC address is not resolved yet, or the TTL has expired.
     NoRoute = 8,
-    /// No port is left at the addresses of full NAT.
+    /// The SNAT ports are exhausted.
     NoPort = 9,
-    /// It answers a cookie that was never sent, or too long ago.
+    /// The packet acknowledges an invalid or expired SYN cookie.
     BadCookie = 10,
-    /// The member is being asked: the client sends it again.
+    /// The handshake with the member is still in progress. The client will retransmit the packet.
     Asking = 11,
-    /// The flow table has no room.
+    /// The flow table is full.
     NoRoom = 12,
 }
 
-/// How many reasons there are.
+/// Number of drop reasons.
 pub const DROP_COUNT: usize = 13;
 
 /// Element of `DROPS`, for each virtual server and CPU: packets by [`Drop`].
@@ -523,34 +525,34 @@ pub const DROP_COUNT: usize = 13;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Drops(pub [u64; DROP_COUNT]);
 
-/// What [`Explained::verdict`] says.
+/// Values of [`Explained::verdict`].
 pub mod verdict {
-    /// The packet is left to the kernel.
+    /// The packet is passed to the network stack.
     pub const PASSED: u32 = 0;
-    /// It is sent: to a member, or back to where it came from.
+    /// The packet is transmitted, either to a member or back to its sender.
     pub const SENT: u32 = 1;
-    /// It is dropped.
+    /// The packet is dropped.
     pub const DROPPED: u32 = 2;
 }
 
-/// The one element of `EXPLAINED`, for each CPU: what `ballast_explain` made of its last packet there.
+/// The only element of the per-CPU array `EXPLAINED`: the result of the latest run of `ballast_explain` on that CPU.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Explained {
     /// One of [`verdict`].
     pub verdict: u32,
-    /// Why it is dropped, a [`Drop`].
+    /// The reason for a drop: a [`Drop`].
     pub reason: u32,
-    /// The virtual server, in `SERVICES`; 0: none.
+    /// Index into `SERVICES`, or 0 for none.
     pub service: u32,
-    /// The pool, in `POOLS`, where it was asked for a member.
+    /// Index into `POOLS`, if a pool was consulted for a member.
     pub pool: u32,
-    /// The member, in `MEMBERS`; 0: none.
+    /// Index into `MEMBERS`, or 0 for none.
     pub member: u32,
-    /// 1 where the flow was known.
+    /// 1 if the packet matched an existing flow.
     pub has_flow: u32,
-    /// 1 where the client is asked to prove that it is there, by a cookie or a wrong acknowledgement.
+    /// 1 if the client would get a SYN cookie or a challenge.
     pub is_asked: u32,
-    /// 1 where the persistence table has a usable entry for the client.
+    /// 1 if the persistence table has a usable entry for the client.
     pub is_persistent: u32,
 }

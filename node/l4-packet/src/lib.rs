@@ -1,7 +1,7 @@
-//! Layer 4, decided packet by packet: the same code runs in the kernel, as the model of the tests, and where people ask
-//! what would become of a packet.
+//! Per-packet layer 4 forwarding logic. The same code runs as the XDP program, as the model in tests, and to explain
+//! what would happen to a packet.
 //!
-//! Invariant: no clock, no maps and no randomness of its own: they come in as arguments.
+//! Invariant: the crate has no clock, maps or randomness of its own. The caller supplies them.
 
 #![no_std]
 #![deny(unsafe_code)]

@@ -1,6 +1,6 @@
-//! The program outside of the kernel: maps are plain collections, and time and routes are what the caller says.
+//! A user-space model of the XDP program. Maps are ordinary collections, and the caller supplies the time and routes.
 //!
-//! Invariant: an element that is lent twice at once ends the test: in the kernel it would be changed behind somebody's back.
+//! Invariant: borrowing a map element twice at once panics, because in the kernel the two references would alias.
 
 mod elements;
 
@@ -24,33 +24,33 @@ use crate::rate::Budget;
 use crate::verdict::{Fate, Verdict};
 use crate::world::{Route, Time, World};
 
-/// A packet's protocol, and what it says of itself.
+/// An IP protocol number and a flow key.
 type FlowPlace = (u8, FlowKey);
 
-/// The maps, the time and the routes. What the node writes stands in public fields.
+/// The maps, the time and the routes. The maps that the node writes are public fields.
 #[derive(Default)]
 pub struct Model {
-    /// What holds for the node.
+    /// The node-wide settings.
     pub settings: Settings,
-    /// Addresses with ports that stand alone.
+    /// Listeners with a single port.
     pub listeners: HashMap<ListenerKey, u32>,
-    /// Ranges of ports, with their leading bits that count.
+    /// Port ranges, as prefix length, key data and value.
     pub ranges: Vec<(u32, RangeData, u32)>,
-    /// Virtual servers; the first one is none.
+    /// Virtual servers. Index 0 means none.
     pub services: Vec<Service>,
     /// Pools.
     pub pools: Vec<Pool>,
-    /// Slots of their tables.
+    /// The slots of the pools' lookup tables.
     pub slots: Vec<SlotChunk>,
-    /// Members; the first one is none.
+    /// Members. Index 0 means none.
     pub members: Vec<Member>,
-    /// Addresses for full NAT; the first one is none.
+    /// SNAT addresses. Index 0 means none.
     pub sources: Vec<SourceAddress>,
-    /// Networks of lists, with their leading bits that count.
+    /// The networks of all lists, as prefix length, key data and value.
     pub networks: Vec<(u32, NetworkData, u32)>,
-    /// Where IPv4 networks are in lists.
+    /// The list that contains each IPv4 /24, keyed by /16.
     pub blocks: HashMap<u32, Block>,
-    /// What interfaces look like on the wire.
+    /// The lower device, VLAN tags and MTU of each interface.
     pub links: HashMap<u32, Link>,
     /// The node's MAC addresses.
     pub own_macs: HashSet<Mac>,
@@ -62,11 +62,11 @@ pub struct Model {
     pub loads: RefCell<HashMap<u32, i64>>,
     /// The kernel's routes.
     pub routes: HashMap<Address, Route>,
-    /// Connections that the kernel has itself.
+    /// TCP connections that belong to local sockets.
     pub connections: Vec<FlowKey>,
-    /// The time in ns.
+    /// The time since boot, in nanoseconds.
     pub now_ns: Cell<u64>,
-    /// What chance gives.
+    /// The state of the pseudorandom number generator.
     pub chance: Cell<u32>,
     flows: RefCell<HashMap<FlowPlace, Element<Flow>>>,
     fragments: RefCell<HashMap<FragmentKey, FragmentPorts>>,
@@ -86,7 +86,7 @@ pub struct Model {
 }
 
 impl Model {
-    /// Decides about a frame, in as many parts of the program as it takes.
+    /// Processes a frame, following tail calls until there is a final verdict.
     pub fn run(&self, frame: &mut Wire) -> Verdict {
         frame.has_sums = false;
         let mut verdict = crate::receive(frame, self);
@@ -112,43 +112,43 @@ impl Model {
         }
     }
 
-    /// A known flow.
+    /// Looks up a flow.
     pub fn known_flow(&self, protocol: u8, key: &FlowKey) -> Option<Flow> {
         self.flows.borrow().get(&(protocol, *key)).map(|flow| *flow.borrow())
     }
 
-    /// All known flows.
+    /// Returns all flows.
     pub fn known_flows(&self) -> Vec<(u8, FlowKey, Flow)> {
         let flows = self.flows.borrow();
         flows.iter().map(|((protocol, key), flow)| (*protocol, *key, *flow.borrow())).collect()
     }
 
-    /// Enters a flow, as one that another node told of.
+    /// Inserts a flow, as if a peer had synced it.
     pub fn enter(&self, protocol: u8, key: FlowKey, flow: Flow) {
         self.flows.borrow_mut().insert((protocol, key), element(flow));
     }
 
-    /// Forgets a flow, as a full table does.
+    /// Removes a flow, as if a full table had evicted it.
     pub fn forget(&self, protocol: u8, key: &FlowKey) {
         self.flows.borrow_mut().remove(&(protocol, *key));
     }
 
-    /// What was counted of a virtual server.
+    /// The counters of a virtual server.
     pub fn counts_of(&self, service: u32) -> Counts {
         self.counts.borrow().get(&service).map(|counts| *counts.borrow()).unwrap_or_default()
     }
 
-    /// What was counted of a member.
+    /// The counters of a member.
     pub fn member_counts_of(&self, member: u32) -> MemberCounts {
         self.member_counts.borrow().get(&member).map(|it| *it.borrow()).unwrap_or_default()
     }
 
-    /// What was dropped of a virtual server, by reason.
+    /// The drop counters of a virtual server, by reason.
     pub fn drops_of(&self, service: u32) -> Drops {
         self.drops.borrow().get(&service).copied().unwrap_or(Drops([0; DROP_COUNT]))
     }
 
-    /// The flows that the node was told of since the last call.
+    /// The flows that were reported to the node since the last call.
     pub fn take_told(&self) -> Vec<(u8, FlowKey, Flow)> {
         self.told.take()
     }
@@ -158,13 +158,13 @@ impl Model {
         self.handed_over.take()
     }
 
-    /// The packets that were copied since the last call, and for which virtual server.
+    /// The packets that were captured since the last call, each with its virtual server.
     pub fn take_samples(&self) -> Vec<(u32, Vec<u8>)> {
         self.samples.take()
     }
 }
 
-/// The element of a map, made where there is none.
+/// Borrows a map element, and creates it first if it is missing.
 fn lend<K: Copy + Eq + std::hash::Hash, T: Default>(
     map: &RefCell<HashMap<K, Element<T>>>,
     key: K,
@@ -173,13 +173,13 @@ fn lend<K: Copy + Eq + std::hash::Hash, T: Default>(
     found.borrow_mut()
 }
 
-/// The value of the longest prefix, where each bit of `data` counts that the prefix has.
+/// Longest prefix match: the value of the longest entry for which `fits` is true.
 fn longest<D>(entries: &[(u32, D, u32)], fits: impl Fn(u32, &D) -> bool) -> Option<u32> {
     let found = entries.iter().filter(|(bits, data, _)| fits(*bits, data));
     found.max_by_key(|(bits, ..)| *bits).map(|(.., value)| *value)
 }
 
-/// Whether the first `bits` of both are the same.
+/// Whether the first `bits` bits of both slices are equal.
 fn is_same(bits: u32, one: &[u8], other: &[u8]) -> bool {
     let bit = |bytes: &[u8], at: u32| bytes[at as usize / 8] >> (7 - at % 8) & 1;
     (0..bits).all(|at| bit(one, at) == bit(other, at))

@@ -1,7 +1,8 @@
-//! The options of TCP: those of SYNs and their answers, and what changes in those of flows that a cookie began.
+//! TCP options: parses and builds those of SYNs and SYN-ACKs, and translates those of connections that began with a SYN
+//! cookie.
 //!
-//! Invariant: no length in a packet is trusted. An option that is cut off or has no length ends the reading:
-//! what stood before it counts.
+//! Invariant: no length in a packet is trusted. Parsing stops at an option that is truncated or has an invalid length,
+//! and the options before it remain valid.
 
 #[cfg(test)]
 mod tests;
@@ -11,13 +12,13 @@ use core::hint::black_box;
 use crate::checksum::Sum;
 use crate::frame::Frame;
 
-/// Most bytes that a packet's options have.
+/// Maximum length of the TCP options, in bytes.
 const MAX_BYTES: usize = 40;
 
-/// Bytes that [`write`] makes.
+/// Length of the options that [`write`] builds, in bytes.
 pub const WRITTEN_BYTES: usize = 20;
 
-/// Most that windows are ever shifted; whoever asks for more gets this much (RFC 7323 §2.3).
+/// The maximum window scale. Larger values are clamped to it (RFC 7323 §2.3).
 const MAX_WINDOW_SCALE: u8 = 14;
 
 /// Kinds of options (RFC 9293 §3.2, RFC 7323, RFC 2018).
@@ -31,41 +32,40 @@ mod kind {
     pub(super) const TIMESTAMPS: u8 = 8;
 }
 
-/// What a SYN, or the answer to one, says in its options.
+/// The options of a SYN or SYN-ACK.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SynOptions {
-    /// The largest segment that its sender takes, in bytes.
+    /// The sender's maximum segment size, in bytes.
     pub mss: Option<u16>,
-    /// By how many bits its sender's windows are shifted, 14 at most.
+    /// The sender's window scale, 14 at most.
     pub window_scale: Option<u8>,
-    /// Its sender takes selective acknowledgements.
+    /// Whether the SACK-permitted option is present.
     pub has_sack: bool,
-    /// Its sender's clock.
+    /// The timestamps option.
     pub timestamps: Option<Timestamps>,
 }
 
-/// The timestamps of a packet. 0 is a time like any other.
+/// The TCP timestamps option. 0 is a valid timestamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Timestamps {
-    /// The sender's time.
+    /// TSval: the sender's timestamp.
     pub value: u32,
-    /// What the sender last heard of the other side's time.
+    /// TSecr: the peer's timestamp that the sender echoes.
     pub echo: u32,
 }
 
-/// What is added to numbers in the options of a flow that a cookie began; 0 leaves them as they are.
+/// Offsets to add to the options of a connection that began with a SYN cookie. 0 leaves a value unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shifts {
-    /// To the sender's time.
+    /// Added to TSval.
     pub value: u32,
-    /// To the other side's time, unless it is 0: that says that none was heard yet.
+    /// Added to TSecr, unless TSecr is 0, which means that no timestamp has been received yet.
     pub echo: u32,
-    /// To both ends of each block of data that is acknowledged selectively.
+    /// Added to both edges of each SACK block.
     pub sack: u32,
 }
 
-/// Reads the options that begin at `at` and have `length` bytes: of a SYN, of its answer, or the timestamps of any
-/// packet.
+/// Parses `length` bytes of options at offset `at`: the options of a SYN or SYN-ACK, or the timestamps of any segment.
 #[inline(always)]
 pub fn read(frame: &impl Frame, at: usize, length: usize) -> SynOptions {
     let (mut seen, mut mss, mut window_scale, mut timestamps) = (0, 0, 0, Timestamps::default());
@@ -75,8 +75,8 @@ pub fn read(frame: &impl Frame, at: usize, length: usize) -> SynOptions {
             break;
         };
         let content = at + place + 2;
-        // Made of a byte of the packet and hidden from the compiler: the verifier would look at each combination of
-        // options by itself if it knew which ones were seen.
+        // Derive the bit from packet data and hide it from the compiler. If the verifier knew which options were seen,
+        // it would explore each combination separately.
         let bit = black_box(bit_of(kind));
         seen |= match (kind, size) {
             (kind::MSS, 4) => {
@@ -107,8 +107,7 @@ pub fn read(frame: &impl Frame, at: usize, length: usize) -> SynOptions {
     }
 }
 
-/// The options of a SYN, or of the answer to one. There is padding where one is missing, so that they are always as
-/// long.
+/// Builds the options of a SYN or SYN-ACK. Absent options are replaced with NOPs, so the length is constant.
 #[inline(always)]
 pub fn write(options: &SynOptions) -> [u8; WRITTEN_BYTES] {
     let mut bytes = [kind::PADDING; WRITTEN_BYTES];
@@ -130,11 +129,11 @@ pub fn write(options: &SynOptions) -> [u8; WRITTEN_BYTES] {
     bytes
 }
 
-/// Changes timestamps and selective acknowledgements among the options that begin at `at` and have `length` bytes.
-/// Gives what the packet's checksum has to be changed by.
+/// Translates the timestamps and SACK blocks in `length` bytes of options at offset `at`. Returns the checksum delta.
 #[inline(always)]
 pub fn translate(frame: &mut impl Frame, at: usize, length: usize, by: &Shifts) -> Sum {
-    // Found first and changed afterwards: the verifier follows each turn of the loop, so little may happen there.
+    // Locate the options first and modify them afterwards. The verifier simulates every iteration, so keep the loop
+    // small.
     let nowhere = frame.veiled(0);
     let (mut times_at, mut blocks_at, mut blocks_bytes) = (nowhere, nowhere, nowhere);
     let mut place = 0;
@@ -163,14 +162,14 @@ pub fn translate(frame: &mut impl Frame, at: usize, length: usize, by: &Shifts) 
     sum
 }
 
-/// Options may begin anywhere: what stands at odd places counts in the other half of a word.
+/// Adjusts a checksum delta for its offset. Options need not be aligned, and at an odd offset the sum is byte-swapped.
 #[inline(always)]
 const fn in_place(change: Sum, at: u32) -> Sum {
     if at & 1 == 0 { change } else { change.at_odd_place() }
 }
 
-/// A packet's window for a reader who shifts it by `shift` bits less than its sender meant. It promises no more than
-/// there is, nor more than fits. Windows of SYNs and their answers are meant unshifted (RFC 7323 §2.2).
+/// Rescales a window for a receiver whose scale is `shift` bits less than the sender's. The result is rounded down and
+/// saturates at 65,535. The window of a SYN or SYN-ACK is never scaled (RFC 7323 §2.2).
 #[inline(always)]
 pub const fn window(window: u16, shift: i8) -> u16 {
     let bits = (shift.unsigned_abs() & 15) as u32;
@@ -181,14 +180,14 @@ pub const fn window(window: u16, shift: i8) -> u16 {
     if shifted > 0xffff { 0xffff } else { shifted as u16 }
 }
 
-/// The kind and the whole length of the option at `at`, with `left` bytes until the end of all. Nothing where they
-/// end, or where this one is cut off.
+/// The kind and total length of the option at offset `at`, with `left` bytes of options remaining. Returns `None` at
+/// the end of the list, or if the option is truncated.
 #[inline(always)]
 fn option(frame: &impl Frame, at: usize, left: usize) -> Option<(u8, usize)> {
     if left == 0 {
         return None;
     }
-    // Where the frame has one more byte alone, there is no option but padding.
+    // If only one byte is left in the frame, it can only be padding.
     let [kind, size] = *frame.bytes::<2>(at)?;
     match (kind, usize::from(size)) {
         (kind::END, _) => None,
@@ -197,26 +196,26 @@ fn option(frame: &impl Frame, at: usize, left: usize) -> Option<(u8, usize)> {
     }
 }
 
-/// Where the next option begins. All places look alike to the verifier after the mask, which the compiler would leave
-/// out if it knew their range: so the program is checked once for each turn, not once for each place.
+/// The offset of the next option. After the mask, all offsets look the same to the verifier, so it checks the loop once
+/// for each iteration instead of once for each offset. `black_box` stops the compiler from removing the mask.
 #[inline(always)]
 fn next(place: usize, size: usize) -> usize {
     black_box(place + size) & 63
 }
 
-/// The bit of a kind that [`read`] knows.
+/// The bit that [`read`] uses to record that it has seen an option of this kind.
 #[inline(always)]
 const fn bit_of(kind: u8) -> u32 {
     1 << (kind & 31)
 }
 
-/// Bytes of an option; 0 where the frame ends before the options that it says to have.
+/// The data of an option, or zeros if the frame ends before it.
 #[inline(always)]
 fn content_of<const N: usize>(frame: &impl Frame, at: usize) -> [u8; N] {
     frame.bytes::<N>(at).copied().unwrap_or([0; N])
 }
 
-/// Changes both timestamps at `at`.
+/// Translates TSval and TSecr at offset `at`.
 #[inline(always)]
 fn translate_timestamps(frame: &mut impl Frame, at: usize, by: &Shifts) -> Sum {
     let Some(bytes) = frame.bytes_mut::<8>(at) else { return Sum::default() };
@@ -231,11 +230,11 @@ fn translate_timestamps(frame: &mut impl Frame, at: usize, by: &Shifts) -> Sum {
     value_change.add_sum(echo_change)
 }
 
-/// Changes the ends of as many blocks at `at` as have room in `length` bytes.
+/// Translates the edges of the SACK blocks in `length` bytes at offset `at`.
 #[inline(always)]
 fn translate_blocks(frame: &mut impl Frame, at: usize, length: usize, by: u32) -> Sum {
     let mut change = Sum::default();
-    // 4 blocks with 2 ends each.
+    // At most 4 blocks with 2 edges each.
     for end in 0..8 {
         if 4 * end + 4 > length {
             break;
@@ -248,7 +247,7 @@ fn translate_blocks(frame: &mut impl Frame, at: usize, length: usize, by: u32) -
     change
 }
 
-/// A number of the packet with something added, and what that changes in a sum.
+/// Adds `by` to a big-endian field, and returns the new bytes and the checksum delta.
 #[inline(always)]
 fn add(old: [u8; 4], by: u32) -> ([u8; 4], Sum) {
     let new = u32::from_be_bytes(old).wrapping_add(by).to_be_bytes();

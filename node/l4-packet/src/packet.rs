@@ -1,12 +1,13 @@
-//! What a frame says about itself: where its headers are, and whose packet it is.
+//! Parses the headers of a frame: their offsets, the addresses and the ports.
 //!
-//! Invariant: a packet that is not understood to the end is nobody's, and left to the kernel.
+//! Invariant: a packet that cannot be parsed completely belongs to no virtual server, and is passed to the network
+//! stack.
 
 use crate::bytes::{half, word};
 use crate::frame::Frame;
 use crate::layout::{Address, FlowKey};
 
-/// Protocols' numbers.
+/// IP protocol numbers.
 pub mod protocol {
     /// ICMP for IPv4.
     pub const ICMP: u8 = 1;
@@ -18,31 +19,31 @@ pub mod protocol {
     pub const UDP: u8 = 17;
     /// IPv6 in IP.
     pub const IPV6: u8 = 41;
-    /// A part of an IPv6 packet.
+    /// The IPv6 Fragment header.
     pub(crate) const FRAGMENT: u8 = 44;
     /// ICMP for IPv6.
     pub const ICMPV6: u8 = 58;
 }
 
-/// Flags of TCP.
+/// TCP flags.
 pub mod tcp_flags {
-    /// The sender ends.
+    /// No more data from the sender.
     pub const FIN: u8 = 1;
-    /// The sender begins.
+    /// Synchronize sequence numbers.
     pub const SYN: u8 = 2;
-    /// There is no such connection.
+    /// Reset the connection.
     pub const RST: u8 = 4;
-    /// It acknowledges something.
+    /// The acknowledgment number is valid.
     pub const ACK: u8 = 16;
-    /// The network is congested; in a SYN: the sender would like to hear of that (RFC 3168 §6.1.1).
+    /// ECN-Echo. In a SYN, it requests ECN together with CWR (RFC 3168 §6.1.1).
     pub const ECE: u8 = 64;
-    /// The sender has heard that; the same in a SYN.
+    /// Congestion Window Reduced. In a SYN, it requests ECN together with ECE.
     pub const CWR: u8 = 128;
 }
 
-/// Those of which only some may stand together.
+/// The flags of which only some combinations are valid.
 const FLAGS_THAT_EXCLUDE: u8 = tcp_flags::FIN | tcp_flags::SYN | tcp_flags::RST | tcp_flags::ACK;
-/// Bit by bit, whether a packet may have just these of them.
+/// Bitmap of the valid combinations: bit N is set if the combination with value N is valid.
 const SOUND_FLAGS: u32 = 1 << tcp_flags::SYN
     | 1 << (tcp_flags::SYN | tcp_flags::ACK)
     | 1 << tcp_flags::ACK
@@ -50,7 +51,7 @@ const SOUND_FLAGS: u32 = 1 << tcp_flags::SYN
     | 1 << tcp_flags::RST
     | 1 << (tcp_flags::RST | tcp_flags::ACK);
 
-/// Ethernet's numbers, as in packets.
+/// EtherTypes, in network byte order.
 pub(crate) mod ether_type {
     pub(crate) const IPV4: u16 = 0x0800_u16.to_be();
     pub(crate) const IPV6: u16 = 0x86dd_u16.to_be();
@@ -58,61 +59,63 @@ pub(crate) mod ether_type {
     pub(crate) const OUTER_VLAN: u16 = 0x88a8_u16.to_be();
 }
 
-/// Bytes of an Ethernet header without tags.
+/// Length of an Ethernet header without VLAN tags.
 pub(crate) const LINK_BYTES: usize = 14;
-/// Bytes of an IPv4 header without options.
+/// Length of an IPv4 header without options.
 pub(crate) const IPV4_BYTES: usize = 20;
-/// Bytes of an IPv6 header.
+/// Length of an IPv6 header.
 pub(crate) const IPV6_BYTES: usize = 40;
-/// Bytes of a UDP header.
+/// Length of a UDP header.
 pub(crate) const UDP_BYTES: usize = 8;
-/// Bytes of a TCP header without options.
+/// Length of a TCP header without options.
 pub(crate) const TCP_BYTES: usize = 20;
 
-/// Extension headers that an IPv6 packet may have before its content; Linux sends two at most.
+/// Maximum number of IPv6 extension headers that are parsed. Linux sends two at most.
 const EXTENSION_MAX_COUNT: usize = 4;
 
 /// Bits of [`Packet::marks`].
 pub mod marks {
-    /// It is of IPv4.
+    /// The packet is IPv4.
     pub const IPV4: u32 = 1;
-    /// A checksum counts all that follows the IP header: it is TCP, or UDP that has one and nothing behind it (RFC 9868).
+    /// A checksum covers the whole IP payload: the packet is TCP, or UDP with a checksum and no surplus area
+    /// (RFC 9868).
     pub const IS_SUMMED: u32 = 1 << 1;
-    /// Nobody sends such a thing in earnest: lengths that don't fit, flags that exclude each other.
+    /// The packet has inconsistent lengths or an illegal combination of TCP flags.
     pub const MALFORMED: u32 = 1 << 2;
-    /// It is the first fragment of a packet, which has the ports.
+    /// The packet is a first fragment, which carries the ports.
     pub const FIRST_PART: u32 = 1 << 3;
-    /// It is a later one.
+    /// The packet is a non-first fragment.
     pub const LATER_PART: u32 = 1 << 4;
 }
 
-/// The headers of a frame. Places are bytes from its start.
+/// The parsed headers of a frame. Offsets are in bytes from the start of the frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Packet {
-    /// Its VLAN tags, as in [`Hop::tags`](crate::layout::Hop::tags).
+    /// The VLAN tags, as in [`Hop::tags`](crate::layout::Hop::tags).
     pub tags: [u32; 2],
-    /// Where the IP header is.
+    /// Offset of the IP header.
     pub network_at: usize,
-    /// Where the header of TCP, UDP or ICMP is.
+    /// Offset of the TCP, UDP or ICMP header.
     pub transport_at: usize,
-    /// Bytes of the IP packet.
+    /// Total length of the IP packet, in bytes.
     pub length: usize,
-    /// From whom to whom; the ports are 0 until [`Packet::read_ports`].
+    /// The addresses and ports. The ports are 0 until [`Packet::read_ports`] is called.
     pub key: FlowKey,
-    /// Its identification, where it is a part.
+    /// The Identification field, if the packet is a fragment.
     pub id: u32,
-    /// The protocol's number.
+    /// The IP protocol number.
     pub protocol: u8,
-    /// Flags of TCP.
+    /// The TCP flags.
     pub tcp_flags: u8,
-    /// How many routers it may still pass, and this node.
+    /// The TTL or hop limit, as received.
     pub hops_left: u8,
-    /// Bits of [`marks`]. They are one number, as the kernel's verifier follows each of several `bool` by itself.
+    /// Bits of [`marks`]. They share one integer, because the verifier would explore each combination of separate
+    /// `bool`s.
     pub marks: u32,
 }
 
 impl Packet {
-    /// What a header of IPv4 says that follows Ethernet's at once, has no options, and is no fragment's.
+    /// Parses the IPv4 header of an untagged, unfragmented packet without IP options.
     #[inline(always)]
     pub(crate) fn plain_ipv4(header: &[u8; IPV4_BYTES]) -> Self {
         let mut packet = Self {
@@ -129,7 +132,7 @@ impl Packet {
         packet
     }
 
-    /// What a header of IPv6 says that follows Ethernet's at once.
+    /// Parses the IPv6 header of an untagged packet.
     #[inline(always)]
     pub(crate) fn plain_ipv6(header: &[u8; IPV6_BYTES]) -> Self {
         let mut packet = Self {
@@ -144,7 +147,7 @@ impl Packet {
         packet
     }
 
-    /// Reads the headers of Ethernet and IP into an empty one.
+    /// Parses the Ethernet and IP headers into a default-initialized packet.
     #[inline(always)]
     pub fn read(&mut self, frame: &mut impl Frame) -> Option<()> {
         let link = frame.bytes::<LINK_BYTES>(0)?;
@@ -168,7 +171,7 @@ impl Packet {
         Some(())
     }
 
-    /// Reads the header of IPv4 at `network_at`.
+    /// Parses the IPv4 header at `network_at`.
     #[inline(always)]
     pub(crate) fn read_ipv4(&mut self, frame: &impl Frame) -> Option<()> {
         let header = frame.bytes::<IPV4_BYTES>(self.network_at)?;
@@ -191,7 +194,7 @@ impl Packet {
         Some(())
     }
 
-    /// Reads the header of IPv6 at `network_at`, and those that follow it.
+    /// Parses the IPv6 header at `network_at`, and its extension headers.
     #[inline(always)]
     pub(crate) fn read_ipv6(&mut self, frame: &impl Frame) -> Option<()> {
         let header = frame.bytes::<IPV6_BYTES>(self.network_at)?;
@@ -206,7 +209,7 @@ impl Packet {
         if is_extension(self.protocol) { self.skip_extensions(frame) } else { Some(()) }
     }
 
-    /// Reads the addresses from a header of IPv6.
+    /// Reads the addresses from an IPv6 header.
     #[inline(always)]
     fn set_ipv6_addresses(&mut self, header: &[u8; IPV6_BYTES]) {
         self.key.source = Address([
@@ -223,14 +226,14 @@ impl Packet {
         ]);
     }
 
-    /// Goes on to what the packet is about (RFC 8200 §4).
+    /// Skips the extension headers up to the upper-layer header (RFC 8200 §4).
     #[inline(always)]
     fn skip_extensions(&mut self, frame: &impl Frame) -> Option<()> {
         for _ in 0..EXTENSION_MAX_COUNT {
             let extension = frame.bytes::<8>(self.transport_at)?;
             if self.protocol == protocol::FRAGMENT {
                 let fragment = u16::from_be(half::<2, _>(extension)) & 0xfff9;
-                // One that is alone is whole (RFC 6946).
+                // An atomic fragment is treated as a whole packet (RFC 6946).
                 if fragment != 0 {
                     self.id = word::<4, _>(extension);
                     self.marks |= part(fragment & 0xfff8);
@@ -247,7 +250,7 @@ impl Packet {
         None
     }
 
-    /// Reads the ports, and the flags of TCP. Nothing where it is another protocol, or cut off.
+    /// Parses the ports and the TCP flags. Returns `None` if the packet is neither TCP nor UDP, or is truncated.
     #[inline(always)]
     pub fn read_ports(&mut self, frame: &mut impl Frame) -> Option<()> {
         self.read_transport(frame)?;
@@ -258,7 +261,7 @@ impl Packet {
         Some(())
     }
 
-    /// The same, where the verifier may know what kind of packet it is.
+    /// Like [`Packet::read_ports`], but does not hide the results from the verifier.
     #[inline(always)]
     pub(crate) fn read_transport(&mut self, frame: &impl Frame) -> Option<()> {
         let is_sound = match self.protocol {
@@ -280,7 +283,7 @@ impl Packet {
                 if half::<6, _>(header) != 0 && length == content {
                     self.marks |= marks::IS_SUMMED;
                 }
-                // The length of a packet that came in parts is that of all of them.
+                // In a first fragment, the UDP length covers the whole datagram.
                 length >= UDP_BYTES && (length <= content || self.has(marks::FIRST_PART))
             }
             _ => return None,
@@ -291,7 +294,7 @@ impl Packet {
         Some(())
     }
 
-    /// Makes all packets look alike to the verifier, which would follow each kind by itself otherwise.
+    /// Hides the parsed values from the verifier, which would otherwise explore each kind of packet separately.
     #[inline(always)]
     fn veil(&mut self, frame: &mut impl Frame) {
         frame.forget_checks();
@@ -312,50 +315,50 @@ impl Packet {
         self.key.destination_port = half::<2, _>(header);
     }
 
-    /// Whether it has one of these [`marks`].
+    /// Whether any of these [`marks`] is set.
     #[inline(always)]
     pub const fn has(&self, marks: u32) -> bool {
         self.marks & marks != 0
     }
 
-    /// What Ethernet calls it.
+    /// The EtherType of the packet.
     #[inline(always)]
     pub(crate) const fn ether_type(&self) -> u16 {
         if self.has(marks::IPV4) { ether_type::IPV4 } else { ether_type::IPV6 }
     }
 
-    /// Whether it begins a connection of TCP.
+    /// Whether this is a SYN without ACK.
     #[inline(always)]
     pub const fn is_syn(&self) -> bool {
         self.tcp_flags & (tcp_flags::SYN | tcp_flags::ACK) == tcp_flags::SYN
     }
 
-    /// Whether its sender ends or resets a connection of TCP.
+    /// Whether FIN or RST is set.
     #[inline(always)]
     pub const fn is_last(&self) -> bool {
         self.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0
     }
 
-    /// Whether it is of TCP.
+    /// Whether the packet is TCP.
     #[inline(always)]
     pub const fn is_tcp(&self) -> bool {
         self.protocol == protocol::TCP
     }
 
-    /// Bytes from the header of TCP, UDP or ICMP on.
+    /// Length of the TCP, UDP or ICMP header and its payload, in bytes.
     #[inline(always)]
     pub const fn transport_bytes(&self) -> usize {
         (self.network_at + self.length).saturating_sub(self.transport_at)
     }
 }
 
-/// Which part of a packet begins at this place of it.
+/// The mark for a fragment with this fragment offset.
 #[inline(always)]
 const fn part(at: u16) -> u32 {
     if at == 0 { marks::FIRST_PART } else { marks::LATER_PART }
 }
 
-/// Whether another header follows: options for each hop, a route, a fragment, options for the receiver.
+/// Whether this is a Hop-by-Hop Options, Routing, Fragment or Destination Options header.
 #[inline(always)]
 const fn is_extension(protocol: u8) -> bool {
     matches!(protocol, 0 | 43 | protocol::FRAGMENT | 60)

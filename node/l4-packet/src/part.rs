@@ -1,6 +1,8 @@
-//! Packets that come in parts, of which the first alone has the ports; and packets whose bytes have to be added up.
+//! Handles IP fragments, of which only the first carries the ports. It also handles whole packets that need the full
+//! parser or a checksum over their payload.
 //!
-//! Invariant: the kernel gets all parts of a packet, or none but by mischance.
+//! Invariant: the network stack gets all fragments of a datagram or none, unless they are reordered or their entry is
+//! evicted.
 
 use crate::carry::{carry, served};
 use crate::layout::{Drop, FragmentKey, FragmentPorts};
@@ -8,10 +10,10 @@ use crate::packet::{Packet, marks};
 use crate::verdict::{Fate, Verdict};
 use crate::world::World;
 
-/// What is remembered of packets that the kernel gets.
+/// The entry in `FRAGMENTS` for a datagram that is passed to the network stack.
 const LEFT_TO_KERNEL: FragmentPorts = FragmentPorts { source_port: 0, destination_port: 0 };
 
-/// Decides about a part of a packet, or one whose bytes have to be added up.
+/// Processes a fragment, or a whole packet that needs the full parser or a checksum over its payload.
 #[inline(always)]
 pub fn part<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -53,7 +55,8 @@ pub fn part<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     whole(verdict)
 }
 
-/// Which packet it is a part of. Whoever needs that makes it anew: the stack has no room to keep it.
+/// The key of the datagram that a fragment belongs to. It is rebuilt for each use, because the BPF stack has no room
+/// for it.
 #[inline(always)]
 pub(crate) fn key_of(packet: &Packet) -> FragmentKey {
     FragmentKey {
@@ -64,7 +67,7 @@ pub(crate) fn key_of(packet: &Packet) -> FragmentKey {
     }
 }
 
-/// The verdict, where bytes that could not be added up here either are missing: the packet is shorter than it says.
+/// Finalizes a verdict. If the payload could not be summed here either, the packet is shorter than its header says.
 #[inline(always)]
 fn whole(verdict: Verdict) -> Verdict {
     if verdict.fate == Fate::Part { Drop::Malformed.into() } else { verdict }

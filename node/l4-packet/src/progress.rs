@@ -1,6 +1,6 @@
-//! How far a flow has come, as its packets tell.
+//! Connection tracking: updates the state of a flow from its packets.
 //!
-//! Invariant: both directions of a flow of NAT are in the same state, but for moments in which one of them changes.
+//! Invariant: both directions of a NAT flow have the same state, except briefly while one of them is updated.
 
 use crate::carry::Scene;
 use crate::choice::choose;
@@ -10,20 +10,20 @@ use crate::packet::{Packet, tcp_flags};
 use crate::way;
 use crate::world::World;
 
-/// How often the two directions of a flow tell each other that they are alive, as a power of two, in s.
+/// The two directions of a flow refresh each other's timestamp once every 2^`TOUCH_SHIFT` seconds.
 const TOUCH_SHIFT: u32 = 3;
 
-/// What has changed in one direction: not 0 where somebody has to know. They are numbers that come from what has changed, as the
-/// verifier would follow each combination of several `bool` by itself.
+/// The changes in one direction that must be propagated. Nonzero means true. The fields are integers derived from the
+/// changed values, because the verifier would explore each combination of separate `bool`s.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct News {
-    /// The other direction has to know.
+    /// The opposite direction must be updated.
     pub(crate) for_other: u32,
-    /// So have other nodes.
+    /// The flow must be synced to the peers.
     pub(crate) for_nodes: u32,
 }
 
-/// Notes a packet from a client, whose flow is known.
+/// Updates an existing flow for a packet from the client.
 #[inline(always)]
 pub(crate) fn from_client<W: World>(
     frame: &impl Frame,
@@ -34,7 +34,7 @@ pub(crate) fn from_client<W: World>(
 ) {
     let mut news = see(scene, flow);
     let translated = u32::from(flow.flags & flow_flags::TRANSLATED);
-    // The way back to the client is where its packets come from, whichever router that is today.
+    // Replies go to whichever router delivered the client's latest packet.
     if translated != 0
         && let Some(back) = way::back(frame, packet)
     {
@@ -45,10 +45,10 @@ pub(crate) fn from_client<W: World>(
         flow.epoch = service.epoch;
         compare(scene, packet, service, flow, &mut news);
     }
-    // Another node told of it. This one carries it now, and tells the others from now on.
+    // If the flow came from a peer, this node forwards it now, and syncs it from now on.
     let heard = flow.flags & flow_flags::HEARD;
     news.for_other |= u32::from(heard);
-    // A client that asks again may have lost the way of its answers.
+    // A retransmitted SYN may mean that the reply direction was evicted.
     news.for_other |= u32::from(packet.tcp_flags & tcp_flags::SYN);
     flow.flags = (flow.flags & !heard) | (heard / flow_flags::HEARD * flow_flags::TOLD);
     if packet.is_last() {
@@ -59,7 +59,7 @@ pub(crate) fn from_client<W: World>(
     tell(scene, packet, flow, news);
 }
 
-/// The same where nothing changes but the time; false otherwise, and nothing is noted.
+/// Fast path of [`from_client`]: updates only the timestamp. Returns false and changes nothing if more is needed.
 #[inline(always)]
 pub(crate) fn quietly_from_client(
     frame: &impl Frame,
@@ -78,7 +78,8 @@ pub(crate) fn quietly_from_client(
         && see_quietly(flow, now_s)
 }
 
-/// Compares the member with the one that the table gives now. Where that is another, other nodes would not find this one.
+/// Checks the flow's member against the current lookup table. If they differ, peers could not derive the member, so the
+/// flow is synced.
 #[inline(always)]
 fn compare<W: World>(
     scene: &Scene<'_, W>,
@@ -99,10 +100,10 @@ fn compare<W: World>(
     }
 }
 
-/// Notes a packet from a member, whose flow is known.
+/// Updates an existing flow for a packet from the member.
 #[inline(always)]
 pub(crate) fn from_member<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut Flow) {
-    // Members send their answer again for long to a client that is not there: it is not remembered for longer by that.
+    // A member keeps retransmitting its SYN-ACK to a spoofed client. That must not keep the half-open flow alive.
     let is_unheard = packet.is_tcp() && flow.state == flow_state::OPENING;
     let mut news = if is_unheard { News::default() } else { see(scene, flow) };
     if packet.is_last() {
@@ -113,7 +114,7 @@ pub(crate) fn from_member<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow:
     tell(scene, packet, flow, news);
 }
 
-/// The same where nothing changes but the time; false otherwise, and nothing is noted.
+/// Fast path of [`from_member`]: updates only the timestamp. Returns false and changes nothing if more is needed.
 #[inline(always)]
 pub(crate) fn quietly_from_member(packet: &Packet, flow: &mut Flow, now_s: u32) -> bool {
     !packet.is_last()
@@ -124,7 +125,7 @@ pub(crate) fn quietly_from_member(packet: &Packet, flow: &mut Flow, now_s: u32) 
         }
 }
 
-/// Notes when the last packet came, unless the other direction has to hear of it. So the flow is written once a second.
+/// Updates the timestamp, at most once a second. Returns false instead if the opposite direction is due for a refresh.
 #[inline(always)]
 fn see_quietly(flow: &mut Flow, now_s: u32) -> bool {
     if flow.seen_s != now_s {
@@ -136,7 +137,8 @@ fn see_quietly(flow: &mut Flow, now_s: u32) -> bool {
     true
 }
 
-/// Notes when the last packet came. Now and then the other direction hears of it, which may be silent for long.
+/// Updates the timestamp. Periodically it also asks to refresh the opposite direction, which may be idle for a long
+/// time.
 #[inline(always)]
 fn see<W: World>(scene: &Scene<'_, W>, flow: &mut Flow) -> News {
     let (before, now) = (flow.seen_s, scene.now_s());
@@ -144,14 +146,14 @@ fn see<W: World>(scene: &Scene<'_, W>, flow: &mut Flow) -> News {
     News { for_other: (before ^ now) >> TOUCH_SHIFT, for_nodes: 0 }
 }
 
-/// Whether a flow is open that was not known to be: it begins, or somebody made up a reset.
+/// Whether a segment from the client establishes the flow: it is either half-open, or was closed by a spoofed RST.
 #[inline(always)]
 const fn is_to_open(flow: &Flow) -> bool {
     flow.state == flow_state::OPENING
         || flow.state == flow_state::CLOSED && flow.flags & flow_flags::ENDED == 0
 }
 
-/// Both sides are there.
+/// Marks the flow as established.
 #[inline(always)]
 pub(crate) fn open<W: World>(scene: &Scene<'_, W>, flow: &mut Flow, news: &mut News) {
     flow.state = flow_state::OPEN;
@@ -164,7 +166,7 @@ pub(crate) fn open<W: World>(scene: &Scene<'_, W>, flow: &mut Flow, news: &mut N
     news.for_nodes |= u32::from(translated);
 }
 
-/// One side ends, or says that there is no such connection.
+/// Handles a FIN or RST.
 #[inline(always)]
 fn end<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut Flow, news: &mut News) {
     // Without NAT the member's FIN is never seen, so the client's is the last that other nodes can hear.
@@ -186,8 +188,8 @@ fn end<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut Flow, news: &
     }
 }
 
-/// Has other nodes drop their copies of a flow that a new one is about to replace. The flow keeps its state, because the
-/// packet may yet be refused; it is then synced again.
+/// Makes peers drop their copies of a flow that a new one is about to replace. The flow keeps its state, because the
+/// packet may still be rejected. In that case the flow is synced again.
 #[inline(always)]
 pub(crate) fn supersede<W: World>(
     scene: &Scene<'_, W>,
@@ -204,7 +206,7 @@ pub(crate) fn supersede<W: World>(
     }
 }
 
-/// Tells the other direction, and the node, of what has changed in this one.
+/// Propagates the changes in this direction to the opposite direction, and reports them to the node.
 #[inline(always)]
 pub(crate) fn tell<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut Flow, news: News) {
     if news.for_other | news.for_nodes == 0 {
@@ -231,7 +233,8 @@ pub(crate) fn tell<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut F
     } else if flow.flags & (flow_flags::TRANSLATED | flow_flags::TO_CLIENT)
         == flow_flags::TRANSLATED
     {
-        // A full table has forgotten the member's direction, so no answer would come. The next packet begins anew.
+        // The reply direction was evicted from a full table, so no reply would get through. Invalidate the flow, so
+        // that the next packet recreates it.
         flow.generation = !flow.generation;
     }
     let has_ended = flow.state == flow_state::CLOSED && packet.is_last();
@@ -239,7 +242,7 @@ pub(crate) fn tell<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut F
         counts.ended += 1;
     }
     if news.for_nodes != 0 || has_ended && flow.flags & flow_flags::TOLD != 0 {
-        // The node hears of the client's direction alone.
+        // Only the original direction is reported to the node.
         match &other {
             Some(other) if flow.flags & flow_flags::TO_CLIENT != 0 => {
                 scene.world.tell_flow(packet.protocol, &client, other);

@@ -1,6 +1,6 @@
-//! Asks clients whether they are there, before a member hears of them or anything is remembered.
+//! SYN flood protection: answers a SYN statelessly to validate the client's address before a member sees it.
 //!
-//! Invariant: who pretends to have another's address gets nothing but packets sent there, hardly larger than its own.
+//! Invariant: a spoofed SYN causes only a reply to the spoofed address, which is barely larger than the SYN.
 
 use crate::carry::{Scene, Served, counted, limit, served};
 use crate::choice::choose;
@@ -15,10 +15,11 @@ use crate::verdict::Verdict;
 use crate::way;
 use crate::world::World;
 
-/// What members take where the way to them has no limit of its own.
+/// The MTU to assume if the route to the member has none.
 const PLAIN_MTU: u16 = 1_500;
 
-/// Answers a SYN: with a cookie, or so that the client says that this was not for its own.
+/// Answers a SYN with a SYN cookie in NAT mode. In other modes it sends a challenge: a SYN-ACK with a wrong
+/// acknowledgment number, which the client resets.
 #[inline(always)]
 pub fn question<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -61,7 +62,7 @@ fn ask<W: World>(
                 step,
             ),
             flags: tcp_flags::SYN | tcp_flags::ACK,
-            // With a smaller one, firewalls in front of clients would not let their answer through.
+            // With a smaller window, firewalls in front of the client would drop its RST.
             window: u16::MAX,
             options: Options::new(frame, &SynOptions::default()),
         }
@@ -74,7 +75,7 @@ fn ask<W: World>(
     Ok(Verdict::send(hop.interface))
 }
 
-/// The answer with a cookie. `mss` is what members take.
+/// Builds the SYN-ACK with a cookie. `mss` is the members' MSS.
 #[inline(always)]
 fn offer<W: World>(
     frame: &W::Frame,
@@ -96,7 +97,7 @@ fn offer<W: World>(
         sequence: cookie::make(key, &packet.key, numbers.sequence, client.mss, step),
         acknowledgement: numbers.sequence.wrapping_add(1),
         key: packet.key.answer(),
-        // The client waits until its member is there.
+        // The zero window holds back the client's data until the member has accepted the connection.
         window: 0,
     }
 }

@@ -1,7 +1,8 @@
-//! Where the long way begins, and which part of the program decides about it.
+//! Entry point of the slow path, which dispatches each frame to the program that handles it.
 //!
-//! Invariant: a frame that can't be a virtual server's costs no look-up. Nearly all packets are plain: no VLAN tags, no options,
-//! no fragments. For them all places are known when the program is compiled; the others are read by [`part`](crate::part).
+//! Invariant: a frame that cannot belong to a virtual server costs no flow lookup. Nearly all packets have no VLAN tags
+//! or IP options and are not fragments, so their header offsets are compile-time constants. [`part`](crate::part)
+//! parses the others.
 
 use crate::bytes::half;
 use crate::carry::carry;
@@ -11,7 +12,7 @@ use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, Packet, ether_type, prot
 use crate::verdict::{Fate, Verdict};
 use crate::world::World;
 
-/// Decides about a frame that has just come.
+/// Processes a received frame.
 #[inline(always)]
 pub fn receive<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     world.clear_selected();

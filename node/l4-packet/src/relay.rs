@@ -1,6 +1,6 @@
-//! ICMP errors about packets around others: a router between the node and a member can't take them.
+//! Relays ICMP errors about encapsulated packets that exceed the MTU of a router between the node and a member.
 //!
-//! Invariant: the client hears of it as if the router stood between it and the virtual server (RFC 2003 §4).
+//! Invariant: the client gets the error as if that router were between it and the virtual server (RFC 2003 §4).
 
 use crate::carry::{Scene, served};
 use crate::error::{mtu, quoted};
@@ -13,7 +13,7 @@ use crate::verdict::Verdict;
 use crate::way;
 use crate::world::World;
 
-/// Decides about an error that no flow was found for.
+/// Processes an ICMP error that matched no flow.
 #[inline(always)]
 pub fn relay<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -46,7 +46,7 @@ fn to_client<W: World>(
     };
     let is_ipv4 = frame.bytes::<1>(at)?[0] >> 4 == 4;
     let mut inner = quoted(frame, at, is_ipv4)?;
-    // This one was on its way to a virtual server, not from it.
+    // The inner packet was addressed to a virtual server, so undo the key reversal of `quoted`.
     inner.key = inner.key.answer();
     if mtu == 0
         || !scene.settings.may_serve(&inner.key.destination)
@@ -60,7 +60,7 @@ fn to_client<W: World>(
         return None;
     }
     (inner.network_at, inner.tags) = (packet.network_at, packet.tags);
-    // From here on the frame is another one: it can't be left to the kernel any more.
+    // The frame has been modified, so it can no longer be passed to the network stack.
     let answer = too_big::answer(frame, scene, &inner, fits, &hop);
     Some(answer.unwrap_or_else(|| Drop::TooBig.into()))
 }

@@ -1,6 +1,6 @@
-//! Packets of TCP that the node takes apart, and those that it makes.
+//! Parses TCP headers, and builds the segments that the node originates.
 //!
-//! Invariant: what it makes has no content, and is as long as its headers say.
+//! Invariant: a generated segment has no payload, and its frame is exactly as long as its headers say.
 
 use crate::bytes::{half, set_half, set_word, word};
 use crate::checksum::pseudo_header;
@@ -11,19 +11,19 @@ use crate::options::{self, SynOptions, WRITTEN_BYTES};
 use crate::packet::{Packet, TCP_BYTES, marks, protocol};
 use crate::way;
 
-/// The numbers of a packet of TCP, in the machine's order.
+/// The fields of a TCP header, in host byte order.
 pub(crate) struct Numbers {
     pub(crate) sequence: u32,
     pub(crate) acknowledgement: u32,
     pub(crate) window: u16,
-    /// Where its options are.
+    /// Offset of the options.
     pub(crate) options_at: usize,
-    /// How many bytes of them.
+    /// Length of the options, in bytes.
     pub(crate) options_bytes: usize,
 }
 
 impl Numbers {
-    /// Reads a whole packet of TCP, `packet` included. Nothing where it is something else.
+    /// Parses all headers of a TCP segment, and fills in `packet`. Returns `None` for a fragment or a malformed packet.
     #[inline(always)]
     pub(crate) fn read(frame: &mut impl Frame, packet: &mut Packet) -> Option<Self> {
         packet.read(frame)?;
@@ -42,9 +42,9 @@ impl Numbers {
     }
 }
 
-/// A packet of TCP without content. Numbers are in the machine's order.
+/// A TCP segment without payload. The numeric fields are in host byte order.
 pub(crate) struct Segment {
-    /// From whom to whom.
+    /// The addresses and ports.
     pub(crate) key: FlowKey,
     pub(crate) sequence: u32,
     pub(crate) acknowledgement: u32,
@@ -53,12 +53,13 @@ pub(crate) struct Segment {
     pub(crate) options: Options,
 }
 
-/// Options of TCP as they are sent.
+/// TCP options in wire format.
 #[derive(Clone, Copy)]
 pub(crate) struct Options([u32; WRITTEN_BYTES / 4]);
 
 impl Options {
-    /// Writes them at once: the verifier follows each choice among them by itself until they are bytes like any others.
+    /// Encodes the options and hides the result, so that the verifier does not explore each combination of them
+    /// separately.
     #[inline(always)]
     pub(crate) fn new(frame: &impl Frame, options: &SynOptions) -> Self {
         let bytes = options::write(options);
@@ -68,12 +69,12 @@ impl Options {
 }
 
 impl Segment {
-    /// Puts it in the place of `packet`, on its way.
+    /// Replaces `packet` with this segment, addressed to `hop`.
     #[inline(always)]
     pub(crate) fn write(&self, frame: &mut impl Frame, packet: &Packet, hop: &Hop) -> Option<()> {
         let content = TCP_BYTES + WRITTEN_BYTES;
         let bytes = header_bytes(&self.key.destination) + content;
-        // All grows at the head: there is always room, while some devices have none behind a short frame.
+        // Resize only at the head. There is always headroom, but some drivers have no tailroom after a short frame.
         let grown = bytes as i32 - (frame.length() - packet.network_at) as i32;
         let at = way::write(frame, packet, hop, grown, packet.ether_type())?;
         let header = Header {

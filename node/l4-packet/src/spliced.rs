@@ -1,6 +1,6 @@
-//! Flows that a cookie began: the client knows other numbers than its member.
+//! SYN proxy: splices the two halves of a connection that began with a SYN cookie, by translating sequence numbers.
 //!
-//! Invariant: each side sees one connection, whose numbers go on from those that it was told at its beginning.
+//! Invariant: each side sees one connection, whose sequence numbers continue from its own handshake.
 //!
 //! ```text
 //!  client            node                         member
@@ -11,7 +11,8 @@
 //!    │                 │── ACK ─────────────────────▶│
 //!    │── data ────────▶│── data ────────────────────▶│
 //! ```
-//! The XDP program can turn the SYN-ACK into one packet only. The node sends the ACK to the member, see [`acknowledge`].
+//! The XDP program can turn the SYN-ACK into only one packet, so the node sends the ACK to the member from user space.
+//! See [`acknowledge`].
 
 use crate::bytes::{set_half, set_word};
 use crate::carry::{Scene, counted, served, to_client, to_member};
@@ -27,11 +28,11 @@ use crate::verdict::Verdict;
 use crate::way;
 use crate::world::World;
 
-/// The window that a member is told when the node answers in the client's place: what a new connection sends at first. The
-/// client's next packet tells the true one.
+/// The window that the node advertises to the member on behalf of the client. It is enough for a new connection's first
+/// flight, and the client's next segment carries the real window.
 const FIRST_WINDOW: u16 = 0x4000;
 
-/// Decides about a packet whose TCP header is rewritten: a cookie began its flow, or the flow is cut.
+/// Processes a segment whose TCP header must be rewritten, because its flow began with a SYN cookie or is being reset.
 #[inline(always)]
 pub fn spliced<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -88,7 +89,8 @@ fn from_member<W: World>(
 ) -> Result<Verdict, Verdict> {
     let shifts = Shifts { value: flow.time_delta, echo: 0, sack: 0 };
     let change = shift_options(frame, numbers, &shifts);
-    // A member that refuses has no numbers of its own: its reset counts where it fits into what the client knows.
+    // A member that refuses the connection has no sequence number yet. Its RST must carry the one that the client
+    // expects.
     let sequence = if flow.state == flow_state::ASKING {
         flow.sequence_delta.wrapping_add(1)
     } else {
@@ -105,8 +107,8 @@ fn from_member<W: World>(
     to_client(frame, scene, packet, flow, change)
 }
 
-/// The member still has an earlier connection with these ports, and answers for that one. A client would reset it
-/// (RFC 9293 §3.10.7.3), so the node does. The client's next probe asks the member again.
+/// The member still has an earlier connection with these ports, and has responded on that one. A client would reset it
+/// (RFC 9293 §3.10.7.3), so the node does. The client's next window probe triggers another SYN to the member.
 #[inline(always)]
 fn reset_earlier(
     frame: &mut impl Frame,
@@ -126,11 +128,11 @@ fn reset_earlier(
     Ok(Verdict::send(hop.interface))
 }
 
-/// Changes the numbers in the options. Returns what that changes for the checksum.
+/// Translates the timestamps and SACK blocks, and returns the checksum delta.
 #[inline(always)]
 fn shift_options(frame: &mut impl Frame, numbers: &Numbers, by: &Shifts) -> Sum {
     let change = options::translate(frame, numbers.options_at, numbers.options_bytes, by);
-    // Unlike all the ways that lead here, one number looks like another to the verifier.
+    // Hide the result, so that the verifier can merge all the paths that lead here.
     Sum::default().add_u32(frame.veiled(change.fold().into()))
 }
 
@@ -158,8 +160,8 @@ const fn acknowledgement(packet: &Packet, numbers: &Numbers, options: Options) -
     }
 }
 
-/// The member is there. Its first SYN-ACK opens the client's window, and the node acknowledges it. A retransmitted one is
-/// acknowledged here.
+/// Handles the member's SYN-ACK. The first one opens the client's window, and the node acknowledges it from user space.
+/// A retransmitted one is acknowledged here.
 #[inline(always)]
 fn join<W: World>(
     frame: &mut W::Frame,
@@ -177,7 +179,7 @@ fn join<W: World>(
     let told_time = if is_first { flow.time_delta } else { 0 };
     let timestamps = member.timestamps.map(|times| {
         if is_first {
-            // The client's clock of the member goes on from our cookie.
+            // The timestamps that the client sees continue from the one in our SYN-ACK.
             Timestamps { value: told_time, echo: times.echo }
         } else {
             Timestamps { value: times.echo, echo: times.value }
@@ -199,7 +201,7 @@ fn join<W: World>(
             sequence: cookie.wrapping_add(1),
             acknowledgement: numbers.acknowledgement,
             flags: tcp_flags::ACK,
-            // That of a SYN-ACK has no scale yet.
+            // The window in a SYN-ACK is not scaled.
             window: options::window(numbers.window, told_shift),
             options,
         };

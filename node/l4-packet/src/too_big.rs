@@ -1,6 +1,6 @@
-//! Tells senders how large their packets may be (RFC 1191, RFC 8201).
+//! Sends the ICMP errors for path MTU discovery (RFC 1191, RFC 8201).
 //!
-//! Invariant: no more errors leave a CPU in a second than `budget_per_s`.
+//! Invariant: each CPU sends at most `budget_per_s` errors per second.
 
 use crate::carry::Scene;
 use crate::checksum::Sum;
@@ -15,7 +15,7 @@ use crate::verdict::Verdict;
 use crate::way;
 use crate::world::World;
 
-/// Tells the sender of a packet that does not fit.
+/// Sends an ICMP error to the sender of a packet that exceeds the MTU.
 #[inline(always)]
 pub fn too_big<W: World>(frame: &mut W::Frame, world: &W, mtu: u32, service: u32) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -30,7 +30,7 @@ pub fn too_big<W: World>(frame: &mut W::Frame, world: &W, mtu: u32, service: u32
         .unwrap_or(Drop::TooBig.into())
 }
 
-/// Makes an answer of the packet, which says what would fit. Nothing where no more answers are given in this second.
+/// Turns the packet into an ICMP error that reports `mtu`. Returns `None` if this second's budget is exhausted.
 #[inline(always)]
 pub(crate) fn answer<W: World>(
     frame: &mut W::Frame,
@@ -51,7 +51,7 @@ pub(crate) fn answer<W: World>(
     })
 }
 
-/// Turns a packet into an ICMP error that quotes it. `message` makes the ICMP header from the sum and length of the quote.
+/// Turns a packet into an ICMP error that quotes it. `message` builds the ICMP header from the quote's sum and length.
 #[inline(always)]
 pub(crate) fn send_error(
     frame: &mut impl Frame,

@@ -1,6 +1,7 @@
-//! Writes other addresses and ports into a packet.
+//! Rewrites the addresses and ports of a packet (NAT).
 //!
-//! Invariant: callers have checked the TTL. Checksums are changed by what changed. A packet that was damaged before stays recognisable as damaged.
+//! Invariant: callers have checked the TTL. Checksums are updated incrementally, so a corrupt packet keeps an invalid
+//! checksum.
 
 use crate::bytes::{half, set_half, set_word};
 use crate::checksum::{Sum, changed, changed_udp};
@@ -8,8 +9,8 @@ use crate::frame::Frame;
 use crate::layout::{Address, FlowKey};
 use crate::packet::{IPV4_BYTES, IPV6_BYTES, Packet, marks};
 
-/// Gives the packet the addresses and ports of `to`, which are of its family, and takes one from the hops that it has left.
-/// `change` is what else was changed of what the checksum of TCP or UDP counts.
+/// Rewrites the addresses and ports to those of `to`, which must be of the same address family, and decrements the TTL.
+/// `change` is the delta of any other changes to data that the TCP or UDP checksum covers.
 #[inline(always)]
 pub(crate) fn translate(
     frame: &mut impl Frame,
@@ -39,8 +40,7 @@ pub(crate) fn translate(
     Some(())
 }
 
-/// Gives the packet these addresses, and takes one from the hops that it has left. Returns what that changes for checksums that
-/// count addresses.
+/// Rewrites the addresses and decrements the TTL. Returns the delta for checksums that cover a pseudo-header.
 #[inline(always)]
 pub(crate) fn readdress(
     frame: &mut impl Frame,
@@ -65,7 +65,7 @@ pub(crate) fn readdress(
     Some(change.replace_address(&packet.key.destination, destination))
 }
 
-/// Takes `hops` from those that a packet has left.
+/// Decrements the TTL or hop limit by `hops`.
 #[inline(always)]
 pub(crate) fn age(frame: &mut impl Frame, packet: &Packet, hops: u8) -> Option<()> {
     if packet.has(marks::IPV4) {
@@ -77,7 +77,7 @@ pub(crate) fn age(frame: &mut impl Frame, packet: &Packet, hops: u8) -> Option<(
     Some(())
 }
 
-/// The same, where `change` has been made to the header, too.
+/// Decrements the TTL and updates the header checksum. `change` is the delta of any other changes to the header.
 #[inline(always)]
 fn age_ipv4(header: &mut [u8; IPV4_BYTES], hops: u8, change: Sum) {
     let old = half::<8, _>(header);
@@ -87,7 +87,7 @@ fn age_ipv4(header: &mut [u8; IPV4_BYTES], hops: u8, change: Sum) {
     set_half::<10, _>(header, checksum);
 }
 
-/// Writes the addresses into a header of IPv6.
+/// Writes the addresses into an IPv6 header.
 #[inline(always)]
 pub(crate) fn set_addresses(
     header: &mut [u8; IPV6_BYTES],

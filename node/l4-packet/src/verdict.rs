@@ -1,88 +1,88 @@
-//! What becomes of a frame.
+//! The result of processing a frame.
 //!
-//! Invariant: a frame that is passed on to the kernel is as it came.
+//! Invariant: a frame that is passed to the network stack is unmodified.
 
 use crate::layout::Drop;
 
-/// What becomes of a frame. Each field always has a value: the kernel's verifier takes no others.
+/// The result of processing a frame. Every field is always set, because the verifier rejects uninitialized reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// What is done with it.
+    /// The action to take.
     pub fate: Fate,
-    /// Where it is sent, the interface that it leaves by; where it is dropped, why, a [`Drop`]; where it is too big, how many
-    /// bytes would fit. A rejected frame has its [`Drop`], an oversized one its interface.
+    /// The egress interface for a frame that is sent or oversized, the [`Drop`] reason for one that is dropped or
+    /// rejected, and the MTU for one that is too big.
     pub detail: u32,
-    /// Whose packet it is, in `SERVICES`, where it is too big. For an oversized one the MTU is in the upper 16 bits.
+    /// Index into `SERVICES` for a frame that is too big or oversized. An oversized one has the MTU in the upper 16
+    /// bits.
     pub service: u32,
 }
 
-/// What is done with a frame.
+/// The action to take on a frame: a final one, or a tail call to a program that parses the frame again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The kernel gets it, as if nobody had looked.
+    /// Pass the frame unmodified to the network stack.
     Pass,
-    /// It ends here, and is counted as lost.
+    /// Drop the frame, and count it as dropped.
     Drop,
-    /// It ends here as it should: it was for the node.
+    /// Consume the frame: it has served its purpose, and does not count as dropped.
     Take,
-    /// It leaves by an interface.
+    /// Transmit the frame on an interface.
     Send,
-    /// Another part of the program decides, looking at it from the start: fragments, and packets whose bytes have to be added
-    /// up.
+    /// Tail call for fragments, and for packets that need the full parser or a checksum over their payload.
     Part,
-    /// The same for ICMP errors.
+    /// Tail call for ICMP errors.
     Error,
-    /// The same for ICMP errors that may be about packets around others.
+    /// Tail call for ICMP errors that may be about encapsulated packets.
     Relay,
-    /// The same for packets that don't fit: the sender is told.
+    /// Tail call for packets that exceed the MTU, whose sender gets an ICMP error.
     TooBig,
-    /// The same for clients who have to show that they are there.
+    /// Tail call for SYNs that get a SYN cookie or a challenge.
     Question,
-    /// The same for clients who may just have shown it.
+    /// Tail call for segments that may be the response to a SYN cookie or a challenge.
     Answer,
-    /// The same for flows that a cookie began.
+    /// Tail call for connections that began with a SYN cookie.
     Spliced,
-    /// The same for new flows with source persistence or least connections.
+    /// Tail call for new flows with source persistence or least connections.
     Select,
-    /// The same for packets that are dropped with a TCP reset or an ICMP error.
+    /// Tail call for packets that are rejected with a TCP reset or an ICMP error.
     Reject,
-    /// The same for packets that are ready to be sent, and have to be fragmented.
+    /// Tail call for packets that are ready to be sent, but must be fragmented.
     Oversized,
-    /// The same for frames to a virtual MAC that the node may just have taken over.
+    /// Tail call for frames to a virtual MAC that the node may just have taken over.
     VirtualMac,
 }
 
 impl Verdict {
-    /// The kernel gets it.
+    /// Passes the frame to the network stack.
     pub const PASS: Self = Self::of(Fate::Pass);
-    /// It was for the node.
+    /// Consumes the frame.
     pub const TAKEN: Self = Self::of(Fate::Take);
 
-    /// One without details.
+    /// A verdict without parameters.
     #[inline(always)]
     pub const fn of(fate: Fate) -> Self {
         Self { fate, detail: 0, service: 0 }
     }
 
-    /// It leaves by this interface.
+    /// Transmits the frame on this interface.
     #[inline(always)]
     pub const fn send(interface: u32) -> Self {
         Self { fate: Fate::Send, detail: interface, service: 0 }
     }
 
-    /// It is dropped, and its sender may get a TCP reset or an ICMP error.
+    /// Drops the frame. Its sender may get a TCP reset or an ICMP error.
     #[inline(always)]
     pub const fn reject(reason: Drop) -> Self {
         Self { fate: Fate::Reject, detail: reason as u32, service: 0 }
     }
 
-    /// It leaves by this interface, in fragments of at most `mtu` bytes.
+    /// Transmits the packet on this interface, in fragments of at most `mtu` bytes.
     #[inline(always)]
     pub const fn oversized(interface: u32, mtu: u16, service: u32) -> Self {
         Self { fate: Fate::Oversized, detail: interface, service: (mtu as u32) << 16 | service }
     }
 
-    /// Its sender is told that `mtu` bytes would fit.
+    /// Sends the packet's sender an ICMP error that reports `mtu`.
     #[inline(always)]
     pub const fn too_big(mtu: u32, service: u32) -> Self {
         Self { fate: Fate::TooBig, detail: mtu, service }

@@ -1,6 +1,6 @@
-//! Sends a packet on: where to, and what Ethernet says of it.
+//! Resolves the next hop of a packet, and writes its Ethernet header.
 //!
-//! Invariant: a frame that is sent begins with a whole Ethernet header of its own.
+//! Invariant: every transmitted frame starts with a complete, newly written Ethernet header.
 
 use crate::bytes::{set_half, set_word, word};
 use crate::frame::Frame;
@@ -8,12 +8,13 @@ use crate::layout::{Address, Drop, Flow, Hop, KEPT_TAGS, Member};
 use crate::packet::{LINK_BYTES, Packet};
 use crate::world::{Route, World};
 
-/// For how long a way to a member holds, in ns: so soon another route or hardware address counts.
+/// How long a member's next hop is cached, in nanoseconds. A changed route or MAC address takes effect within this
+/// time.
 const HOLDS_NS: u64 = 100_000_000;
-/// The same where none was found.
+/// How long to wait before another lookup if the next hop's MAC address is unresolved, in nanoseconds.
 const MISSING_NS: u64 = 10_000_000;
 
-/// The way to a member. A way that was good stays while the kernel finds out the hardware address once more.
+/// The next hop to a member. A cached hop stays in use while the kernel resolves its MAC address again.
 #[inline(always)]
 pub(crate) fn to_member(
     world: &impl World,
@@ -37,7 +38,8 @@ pub(crate) fn to_member(
     if known.hop.interface == 0 { Err(Drop::NoRoute) } else { Ok(known.hop) }
 }
 
-/// The way to the client of a flow of NAT: where its packets come from. Where none has come yet, the kernel's.
+/// The next hop to the client of a NAT flow: the learned return hop, or a FIB lookup if no client packet has arrived
+/// yet.
 #[inline(always)]
 pub(crate) fn to_client_of(world: &impl World, flow: &Flow) -> Result<Hop, Drop> {
     if flow.back.interface != 0 {
@@ -46,12 +48,12 @@ pub(crate) fn to_client_of(world: &impl World, flow: &Flow) -> Result<Hop, Drop>
     to_client(world, &flow.becomes.source, &flow.becomes.destination)
 }
 
-/// The kernel's way to a client.
+/// Looks up the next hop to a client in the FIB.
 #[inline(always)]
 pub(crate) fn to_client(world: &impl World, from: &Address, client: &Address) -> Result<Hop, Drop> {
     match world.route(from, client) {
         Route::Known { hop, .. } => Ok(hop),
-        // A client that waits for an answer sends nothing that would show the way. The member sends again.
+        // A client that awaits a reply sends nothing to learn the hop from, so resolve it. The member will retransmit.
         Route::NoNeighbour => {
             world.tell_neighbour(true);
             Err(Drop::NoRoute)
@@ -60,7 +62,7 @@ pub(crate) fn to_client(world: &impl World, from: &Address, client: &Address) ->
     }
 }
 
-/// The way back to where a packet came from.
+/// The return hop: the interface, MAC address and VLAN tags that a packet came from.
 #[inline(always)]
 pub(crate) fn back(frame: &impl Frame, packet: &Packet) -> Option<Hop> {
     let header = frame.bytes::<12>(0)?;
@@ -68,8 +70,8 @@ pub(crate) fn back(frame: &impl Frame, packet: &Packet) -> Option<Hop> {
     Some(Hop { interface: frame.interface(), link: Hop::answer(came), tags: packet.tags })
 }
 
-/// Gives the frame the Ethernet header of its way, and `grown_bytes` more behind it than there were, or fewer where that is
-/// negative. Returns where they begin.
+/// Writes the Ethernet header for `hop`, and inserts `grown_bytes` bytes after it, or removes bytes if that is
+/// negative. Returns the offset after the Ethernet header.
 #[inline(always)]
 pub(crate) fn write(
     frame: &mut impl Frame,

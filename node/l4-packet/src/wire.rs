@@ -1,18 +1,18 @@
-//! A frame outside of the kernel.
+//! A frame in user-space memory.
 //!
-//! Invariant: new bytes are 0xff, so that whoever forgets to write one is found out.
+//! Invariant: added bytes are filled with 0xff, so that tests detect bytes that were never written.
 
 use std::vec::Vec;
 
 use crate::checksum::Sum;
 use crate::frame::Frame;
 
-/// Bytes that a frame can grow by at its start, as in the kernel.
+/// The headroom in bytes, as in the kernel (`XDP_PACKET_HEADROOM`).
 const HEAD_MAX_BYTES: usize = 256;
-/// The same at its end.
+/// The tailroom in bytes.
 const TAIL_MAX_BYTES: usize = 192;
 
-/// A frame outside of the kernel.
+/// A frame in user-space memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wire {
     bytes: Vec<u8>,
@@ -23,19 +23,19 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// A frame that has come by an interface.
+    /// Creates a frame that was received on `interface`.
     pub fn new(bytes: Vec<u8>, interface: u32) -> Self {
         let (head_room, tail_room) = (HEAD_MAX_BYTES, TAIL_MAX_BYTES);
         Self { bytes, interface, head_room, tail_room, has_sums: true }
     }
 
-    /// Its bytes.
+    /// The bytes of the frame.
     pub fn content(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-/// The room that is left after one side has grown by so many bytes.
+/// The headroom or tailroom that remains after growing by `by` bytes, or `None` if there is not enough.
 fn left(room: usize, by: i32) -> Option<usize> {
     let left = room as i64 - i64::from(by);
     usize::try_from(left).ok()

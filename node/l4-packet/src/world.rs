@@ -1,7 +1,7 @@
-//! What a decision needs beside the packet: the maps, the time, chance, and the kernel's routes and sockets.
+//! The environment of the packet logic: maps, time, randomness, and the kernel's routes and sockets.
 //!
-//! Invariant: whatever leaves a trace (flows, counts, events, remembered ways) goes through a method that says so, so that a
-//! world can leave it out.
+//! Invariant: every side effect (flows, counters, events, cached next hops) goes through a dedicated method, so that an
+//! implementation can suppress it.
 
 use core::ops::DerefMut;
 
@@ -13,145 +13,145 @@ use crate::layout::{
     RateKey, Selection, Service, Settings, SourceAddress,
 };
 
-/// What the kernel's routes say about an address.
+/// The result of a FIB lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// Its frames go there.
+    /// The route and the next hop's MAC address are known.
     Known {
-        /// The way.
+        /// The resolved next hop.
         hop: Hop,
-        /// It is the next one on the way itself: no router is between.
+        /// Whether the destination is on-link, with no gateway in between.
         is_on_link: bool,
     },
-    /// There is a route, but the next one's hardware address is not known.
+    /// There is a route, but the next hop's MAC address is unresolved.
     NoNeighbour,
-    /// There is none.
+    /// There is no route.
     None,
 }
 
-/// The time since the machine started, in two units: then no packet pays for the division.
+/// The time since boot in two units, so that packets do not pay for the division.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Time {
-    /// In ns.
+    /// Nanoseconds.
     pub ns: u64,
-    /// In whole s.
+    /// Whole seconds.
     pub s: u64,
 }
 
 impl Time {
-    /// So many ns.
+    /// Converts from nanoseconds.
     #[inline(always)]
     pub const fn from_ns(ns: u64) -> Self {
         Self { ns, s: ns / 1_000_000_000 }
     }
 }
 
-/// What a decision needs beside the packet. Methods take `&self`, as maps are shared with other CPUs; what they lend to be
-/// changed is never asked for a second time while it is lent.
+/// The environment of the packet logic. Methods take `&self`, because the maps are shared with other CPUs. Callers must
+/// not borrow an element a second time while they hold a mutable borrow of it.
 pub trait World {
-    /// The frames that pass.
+    /// The frame type.
     type Frame: Frame;
-    /// An element of a map, lent to be changed.
+    /// A mutable borrow of a map element.
     type Lent<'a, T: 'a>: DerefMut<Target = T>
     where
         Self: 'a;
 
-    /// What holds for the node.
+    /// The node-wide settings.
     fn settings(&self) -> Option<&Settings>;
-    /// The time; a few ms late at most.
+    /// The current time, which may lag by a few milliseconds.
     fn now(&self) -> Time;
-    /// A number that cannot be foretold.
+    /// A pseudorandom number.
     fn random(&self) -> u32;
 
-    /// The place in `SERVICES` of who has this address and port, with
-    /// [`LISTENER_LEAVES`](crate::layout::LISTENER_LEAVES); 0: nobody.
+    /// The index into `SERVICES` for this address and port, possibly with the flag
+    /// [`LISTENER_LEAVES`](crate::layout::LISTENER_LEAVES). Returns 0 if there is no listener.
     fn listener(&self, key: &ListenerKey, epoch: u32) -> u32;
-    /// What `NETWORKS` has for an address in a list.
+    /// Looks up an address of a list in `NETWORKS`.
     fn network(&self, network: &NetworkData) -> Option<u32>;
-    /// What `BLOCKS` has for an IPv4 address, as in packets.
+    /// Looks up an IPv4 address, given in network byte order, in `BLOCKS`.
     fn block(&self, address: u32) -> u8;
     /// A virtual server.
     fn service(&self, at: u32) -> Option<&Service>;
     /// A pool.
     fn pool(&self, at: u32) -> Option<&Pool>;
-    /// A slot of a pool's table.
+    /// A slot of a pool's lookup table.
     fn slot(&self, pool: &Pool, slot: u32) -> Option<u16>;
     /// A member.
     fn member(&self, at: u32) -> Option<&Member>;
-    /// An address for full NAT.
+    /// An SNAT address.
     fn source(&self, at: u32) -> Option<&SourceAddress>;
 
-    /// Whether `OWN_MACS` has an address.
+    /// Whether `OWN_MACS` contains an address.
     fn is_own_mac(&self, mac: Mac) -> bool;
 
     /// An element of `SELECTIONS`.
     fn selection(&self, key: u32) -> Option<&Selection>;
     /// A member's active connections.
     fn load(&self, member: u32) -> u32;
-    /// Changes that number.
+    /// Adds `by` to a member's active connections.
     fn add_load(&self, member: u32, by: i64);
     /// An entry of the persistence table.
     fn client(&self, key: &ClientKey) -> Option<Client>;
-    /// Writes an entry; false where the table is full, or where `is_new` is set and the entry exists.
+    /// Writes a persistence entry. Returns false if the table is full, or if `is_new` is set and the entry exists.
     fn remember_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool;
     /// Updates an entry in place after it was used.
     fn renew_client(&self, key: &ClientKey, client: &Client);
     /// The member that [`select`](crate::select) chose for the current packet; 0: none.
     fn selected(&self) -> u32;
-    /// Sets that member.
+    /// Sets the selected member.
     fn set_selected(&self, member: u32);
-    /// Clears it, before the next packet.
+    /// Clears the selected member, before the next packet.
     fn clear_selected(&self);
 
-    /// A known flow of TCP or UDP.
+    /// Looks up a TCP or UDP flow.
     fn flow(&self, protocol: u8, key: &FlowKey) -> Option<Self::Lent<'_, Flow>>;
-    /// Room for a new flow.
+    /// Scratch space for a new flow.
     fn draft(&self) -> Option<Self::Lent<'_, Draft>>;
-    /// Remembers a flow; false where `is_new` asks that there is none yet and there is one, or no room.
+    /// Inserts a flow. Returns false if the table is full, or if `is_new` is set and the key exists.
     fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool;
-    /// Has the gate scan a connection from this sequence number on; false if it cannot.
+    /// Makes the gate scan a connection from this sequence number on. Returns false if it cannot.
     fn start_scan(&self, key: &FlowKey, first_sequence: u32) -> bool;
-    /// Tells the node of a flow, in the client's direction.
+    /// Reports the original direction of a flow to the node.
     fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow);
 
     /// The ports of a fragmented packet.
     fn fragment(&self, key: &FragmentKey) -> Option<FragmentPorts>;
-    /// Remembers them.
+    /// Stores the ports of a fragmented packet.
     fn remember_fragment(&self, key: &FragmentKey, ports: &FragmentPorts);
-    /// What a source has left; new sources get `fresh`.
+    /// The token buckets of a source. A new source starts with `fresh`.
     fn rate(&self, key: &RateKey, fresh: &Rate) -> Option<Self::Lent<'_, Rate>>;
-    /// Until when a client has proven that it is there.
+    /// The record that a client has answered a challenge, if there is one.
     fn proof(&self, client: &Address) -> Option<Proof>;
-    /// Remembers that.
+    /// Records that a client has answered a challenge.
     fn remember_proof(&self, client: &Address, proof: &Proof);
-    /// Takes one from what this CPU may do in this second of ICMP errors and fragments; false where `budget_per_s` is used up.
+    /// Charges this CPU's budget for ICMP errors and fragments. Returns false if this second's budget is exhausted.
     fn spend(&self, budget_per_s: u32) -> bool;
-    /// The same for rejections. They have their own budget, so that they can't starve path MTU discovery.
+    /// Charges the budget for rejections. It is separate, so that rejections cannot starve path MTU discovery.
     fn spend_on_rejection(&self, budget_per_s: u32) -> bool;
-    /// Copies the frame to the node, which sends what `event` asks for; false where `FRAMES` is full.
+    /// Copies the frame to the node, which sends what `event` asks for. Returns false if `FRAMES` is full.
     fn hand_over(&self, frame: &Self::Frame, event: FrameEvent) -> bool;
 
-    /// The way to a member that was found a moment ago.
+    /// This CPU's cached next hop to a member.
     fn known_hop(&self, member: u32) -> Option<Self::Lent<'_, KnownHop>>;
-    /// An interface, where `LINKS` has it.
+    /// Looks up an interface in `LINKS`.
     fn link(&self, interface: u32) -> Option<&Link>;
-    /// The kernel's way from one address to another.
+    /// Performs a FIB lookup for a source and a destination address.
     fn route(&self, from: &Address, to: &Address) -> Route;
-    /// Tells the node of the next hop whose hardware address the last [`World::route`] has missed. On the way to a client
-    /// that happens at a limited rate, because each packet may ask.
+    /// Asks the node to resolve the next hop for which the last [`World::route`] found no MAC address. Requests for
+    /// clients are rate-limited, because every packet may trigger one.
     fn tell_neighbour(&self, is_for_client: bool);
-    /// Whether clients are asked if they are there. Who explains goes on as if they had answered.
+    /// Whether SYN cookies and challenges are actually sent. A dry run continues as if the client had answered.
     fn asks(&self) -> bool;
-    /// Whether the kernel has a connection of its own for this packet of TCP.
+    /// Whether this TCP segment belongs to a connection of a local socket.
     fn has_connection(&self, key: &FlowKey) -> bool;
 
-    /// Counts of a virtual server.
+    /// The counters of a virtual server.
     fn counts(&self, service: u32) -> Option<Self::Lent<'_, Counts>>;
-    /// Counts of a member.
+    /// The counters of a member.
     fn member_counts(&self, member: u32) -> Option<Self::Lent<'_, MemberCounts>>;
     /// Counts a dropped packet: `reason` is a [`Drop`](crate::layout::Drop).
     fn count_drop(&self, service: u32, reason: u32);
-    /// Copies the packet as it came, for people to look at.
+    /// Captures the packet as it was received.
     fn sample(&self, frame: &Self::Frame, service: u32, settings: &Settings);
 }

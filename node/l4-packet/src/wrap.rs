@@ -1,6 +1,6 @@
-//! Puts a packet into another one, for members at the other end of a tunnel.
+//! Encapsulates packets for members in tunnel mode.
 //!
-//! Invariant: the packet inside stays as it came, to the last byte.
+//! Invariant: the inner packet is not modified.
 
 use crate::bytes::set_half;
 use crate::checksum::{Sum, pseudo_header};
@@ -11,26 +11,26 @@ use crate::packet::{IPV6_BYTES, Packet, UDP_BYTES, ether_type, marks, protocol};
 use crate::verdict::{Fate, Verdict};
 use crate::way;
 
-/// The first port that nobody has by right (RFC 6335 §6). The source port of GUE says which flow a packet is of, so that the
-/// member's network card spreads flows over its cores.
+/// The first dynamic port (RFC 6335 §6). The GUE source port carries a flow hash, so that receive side scaling (RSS) on
+/// the member spreads flows across its cores.
 const DYNAMIC_PORTS: u16 = 0xc000;
 
-/// How a packet is put into another one.
+/// The encapsulation parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wrapping {
     /// One of [`mode`].
     pub(crate) mode: u8,
-    /// The member's UDP port, as in packets.
+    /// The member's UDP port, in network byte order.
     pub(crate) port: u16,
 }
 
-/// Bytes before the packet, from the outer IP header on.
+/// Length of the outer headers, from the outer IP header to the inner packet, in bytes.
 #[inline(always)]
 pub(crate) const fn outer_bytes(member: &Member, mode: u8) -> usize {
     header_bytes(&member.address) + if mode == mode::GUE_TUNNEL { UDP_BYTES } else { 0 }
 }
 
-/// Puts the packet into another one, for its member.
+/// Encapsulates the packet for its member.
 #[inline(always)]
 pub(crate) fn wrap(
     frame: &mut impl Frame,
@@ -52,8 +52,8 @@ pub(crate) fn wrap(
         .ok_or(Drop::NoRoom.into())
 }
 
-/// The sum of a packet, for the checksum of the datagram around it. Mostly no byte of the content is read for it: a header with
-/// a right checksum, and a content with one, add up to nothing but what the checksum counts beside the content.
+/// The sum of the inner packet, for the outer UDP checksum. Usually the payload need not be read, as in local checksum
+/// offload: a valid IPv4 header sums to zero, and a valid segment sums to the complement of its pseudo-header.
 #[inline(always)]
 fn inner_sum(frame: &impl Frame, packet: &Packet) -> Option<Sum> {
     let at = packet.network_at;
@@ -77,7 +77,7 @@ fn inner_sum(frame: &impl Frame, packet: &Packet) -> Option<Sum> {
     Some(content.add_bytes(frame.bytes::<IPV6_BYTES>(at)?))
 }
 
-/// Writes the outer headers at `at`, right before the packet.
+/// Writes the outer headers at offset `at`, directly before the inner packet.
 #[inline(always)]
 fn write(
     frame: &mut impl Frame,
@@ -100,7 +100,7 @@ fn write(
             (false, true) => protocol::IPV4,
             (false, false) => protocol::IPV6,
         },
-        // That of the packet inside (RFC 6040 §4.1).
+        // Copy DSCP and ECN from the inner header (RFC 6040 §4.1).
         class: if is_ipv4 { first[1] } else { first[0] << 4 | first[1] >> 4 },
         flow,
         content,
@@ -112,7 +112,8 @@ fn write(
         set_half::<2, _>(header, wrapping.port);
         set_half::<4, _>(header, (content as u16).to_be());
         set_half::<6, _>(header, 0);
-        // IPv4 needs none, as the packet inside has its own (RFC 768); IPv6 does (RFC 8200 §8.1).
+        // The UDP checksum is optional over IPv4 (RFC 768), and the inner packet has its own. IPv6 requires it
+        // (RFC 8200 §8.1).
         if !member.address.is_ipv4() {
             let sum =
                 pseudo_header(&member.node_address, &member.address, protocol::UDP, content as u32);

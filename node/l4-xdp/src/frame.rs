@@ -1,7 +1,7 @@
-//! A frame in the kernel's memory.
+//! A frame in the kernel's XDP buffer.
 //!
-//! Invariant: `data` and `end` are the kernel's, read again after each change of the frame's size; what lies between them, and
-//! nothing else, is lent.
+//! Invariant: `data` and `end` come from the XDP context, and are reloaded after every resize. Only the bytes between
+//! them are ever borrowed.
 
 use core::ptr;
 
@@ -10,10 +10,10 @@ use aya_ebpf::helpers::{bpf_csum_diff, bpf_xdp_adjust_head, bpf_xdp_adjust_tail}
 use ballast_l4_packet::checksum::Sum;
 use ballast_l4_packet::frame::Frame;
 
-/// Blocks of 128 bytes that are added up at most: more than frames of 9,000 bytes have.
+/// Maximum number of 128-byte blocks to sum, which is enough for a 9,000-byte jumbo frame.
 const BLOCK_MAX_COUNT: usize = 72;
 
-/// Adds what is left, where it has that much.
+/// Adds a block of each given size whose bit is set in the remaining length.
 macro_rules! for_each_size {
     ($rest:ident: $($size:literal)*) => {
         $(if $rest.left & $size != 0 {
@@ -22,20 +22,20 @@ macro_rules! for_each_size {
     };
 }
 
-/// A frame in the kernel's memory. `SUMS` says whether there is time to add up its bytes.
+/// A frame in the kernel's XDP buffer. `SUMS` is whether this program may compute sums over the frame's bytes.
 pub struct KernelFrame<const SUMS: bool> {
     context: *mut xdp_md,
     data: usize,
     end: usize,
-    /// A number that the verifier does not know: of the queue that the frame came by.
+    /// The RX queue index, which serves as a value that the verifier cannot know.
     unknown: u32,
 }
 
 impl<const SUMS: bool> KernelFrame<SUMS> {
-    /// The frame that the program was called for.
+    /// Wraps the frame that the program was invoked for.
     #[inline(always)]
     pub fn new(context: *mut xdp_md) -> Self {
-        // SAFETY: the kernel gave this pointer to the program, for as long as it runs.
+        // SAFETY: the kernel passed this pointer to the program, and it is valid while the program runs.
         let unknown = unsafe { (*context).rx_queue_index };
         let mut frame = Self { context, data: 0, end: 0, unknown };
         frame.locate();
@@ -44,29 +44,29 @@ impl<const SUMS: bool> KernelFrame<SUMS> {
 
     #[inline(always)]
     fn locate(&mut self) {
-        // SAFETY: the kernel gave this pointer to the program, for as long as it runs.
+        // SAFETY: the kernel passed this pointer to the program, and it is valid while the program runs.
         let (data, end) = unsafe { ((*self.context).data, (*self.context).data_end) };
         (self.data, self.end) = (data as usize, end as usize);
     }
 
-    /// Where `length` bytes from `at` on lie, if the frame has them.
+    /// The address of `length` bytes at offset `at`, if they are within the frame.
     #[inline(always)]
     fn place(&self, at: usize, length: usize) -> Option<usize> {
         let start = same(self.data + at);
         if start + length > self.end {
             return None;
         }
-        // SAFETY: no frame lies at the very start of memory.
+        // SAFETY: a frame is never at address 0.
         unsafe { core::hint::assert_unchecked(start != 0) };
         Some(start)
     }
 }
 
-/// The number as it is, which the compiler does not know: the verifier wants the very pointer used that was compared with the
-/// frame's end.
+/// Returns `number` unchanged, but hides it from the compiler. The verifier requires an access to use the same pointer
+/// that was compared with the end of the frame.
 #[inline(always)]
 pub fn same(mut number: usize) -> usize {
-    // SAFETY: no instruction stands there.
+    // SAFETY: the assembly contains no instruction.
     unsafe {
         core::arch::asm!("/* {0} */", inout(reg) number, options(pure, nomem, nostack));
     }
@@ -87,13 +87,13 @@ impl<const SUMS: bool> Frame for KernelFrame<SUMS> {
 
     #[inline(always)]
     fn bytes<const N: usize>(&self, at: usize) -> Option<&[u8; N]> {
-        // SAFETY: `place` has found as many bytes inside of the frame, and bytes need no alignment.
+        // SAFETY: `place` has checked that the `N` bytes are within the frame, and bytes need no alignment.
         self.place(at, N).map(|start| unsafe { &*(start as *const [u8; N]) })
     }
 
     #[inline(always)]
     fn bytes_mut<const N: usize>(&mut self, at: usize) -> Option<&mut [u8; N]> {
-        // SAFETY: as in `bytes`; `self` is borrowed for as long as they are lent.
+        // SAFETY: as in `bytes`. `self` stays mutably borrowed for the lifetime of the reference.
         self.place(at, N).map(|start| unsafe { &mut *(start as *mut [u8; N]) })
     }
 
@@ -105,7 +105,7 @@ impl<const SUMS: bool> Frame for KernelFrame<SUMS> {
     #[inline(always)]
     fn veiled(&self, number: u32) -> u32 {
         let mut number = u64::from(number);
-        // SAFETY: it changes a number, and back.
+        // SAFETY: the two XORs cancel out, and affect only a register.
         unsafe {
             core::arch::asm!("{number} ^= {unknown}", "{number} ^= {unknown}",
                 number = inout(reg) number, unknown = in(reg) u64::from(self.unknown),
@@ -116,7 +116,7 @@ impl<const SUMS: bool> Frame for KernelFrame<SUMS> {
 
     #[inline(always)]
     fn grow_head(&mut self, by: i32) -> bool {
-        // SAFETY: the pointer is the kernel's; nothing of the frame is lent while `self` is borrowed.
+        // SAFETY: the context is the kernel's. `self` is mutably borrowed, so no reference into the frame exists.
         let is_done = unsafe { bpf_xdp_adjust_head(self.context, -by) } == 0;
         self.locate();
         is_done
@@ -158,7 +158,7 @@ impl<const SUMS: bool> Frame for KernelFrame<SUMS> {
     }
 }
 
-/// What is still to be added up.
+/// The bytes that remain to be summed, and the sum so far.
 struct Rest<'a, const SUMS: bool> {
     frame: &'a KernelFrame<SUMS>,
     at: usize,
@@ -170,10 +170,10 @@ impl<const SUMS: bool> Rest<'_, SUMS> {
     /// Adds `N` bytes, a multiple of 4.
     #[inline(always)]
     fn add<const N: usize>(&mut self) -> Option<()> {
-        // Places look alike to the verifier, or it would follow each way through the sizes by itself.
+        // Hide the offset from the verifier, which would otherwise explore each combination of block sizes separately.
         let at = self.frame.veiled(self.at as u32) as usize & 0x3fff;
         let bytes = self.frame.bytes::<N>(at)?;
-        // SAFETY: it reads the `N` bytes that are lent.
+        // SAFETY: the helper reads only the `N` borrowed bytes.
         let sum = unsafe {
             bpf_csum_diff(ptr::null_mut(), 0, bytes.as_ptr().cast_mut().cast(), N as u32, self.sum)
         };

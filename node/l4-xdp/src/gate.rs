@@ -45,7 +45,7 @@ impl<const LIVE: bool, const SUMS: bool> Gate for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn scan(&self, key: &FlowKey) -> Option<&mut Scan> {
-        // SAFETY: the memory of a removed entry remains the map's while this program runs, and any bytes are a scan.
+        // SAFETY: a removed entry's memory stays valid while this program runs, and any bit pattern is a valid `Scan`.
         SCANS.get_ptr_mut(key).map(|scan| unsafe { &mut *scan })
     }
 

@@ -1,6 +1,6 @@
-//! The program that the kernel runs for each frame: what `ballast_l4_packet` decides, with the kernel's maps and helpers.
+//! The XDP programs, which run the logic of `ballast_l4_packet` on the kernel's maps and BPF helpers.
 //!
-//! Invariant: no decision is made here.
+//! Invariant: this crate makes no forwarding decisions.
 
 #![no_std]
 #![no_main]
@@ -29,7 +29,8 @@ use crate::frame::KernelFrame;
 use crate::maps::{EXPLAINED, NOTE, Note, TAILS};
 use crate::world::Kernel;
 
-/// Each of these is a program of its own: by name, whether it leaves traces, whether it adds up bytes, and who decides.
+/// Defines one XDP program for each entry: its name, whether it has side effects, whether it sums bytes, and its
+/// handler.
 macro_rules! programs {
     ($($name:ident($live:literal, $sums:literal) = $decide:expr;)*) => {
         $(
@@ -44,7 +45,7 @@ macro_rules! programs {
     };
 }
 
-/// The entry. While the gate is off, the kernel patches its tail call out.
+/// The entry program. While the gate is off, the kernel patches its tail call out.
 #[unsafe(no_mangle)]
 #[unsafe(link_section = "xdp")]
 extern "C" fn ballast(context: *mut xdp_md) -> u32 {
@@ -79,12 +80,12 @@ fn leave_gate(context: *mut xdp_md, next: Next) -> u32 {
     }
 }
 
-/// The fast path. What that leaves takes the slow path.
+/// The fast path. Packets that it does not handle take the slow path.
 #[inline(always)]
 fn forward(context: *mut xdp_md) -> u32 {
     let world = Kernel::<true, false>::new(context);
     let verdict = shortcut(&mut KernelFrame::new(context), &world);
-    // SAFETY: it is a variable of this function. The compiler would fetch it from the stack after each look-up.
+    // SAFETY: this reads a local variable. Otherwise the compiler would reload it from the stack after each lookup.
     let context = unsafe { (&raw const context).read_volatile() };
     match verdict {
         Some(verdict) => act::<true>(context, verdict),
@@ -108,7 +109,7 @@ programs! {
     ballast_explain(false, false) = explain;
 }
 
-/// Tells the sender of a packet what would fit, as the part of the program before this one has noted.
+/// Sends the sender an ICMP error with the MTU that the previous program stored.
 #[inline(always)]
 fn too_big<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(note) = note() else { return Verdict::PASS };
@@ -127,7 +128,7 @@ fn oversized<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     ballast_l4_packet::oversized(frame, world, note.detail, note.service)
 }
 
-/// Explaining has no tail calls, so it selects a member before the slow path can ask for one.
+/// A dry run makes no tail calls, so it selects a member before the slow path can ask for one.
 #[inline(always)]
 fn explain<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     ballast_l4_packet::select(frame, world);
@@ -138,14 +139,14 @@ fn explain<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     }
 }
 
-/// What the previous part of the XDP program noted.
+/// The arguments that the previous program stored before its tail call.
 #[inline(always)]
 fn note() -> Option<Note> {
     // SAFETY: only this CPU writes its element.
     NOTE.get_ptr(0).map(|note| unsafe { *note })
 }
 
-/// Carries a verdict out.
+/// Executes a verdict, and returns the XDP action.
 #[inline(always)]
 fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
     let (told, action) = match verdict.fate {
@@ -155,7 +156,7 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
         Fate::Send => {
             // SAFETY: the pointer is the kernel's.
             let is_back = unsafe { (*context).ingress_ifindex } == verdict.detail;
-            // SAFETY: it takes two numbers.
+            // SAFETY: the helper takes only integers.
             let redirect = || unsafe { bpf_redirect(verdict.detail, 0) as u32 };
             (verdict::SENT, if is_back || !LIVE { XDP_TX } else { redirect() })
         }
@@ -168,7 +169,8 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
             }
             return go_on_by(context, next);
         }
-        // Who asks wants to know whose packet it is, which the entry has found out.
+        // A dry run makes no tail calls. It has already found the packet's virtual server, which is what the caller
+        // needs.
         Fate::TooBig | Fate::Reject => (verdict::DROPPED, XDP_DROP),
         Fate::Error | Fate::Relay => (verdict::PASSED, XDP_PASS),
         _ => (verdict::SENT, XDP_TX),
@@ -177,14 +179,14 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
         // SAFETY: only this CPU writes its element.
         unsafe { (*explained).verdict = told };
         if verdict.fate == Fate::TooBig {
-            // SAFETY: the same.
+            // SAFETY: only this CPU writes its element.
             unsafe { (*explained).reason = Drop::TooBig as u32 };
         }
     }
     action
 }
 
-/// Goes on in the part of the program that decides.
+/// Tail-calls the program that handles `next`.
 #[inline(always)]
 fn go_on_by(context: *mut xdp_md, next: Fate) -> u32 {
     match next {
@@ -202,11 +204,11 @@ fn go_on_by(context: *mut xdp_md, next: Fate) -> u32 {
     }
 }
 
-/// Goes on in a part of the program. It comes back where the node has not entered that part.
+/// Tail-calls the program at an index of `TAILS`. It returns only if the node has not installed that program.
 #[inline(always)]
 fn go_on<const PLACE: u32>(context: *mut xdp_md) -> u32 {
-    // SAFETY: nothing is left behind that would have to be dropped, and no instruction stands in the second line. It keeps
-    // the compiler from joining the calls: the kernel makes a direct jump only of a call that has one place.
+    // SAFETY: no live value needs to be dropped, and the assembly contains no instruction. It stops the compiler from
+    // merging the calls: the kernel turns a tail call into a direct jump only if its index is constant.
     unsafe {
         TAILS.tail_call(&XdpContext::new(context), PLACE);
         core::arch::asm!("/* {0} */", const PLACE, options(nostack));
@@ -214,7 +216,7 @@ fn go_on<const PLACE: u32>(context: *mut xdp_md) -> u32 {
     XDP_PASS
 }
 
-/// The kernel lends routes and sockets to programs under this licence alone.
+/// The kernel offers the helpers for routes and sockets only to programs with a GPL-compatible license.
 #[unsafe(link_section = "license")]
 #[unsafe(no_mangle)]
 static LICENSE: [u8; 4] = *b"GPL\0";

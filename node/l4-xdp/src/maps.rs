@@ -1,6 +1,6 @@
-//! The maps that the program shares with the node, by the names and types of `ballast_l4_packet::layout`.
+//! The maps that the XDP program shares with the node. `ballast_l4_packet::layout` defines their names and types.
 //!
-//! Invariant: sizes are those of large sites; the node makes smaller ones where it needs less.
+//! Invariant: the sizes suit large sites. The node creates smaller maps where it needs less.
 
 use aya_ebpf::bindings::{BPF_F_MMAPABLE, BPF_F_NO_PREALLOC, bpf_fib_lookup};
 use aya_ebpf::btf_maps::{Array, HashMap, LpmTrie, LruHashMap, PerCpuArray, ProgramArray, RingBuf};
@@ -21,31 +21,31 @@ use ballast_l4_packet::table::Slot;
 
 use crate::memo::CpuMemo;
 
-/// Elements of the flow table's maps, whose sizes the node always sets.
+/// Placeholder size of the flow table's maps. The node always overrides it.
 const SIZED_BY_NODE: usize = 1;
-/// The node reads and writes such an array in its own memory.
+/// The node accesses such an array through `mmap`.
 const SHARED: usize = BPF_F_MMAPABLE as usize;
-/// The elements of such a hash map take memory only while they exist.
+/// Such a hash map is not preallocated: its elements take memory only while they exist.
 const ON_DEMAND: usize = BPF_F_NO_PREALLOC as usize;
 /// Entries of the persistence table, unless the node sets its size.
 const CLIENT_MAX_COUNT: usize = 1_024;
-/// Sources with limits, and clients that have shown that they are there.
+/// Maximum number of rate-limited sources, and of clients that have answered a challenge.
 const SOURCE_SEEN_MAX_COUNT: usize = 262_144;
-/// Packets of which parts are on their way.
+/// Maximum number of fragmented datagrams that are tracked at once.
 const FRAGMENT_MAX_COUNT: usize = 16_384;
-/// Bytes of the ring buffer.
+/// Size of the ring buffer for events, in bytes.
 const EVENT_BYTES: usize = 4 << 20;
-/// The same for frames that the node sends.
+/// Size of the ring buffer for frames that the node sends, in bytes.
 const FRAME_BYTES: usize = 2 << 20;
 
-/// What a packet that is only explained may change.
+/// Scratch copies that a dry run modifies instead of the real map elements.
 #[repr(C)]
 pub struct Copies {
     pub known_hop: KnownHop,
     pub flow: Flow,
 }
 
-/// What one part of the XDP program tells the next one: the numbers of its verdict.
+/// The parameters of a verdict, which one program passes to the next across a tail call.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct Note {
@@ -130,7 +130,7 @@ pub static SCANS: HashMap<FlowKey, Scan, { SCAN_MAX_COUNT as usize }, ON_DEMAND>
 pub static GATE_COUNTS: PerCpuArray<GateCounts, { SERVICE_MAX_COUNT as usize }> =
     PerCpuArray::new();
 
-/// For the program alone.
+/// This map and the following ones are private to the XDP program.
 #[btf_map]
 pub static MEMO: PerCpuArray<CpuMemo, 1> = PerCpuArray::new();
 #[btf_map]
@@ -141,7 +141,7 @@ pub static BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 pub static SEEK_BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 #[btf_map]
 pub static REJECT_BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
-/// One for packets that are explained, and one for real ones.
+/// One element for dry runs, and one for real packets.
 #[btf_map]
 pub static SELECTED: PerCpuArray<u32, 2> = PerCpuArray::new();
 #[btf_map]
@@ -151,6 +151,6 @@ pub static DRAFT: PerCpuArray<Draft, 1> = PerCpuArray::new();
 pub static COPIES: PerCpuArray<Copies, 2> = PerCpuArray::new();
 #[btf_map]
 pub static NOTE: PerCpuArray<Note, 1> = PerCpuArray::new();
-/// The stack has no room for it.
+/// Scratch space, because a `Scan` does not fit on the BPF stack.
 #[btf_map]
 pub static NEW_SCAN: PerCpuArray<Scan, 1> = PerCpuArray::new();

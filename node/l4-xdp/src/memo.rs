@@ -1,6 +1,6 @@
-//! What a CPU remembers of earlier packets, so that one look-up does for many.
+//! A per-CPU cache, which lets one map lookup serve many packets.
 //!
-//! Invariant: it belongs to one program alone, and never holds what the maps and the clock would not say.
+//! Invariant: the cache is private to one loaded program, and holds only values that came from the maps and the clock.
 
 use aya_ebpf::helpers::{bpf_jiffies64, bpf_ktime_get_coarse_ns};
 use aya_ebpf::maps::lpm_trie::Key;
@@ -12,23 +12,24 @@ use ballast_l4_packet::world::Time;
 use crate::flows;
 use crate::maps::OWN_MACS;
 
-/// Addresses with ports that a CPU remembers the virtual server of.
+/// Number of listeners that each CPU caches.
 const RECENT_COUNT: usize = 256;
 
-/// The same for the node's MAC addresses.
+/// Number of the node's MAC addresses that each CPU caches.
 const MAC_COUNT: usize = 16;
 
-/// The one element of `MEMO`.
+/// The only element of `MEMO`.
 #[repr(C)]
 pub struct CpuMemo {
-    /// The kernel's tick at which the next two were read. That clock moves once a tick, and ticks are read without a call.
+    /// The jiffy in which the next two fields were read. The coarse clock advances once per jiffy, and reading jiffies
+    /// needs no helper call.
     tick: u64,
     time: Time,
     shape: Shape,
-    /// Addresses that `OWN_MACS` had, each for one tick.
+    /// Addresses that were found in `OWN_MACS`. Each entry is valid for one jiffy.
     macs: [RecentMac; MAC_COUNT],
     recent: [Recent; RECENT_COUNT],
-    /// Room for a key of `RANGES`. Its address is not aligned, which the kernel forbids on the stack.
+    /// Scratch space for a key of `RANGES`. It needs unaligned access, which the verifier forbids on the stack.
     pub range: Key<RangeData>,
 }
 
@@ -39,7 +40,7 @@ struct RecentMac {
     tick: u64,
 }
 
-/// Whose an address and port were when this CPU last looked.
+/// The cached result of a listener lookup.
 #[repr(C, align(8))]
 #[derive(Clone, Copy)]
 struct Recent {
@@ -49,7 +50,7 @@ struct Recent {
 }
 
 impl CpuMemo {
-    /// Remembers whose an address and port are.
+    /// Caches the result of a listener lookup.
     #[inline(always)]
     pub fn note_listener(&mut self, key: &ListenerKey, epoch: u32, found: u32) {
         self.recent[place(key)] = Recent { key: *key, epoch, found };
@@ -71,7 +72,7 @@ impl Memo for CpuMemo {
     fn is_own_mac(&mut self, mac: Mac) -> bool {
         let place = ((mac.0 >> 16) as u32).wrapping_mul(0x9e37_79b1) >> (32 - MAC_COUNT.ilog2());
         let recent = &mut self.macs[place as usize];
-        // SAFETY: it has no arguments.
+        // SAFETY: the helper takes no arguments.
         let tick = unsafe { bpf_jiffies64() };
         if recent.mac == mac && recent.tick == tick {
             return true;
@@ -87,12 +88,12 @@ impl Memo for CpuMemo {
 
     #[inline(always)]
     fn now(&mut self) -> (&Time, &Shape) {
-        // SAFETY: it has no arguments.
+        // SAFETY: the helper takes no arguments.
         let tick = unsafe { bpf_jiffies64() };
         if self.tick != tick {
             core::hint::cold_path();
             self.tick = tick;
-            // SAFETY: the same.
+            // SAFETY: the helper takes no arguments.
             self.time = Time::from_ns(unsafe { bpf_ktime_get_coarse_ns() });
             self.shape = flows::shape();
         }
@@ -100,10 +101,10 @@ impl Memo for CpuMemo {
     }
 }
 
-/// Where an address and port are remembered. TCP and UDP have places of their own.
+/// The cache index of a listener. The protocol is part of the hash, so that TCP and UDP do not evict each other.
 #[inline(always)]
 const fn place(key: &ListenerKey) -> usize {
-    // The shift comes last: after `^` the verifier of Linux 6.1 knows no bounds.
+    // The shift must come last, because the verifier of Linux 6.1 loses the bounds after `^`.
     let number = key.address.0[3] ^ key.port as u32 ^ (key.protocol as u32) << 24;
     (number.wrapping_mul(0x9e37_79b1) >> 24) as usize
 }

@@ -1,7 +1,8 @@
 //! The kernel's maps, clock, routes and sockets.
 //!
-//! Invariant: the logic asks for no element a second time while it has one: the model in the tests would panic. Other CPUs may
-//! write the same element; each number in it is whole then, the last one stays, and counts are by CPU.
+//! Invariant: the packet logic never borrows an element twice at once; the model in the tests would panic. Other CPUs
+//! may write the same element concurrently. Individual fields are then never torn and the last write wins. Counters are
+//! per CPU.
 
 use core::ptr;
 
@@ -38,20 +39,20 @@ use crate::maps::{
 };
 use crate::memo::CpuMemo;
 
-/// Sockets' families as the kernel's routes have them.
+/// Address families for `bpf_fib_lookup`.
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
-/// The machine itself: routes are asked as for its own packets.
+/// Index of the loopback interface. FIB lookups use it as the ingress interface, as if the node had sent the packet.
 const LOOPBACK: u32 = 1;
-/// A socket that waits for connections has none itself, and one of which the kernel remembers no more than its end.
+/// The socket states that do not count as a connection.
 const TCP_LISTEN: u32 = 10;
 const TCP_TIME_WAIT: u32 = 6;
-/// Missing next hops to clients that a CPU tells the node of each second.
+/// Per-CPU limit on requests to resolve a next hop to a client, per second.
 const SEEKS_PER_S: u32 = 1_000;
-/// The program's own network namespace.
+/// `BPF_F_CURRENT_NETNS`: the network namespace in which the program runs.
 const HERE: u64 = u64::MAX;
 
-/// The kernel, where `LIVE`; else nothing that is decided leaves a trace, but in `EXPLAINED`.
+/// The kernel's implementation of [`World`]. Without `LIVE` it is a dry run, whose only output is `EXPLAINED`.
 pub struct Kernel<const LIVE: bool, const SUMS: bool> {
     context: *mut xdp_md,
 }
@@ -75,18 +76,18 @@ pub fn own<'a, T, const N: usize, const F: usize>(
     array: &PerCpuArray<T, N, F>,
     at: u32,
 ) -> Option<&'a mut T> {
-    // SAFETY: elements of arrays stay where they are, and only this CPU writes this one.
+    // SAFETY: array elements never move, and only this CPU writes this one.
     array.get_ptr_mut(at).map(|element| unsafe { &mut *element })
 }
 
 /// An element of `LOADS`.
 #[inline(always)]
 fn load<'a>(member: u32) -> Option<&'a SharedWord> {
-    // SAFETY: elements of arrays stay where they are.
+    // SAFETY: array elements never move.
     LOADS.get_ptr_mut(member).map(|word| unsafe { &*word.cast() })
 }
 
-/// Who gets packets on a route that the kernel has found. A router for IPv4 may have an address of IPv6.
+/// The next hop's address from a FIB lookup. The gateway of an IPv4 route may have an IPv6 address.
 #[inline(always)]
 fn next_hop(found: &bpf_fib_lookup) -> Address {
     // SAFETY: the kernel has written an address of that family there.
@@ -121,7 +122,7 @@ impl<const LIVE: bool, const SUMS: bool> Shortcuts for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn fill(&self, slot: &mut Slot, new: Slot) {
-        // SAFETY: a slot is so many aligned words, without padding.
+        // SAFETY: a slot consists of 16 aligned 64-bit words, without padding.
         unsafe {
             let words: [u64; 16] = core::mem::transmute(new);
             let start = ptr::from_mut(slot).cast::<u64>();
@@ -148,7 +149,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn random(&self) -> u32 {
-        // SAFETY: it has no arguments.
+        // SAFETY: the helper takes no arguments.
         unsafe { bpf_get_prandom_u32() }
     }
 
@@ -287,7 +288,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn clear_selected(&self) {
-        // For a packet that is explained, the member is selected first.
+        // In a dry run, the member is selected before the slow path starts.
         if LIVE {
             self.set_selected(0);
         }
@@ -295,13 +296,14 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn flow(&self, protocol: u8, key: &FlowKey) -> Option<&mut Flow> {
-        // SAFETY: the memory of a flow that is taken away stays that of flows; who finds it changed has found a flow of just now.
+        // SAFETY: the memory of a removed flow is reused only for other flows, so a racing reader still sees a valid
+        // flow.
         let flow = flows::find(protocol, key).map(|flow| unsafe { &mut *flow })?;
         if LIVE {
             return Some(flow);
         }
         own(&EXPLAINED, 0)?.has_flow = 1;
-        // The flow would take the question for a packet of its client, and send the answers where that came from.
+        // Work on a copy. The real flow would treat the dry run as a client packet, and change its return hop.
         let copy = &mut own(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?.flow;
         *copy = *flow;
         Some(copy)
@@ -326,14 +328,14 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
         if LIVE && let Some(mut record) = EVENTS.reserve_untyped::<FlowEvent>(0) {
             let record_of = record.as_mut_ptr();
-            // SAFETY: the record was reserved for this type, and is written whole.
+            // SAFETY: the record was reserved for this type, and every field is written.
             unsafe {
                 (*record_of).kind = event::FLOW;
                 (*record_of).protocol = protocol.into();
                 (*record_of).key = *key;
                 (*record_of).flow = *flow;
             }
-            // The node looks for flows now and then: to be woken for each would cost more than all the rest.
+            // The node polls for flow events. A wakeup for each one would cost more than all the other processing.
             record.submit(BPF_RB_NO_WAKEUP.into());
         }
     }
@@ -406,15 +408,15 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn link(&self, interface: u32) -> Option<&Link> {
-        // SAFETY: the node changes a link whole, and seldom.
+        // SAFETY: the node replaces a link as a whole, and rarely.
         unsafe { LINKS.get(interface) }
     }
 
     #[inline(always)]
     fn route(&self, from: &Address, to: &Address) -> Route {
-        // Not on the stack, which has no room for it.
+        // The parameters live in a map, because the BPF stack has no room for them.
         let Some(asked) = own(&ROUTE, 0) else { return Route::None };
-        // SAFETY: zeroes are a value of it.
+        // SAFETY: all zeros is a valid value of this type.
         *asked = unsafe { core::mem::zeroed() };
         asked.ifindex = LOOPBACK;
         if to.is_ipv4() {
@@ -468,7 +470,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn has_connection(&self, key: &FlowKey) -> bool {
-        // SAFETY: zeroes are a value of it.
+        // SAFETY: all zeros is a valid value of this type.
         let mut tuple: bpf_sock_tuple = unsafe { core::mem::zeroed() };
         let size = if key.destination.is_ipv4() {
             tuple.__bindgen_anon_1.ipv4.saddr = key.source.0[3];
@@ -483,7 +485,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
             tuple.__bindgen_anon_1.ipv6.dport = key.destination_port;
             36
         };
-        // SAFETY: the tuple is as long as said; the socket is read before it is given back.
+        // SAFETY: the tuple has at least `size` bytes, and the socket is read before it is released.
         unsafe {
             let socket = bpf_skc_lookup_tcp(self.context.cast(), &raw mut tuple, size, HERE, 0);
             if socket.is_null() {
@@ -534,7 +536,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
             (*sample).at_ns = self.now().ns;
             (*sample).service = service;
             let bytes = &raw mut (*sample).bytes;
-            // Linux 6.1 forgets the bounds of a number that was on the stack meanwhile.
+            // The verifier of Linux 6.1 loses the bounds of a value that was spilled to the stack.
             let copied = (same(wanted as usize - 1) % SAMPLE_MAX_BYTES + 1) as u32;
             let failed = bpf_xdp_load_bytes(self.context, 0, bytes.cast(), copied) != 0;
             (*sample).copied = if failed { 0 } else { copied };

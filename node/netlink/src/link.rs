@@ -1,4 +1,4 @@
-//! What kind of device a network device is, and what runs on it.
+//! Lists network devices with their kind, VLAN tag and attached XDP program.
 
 use std::io;
 
@@ -8,49 +8,48 @@ use netlink_packet_route::link::LinkMessage;
 use crate::{Netlink, decode};
 
 const LINK_HEADER_BYTES: usize = 16;
-/// Attributes within `IFLA_XDP` that hold the number of a program (linux/if_link.h): of any mode, of the driver, generic,
-/// of the hardware.
+/// The attributes nested in `IFLA_XDP` that hold a program ID (linux/if_link.h): for any mode, and for native, generic
+/// and offloaded XDP.
 const XDP_PROGRAM_IDS: std::ops::RangeInclusive<u16> = 4..=7;
 
-/// Attributes within `IFLA_INFO_DATA` of a VLAN (linux/if_link.h): its number, and the type that announces it.
+/// The attributes nested in a VLAN's `IFLA_INFO_DATA` (linux/if_link.h): the VLAN ID and the tag protocol ID (TPID).
 const VLAN_ID: u16 = 1;
 const VLAN_PROTOCOL: u16 = 5;
 
-/// A device, as programs that look at packets see it.
+/// The properties of a network device that matter for XDP.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
-    /// Its number.
+    /// The interface index.
     pub index: u32,
-    /// Its name.
+    /// The interface name.
     pub name: String,
-    /// Such as `veth`, `vlan` or `bridge`; empty for hardware.
+    /// The link kind, such as `veth`, `vlan` or `bridge`. It is empty for a physical device.
     pub kind: String,
-    /// The device that it is on top of, as those of kind `vlan` and `macvlan` are.
+    /// The lower device, for kinds such as `vlan` and `macvlan`.
     pub parent: Option<u32>,
-    /// The bond or bridge that it is a part of.
+    /// The bond or bridge that the device is a port of.
     pub master: Option<u32>,
-    /// For kind `vlan`: what stands in front of its packets on the device below (IEEE 802.1Q), in the order of the
-    /// network.
+    /// For kind `vlan`: the IEEE 802.1Q tag that its frames carry on the lower device, in network byte order.
     pub vlan_tag: Option<[u8; 4]>,
-    /// Its hardware address; zeros where it has none.
+    /// The MAC address, or all zeros if there is none.
     pub mac: [u8; 6],
-    /// Largest packet, in bytes.
+    /// The MTU, in bytes.
     pub mtu: u32,
-    /// Whether it is set up.
+    /// Whether the device is administratively up.
     pub is_up: bool,
     /// Whether it is the loopback device.
     pub is_loopback: bool,
-    /// Whether its packets have no Ethernet header, as those of WireGuard, PPP and IP tunnels.
+    /// Whether its packets have no Ethernet header, as with WireGuard, PPP and IP tunnels.
     pub lacks_ethernet: bool,
-    /// Number of the XDP program that runs on it.
+    /// ID of the attached XDP program.
     pub xdp_program: Option<u32>,
 }
 
 impl Netlink {
-    /// Every device.
+    /// Lists all network devices.
     ///
     /// # Errors
-    /// What the kernel said; [`io::ErrorKind::Interrupted`] when devices change faster than they can be read.
+    /// Returns the kernel's error, or [`io::ErrorKind::Interrupted`] if devices change faster than they can be dumped.
     pub fn links(&mut self) -> io::Result<Vec<Link>> {
         let request = RouteNetlinkMessage::GetLink(LinkMessage::default());
         let answers = self.list(&request)?.into_iter();
@@ -98,7 +97,7 @@ fn link(body: &[u8]) -> Option<Link> {
             _ => {}
         }
     }
-    // For a veth it is the other end, which may be in another namespace.
+    // For a veth, `IFLA_LINK` is the peer, which may be in another namespace.
     link.parent = parent.filter(|_| link.kind != "veth");
     link.vlan_tag = link.vlan_tag.filter(|_| link.kind == "vlan");
     (!link.name.is_empty()).then_some(link)

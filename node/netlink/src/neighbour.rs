@@ -1,6 +1,6 @@
-//! Hardware addresses of neighbours, as the kernel keeps them.
+//! The kernel's neighbour table (ARP and NDP).
 //!
-//! Invariant: an entry that somebody has made for good is never touched.
+//! Invariant: permanent entries are never modified.
 
 use std::io;
 use std::net::IpAddr;
@@ -15,26 +15,26 @@ use crate::{Netlink, decode};
 
 const NEIGHBOUR_HEADER_BYTES: usize = 12;
 
-/// A neighbour that the kernel has an entry for.
+/// An entry of the neighbour table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Neighbour {
-    /// The device that it is behind.
+    /// Index of the interface that leads to the neighbour.
     pub interface: u32,
-    /// Its address.
+    /// The neighbour's IP address.
     pub address: IpAddr,
-    /// Whether its hardware address is known.
+    /// Whether its MAC address is resolved.
     pub is_known: bool,
     /// Its MAC address, while that is known.
     pub mac: Option<[u8; 6]>,
-    /// Whether somebody has made the entry for good.
+    /// Whether the entry is static (`NUD_PERMANENT`).
     pub is_permanent: bool,
 }
 
 impl Netlink {
-    /// Every neighbour of both families.
+    /// Lists all IPv4 and IPv6 neighbours.
     ///
     /// # Errors
-    /// What the kernel said.
+    /// Returns the kernel's error.
     pub fn neighbours(&mut self) -> io::Result<Vec<Neighbour>> {
         let mut neighbours = Vec::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
@@ -46,11 +46,11 @@ impl Netlink {
         Ok(neighbours)
     }
 
-    /// Has the kernel find out the hardware address of a neighbour, now; and keep it fresh from then on, if `for_good`
-    /// (since Linux 5.16, before that it does not). Not for permanent entries, which it would take for others.
+    /// Starts resolving a neighbour's MAC address now (`NTF_USE`). With `for_good`, Linux 5.16 and later also keep the
+    /// entry resolved (`NTF_EXT_MANAGED`). Do not call this for a permanent entry, which would become a dynamic one.
     ///
     /// # Errors
-    /// What the kernel said, such as a lack of `CAP_NET_ADMIN`.
+    /// Returns the kernel's error, for example if the process lacks `CAP_NET_ADMIN`.
     pub fn seek_neighbour(
         &mut self,
         interface: u32,

@@ -1,4 +1,4 @@
-//! Which way the kernel sends packets.
+//! Route lookups, and notifications of route changes.
 
 use std::io;
 use std::net::IpAddr;
@@ -15,33 +15,33 @@ use crate::{ANSWER_MAX_BYTES, Netlink, decode};
 const ROUTE_HEADER_BYTES: usize = 12;
 /// `RTAX_MTU` (linux/rtnetlink.h), within the route's metrics.
 const METRIC_MTU: u16 = 2;
-/// Questions in one message: their answers must fit into the socket's buffer together.
+/// Maximum number of requests in one datagram. All their responses must fit in the socket's receive buffer.
 const QUESTION_MAX_COUNT: usize = 64;
-// rtnetlink(7): routes of IPv4 and IPv6.
+// rtnetlink(7): `RTMGRP_IPV4_ROUTE` and `RTMGRP_IPV6_ROUTE`.
 const GROUPS: u32 = 0x40 | 0x400;
-/// Notices that are read before others have their turn.
+/// Maximum number of notifications to read in one call, so that other work is not starved.
 const NOTICE_MAX_COUNT: usize = 1_024;
 
-/// The way to an address.
+/// The route to an address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Route {
-    /// The device that packets leave by.
+    /// Index of the egress interface.
     pub interface: u32,
-    /// To whom they go on the link; none where the address itself is there.
+    /// The gateway, or `None` if the destination is on-link.
     pub gateway: Option<IpAddr>,
-    /// The machine's own address towards it.
+    /// The preferred source address.
     pub source: Option<IpAddr>,
-    /// Largest packet that the route lets through, where that is less than the device does, in bytes.
+    /// The route's MTU in bytes, if it has one that is lower than the device's.
     pub mtu: Option<u32>,
-    /// Whether the address is the machine's own.
+    /// Whether the destination is a local address.
     pub is_local: bool,
 }
 
 impl Netlink {
-    /// The ways to addresses, in their order: what the kernel said of each.
+    /// Looks up the route to each address, and returns the kernel's results in the same order.
     ///
     /// # Errors
-    /// Where the kernel does not answer.
+    /// Fails if the kernel does not respond.
     pub fn routes_to(&mut self, addresses: &[IpAddr]) -> io::Result<Vec<io::Result<Route>>> {
         let mut routes = Vec::with_capacity(addresses.len());
         for some in addresses.chunks(QUESTION_MAX_COUNT) {
@@ -79,7 +79,7 @@ impl Netlink {
             for message in decode::messages(&buffer) {
                 let at = message.sequence.wrapping_sub(first) as usize;
                 let Some(answer) = answers.get_mut(at).filter(|answer| answer.is_none()) else {
-                    // The late answer of a request that was given up.
+                    // A late response to an abandoned request.
                     continue;
                 };
                 *answer = Some(if i32::from(message.kind) == libc::NLMSG_ERROR {
@@ -112,7 +112,7 @@ fn route(body: &[u8]) -> Option<Route> {
         match kind {
             libc::RTA_OIF => route.interface = decode::read_u32(value, 0)?,
             libc::RTA_GATEWAY => route.gateway = decode::ip(family, value),
-            // An IPv4 route by an IPv6 neighbour (RFC 8950): its family, then its address.
+            // An IPv4 route with an IPv6 next hop (RFC 8950). The value is the address family, followed by the address.
             libc::RTA_VIA => {
                 let family = value.first_chunk().map(|bytes| u16::from_ne_bytes(*bytes))?;
                 route.gateway = decode::ip(family.into(), value.get(2..)?);
@@ -129,15 +129,15 @@ fn route(body: &[u8]) -> Option<Route> {
     Some(route)
 }
 
-/// Listens for changes of routes; readable when there is something to [`RouteMonitor::drain`].
+/// Listens for route changes. It becomes readable when there are notifications to [`RouteMonitor::drain`].
 #[derive(Debug)]
 pub struct RouteMonitor(Socket);
 
 impl RouteMonitor {
-    /// Opens it.
+    /// Subscribes to route notifications.
     ///
     /// # Errors
-    /// What the kernel said.
+    /// Returns the kernel's error.
     pub fn open() -> io::Result<Self> {
         let mut socket = Socket::new(NETLINK_ROUTE)?;
         socket.bind(&SocketAddr::new(0, GROUPS))?;
@@ -145,10 +145,10 @@ impl RouteMonitor {
         Ok(Self(socket))
     }
 
-    /// Reads what the kernel told; whether there was anything.
+    /// Discards the pending notifications, and returns whether there were any.
     ///
     /// # Errors
-    /// What the kernel said.
+    /// Returns the kernel's error.
     pub fn drain(&mut self) -> io::Result<bool> {
         let mut is_news = false;
         for _ in 0..NOTICE_MAX_COUNT {
@@ -156,7 +156,7 @@ impl RouteMonitor {
             match self.0.recv(&mut buffer, 0) {
                 Ok(_) => is_news = true,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                // Notices were lost: something has changed.
+                // The receive buffer overflowed, so something has changed.
                 Err(error) if error.raw_os_error() == Some(libc::ENOBUFS) => is_news = true,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),

@@ -22,7 +22,7 @@ fn a_flow_lasts_as_long_as_its_state_says() {
 fn a_client_of_nat_that_has_said_all_waits_for_its_answer_as_long_as_any_other() {
     let closing = |flags| lasting(flow_state::CLOSING, flags | flow_flags::ENDED);
     assert_eq!(closing(flow_flags::TRANSLATED), 3_600);
-    // The member has ended and its client may be gone; or the member's end does not pass here.
+    // The member has sent its FIN and the client may be gone, or the member's FIN bypasses the node.
     assert_eq!(closing(flow_flags::TRANSLATED | flow_flags::TO_CLIENT), CLOSING_S);
     assert_eq!(closing(0), CLOSING_S);
     // Clients give up on a member that is down.
@@ -44,7 +44,7 @@ fn many_flows_are_read_less_often_unless_room_is_short_or_somebody_waits() {
     assert_eq!(pause(40_000, 65_536, true), PAUSE);
 }
 
-/// Enters both directions of a client's flow, and returns them.
+/// Inserts both directions of a client's flow, and returns them.
 fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
     let key =
         FlowKey { source: Address::ipv4(7), destination: Address::ipv4(10), ..FlowKey::default() };
@@ -81,7 +81,7 @@ fn a_client_that_uses_its_port_again_keeps_its_new_flow_at_whichever_moment_it_c
             }
             flow.seen_s < 100
         };
-        // As a round does, with the copy that it has read.
+        // A round first checks the copy that it has read.
         assert!(is_over(&Flow::default()));
         end(&flows, TCP, &key, is_over).unwrap();
         for (key, flow) in new.get().expect("there are so many moments") {

@@ -1,6 +1,6 @@
-//! Which devices should have the program, and what their frames look like.
+//! Determines which devices need the XDP program, and the VLAN tags and MTU of each device.
 //!
-//! Invariant: it follows from addresses, routes and devices alone, and changes nothing.
+//! Invariant: the result depends only on addresses, routes and devices. This module has no side effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use ballast_netlink::{Device, Link};
 
 use crate::options::{Interfaces, KernelOptions};
 
-/// Why such a device never gets the program.
+/// Why a non-Ethernet device never gets the XDP program.
 pub(crate) fn no_ethernet() -> Message {
     message!(
         "kernel.not_ethernet",
@@ -19,7 +19,8 @@ pub(crate) fn no_ethernet() -> Message {
     )
 }
 
-/// Where the program should be: numbers of interfaces, and names of those that can't have it, with the reason.
+/// The indexes of the interfaces that need the XDP program, and the names of those that cannot have it, with the
+/// reason.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Places {
     pub(crate) interfaces: BTreeSet<u32>,
@@ -35,35 +36,35 @@ pub(crate) struct Spare {
     pub(crate) interfaces: BTreeSet<u32>,
 }
 
-/// Where packets come and go.
+/// The devices and routes that determine where packets are received and sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Network<'a> {
     pub(crate) links: &'a [Link],
     pub(crate) devices: &'a [Device],
-    /// Addresses of virtual servers.
+    /// The virtual IP addresses.
     pub(crate) served: &'a [IpAddr],
-    /// Interfaces on the ways to members.
+    /// The egress interfaces of the routes to members.
     pub(crate) used: &'a [u32],
-    /// Those on the way to everybody else: packets for addresses that no device has come by them.
+    /// The interfaces of the default routes. Packets for virtual IP addresses outside any local subnet arrive on them.
     pub(crate) elsewhere: &'a [u32],
 }
 
 impl Network<'_> {
-    /// The device that is on the network of an address. No frame comes by a dummy device.
+    /// The device in the same subnet as `address`. Dummy devices are skipped, because they receive no frames.
     pub(crate) fn device_for(self, address: IpAddr) -> Option<u32> {
         let is_dummy = |index| self.links.iter().any(|it| it.index == index && it.kind == "dummy");
         let mut near = self.near(address).filter(|it| !it.loopback && !is_dummy(it.index));
         near.next().map(|device| device.index)
     }
 
-    /// The devices that have an address in the same network.
+    /// The devices that have an address in the same subnet as `address`.
     pub(crate) fn near(&self, address: IpAddr) -> impl Iterator<Item = &Device> {
         self.devices.iter().filter(move |device| {
             device.addresses.iter().any(|own| shares(own.address, own.prefix_length, address))
         })
     }
 
-    /// The interfaces that packets of virtual servers come and go by.
+    /// The interfaces that receive or send the traffic of virtual servers.
     fn carrying(self) -> BTreeSet<u32> {
         let mut wanted: BTreeSet<u32> = self.used.iter().copied().collect();
         for address in self.served {
@@ -75,7 +76,7 @@ impl Network<'_> {
         wanted
     }
 
-    /// Those of them that are VLANs, each with the device that its frames pass.
+    /// The VLANs that carry the traffic of virtual servers, each with its lower device.
     pub(crate) fn vlans(self) -> Vec<(u32, u32)> {
         let mut frames = frames(self.links);
         frames.retain(|(_, frame)| frame.tags[0] != 0);
@@ -86,7 +87,7 @@ impl Network<'_> {
 }
 
 impl Places {
-    /// Those that were declared, or follow from the addresses.
+    /// The configured interfaces, or in automatic mode those that the addresses and routes require.
     pub(crate) fn wanted(interfaces: &Interfaces, network: Network<'_>) -> Self {
         match interfaces {
             Interfaces::Off => Self::default(),
@@ -167,16 +168,16 @@ fn leads_out(bridge: &Link, links: &[Link]) -> bool {
     ports.any(|port| !matches!(port.kind.as_str(), "veth" | "tun" | "dummy"))
 }
 
-/// Whether two addresses share their first bits.
+/// Whether two addresses have the same prefix of `bits` bits.
 fn shares(one: IpAddr, bits: u8, other: IpAddr) -> bool {
     let (one, other) = (layout::Address::from(one), layout::Address::from(other));
     one.is_ipv4() == other.is_ipv4() && one.network(bits) == other.network(bits)
 }
 
-/// The device that frames of another one come by.
+/// The lowest device below a VLAN, macvlan or ipvlan. Any other device is returned itself.
 pub(crate) fn below(index: u32, links: &[Link]) -> Option<&Link> {
     let mut link = links.iter().find(|link| link.index == index)?;
-    // A VLAN may be on top of another one.
+    // VLANs can be stacked.
     for _ in 0..4 {
         let is_on_top = matches!(link.kind.as_str(), "vlan" | "macvlan" | "ipvlan");
         let parent = link.parent.filter(|_| is_on_top);
@@ -188,7 +189,7 @@ pub(crate) fn below(index: u32, links: &[Link]) -> Option<&Link> {
     Some(link)
 }
 
-/// What frames of each device look like on the wire.
+/// The entries of `LINKS`: the lower device, VLAN tags and MTU of each device.
 pub(crate) fn frames(links: &[Link]) -> Vec<(u32, layout::Link)> {
     let frames = links.iter().filter(|link| !link.is_loopback).filter_map(|link| {
         let mut tags = Vec::new();
@@ -202,7 +203,7 @@ pub(crate) fn frames(links: &[Link]) -> Vec<(u32, layout::Link)> {
                 return None;
             }
         }
-        // The outer one first.
+        // The outer tag comes first.
         tags.reverse();
         let mut tags = tags.into_iter().map(u32::from_ne_bytes);
         let tags = [tags.next().unwrap_or(0), tags.next().unwrap_or(0)];

@@ -1,7 +1,7 @@
-//! What was heard of flows from other nodes, and what of it has to wait.
+//! The receiving side of flow sync: the progress of each peer, and the flows that cannot be applied yet.
 //!
-//! Invariant: a flow waits for a bounded time until a configuration names its virtual server and its member; what had no
-//! room to wait is asked for again.
+//! Invariant: a flow is queued for a bounded time, until a configuration has its virtual server and member. Flows that
+//! did not fit in the queue are requested again.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -10,68 +10,69 @@ use ballast_l4_packet::layout::FlowKey;
 use super::Adopted;
 use super::wire::{Progress, ToldFlow};
 
-/// Flows that wait at once.
+/// Maximum number of queued flows.
 pub(crate) const WAITING_MAX_COUNT: usize = 64 * 1024;
-/// How long one waits, in s. A configuration takes less than a second to get anywhere; longer is who was cut off.
+/// How long a flow stays queued, in seconds. A configuration reaches every node within a second, unless the node is
+/// partitioned.
 pub(crate) const WAITING_MAX_S: u32 = 30;
 
-/// See the module.
+/// The receive state for all peers.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    /// Nodes that have told this process everything.
+    /// Nodes that have completed a full sync to this process.
     complete: BTreeSet<u64>,
-    /// Nodes of whose flows some had no room to wait.
+    /// Nodes that sent flows that did not fit in the queue.
     lacking: BTreeSet<u64>,
-    /// Those of them that are asked for everything, because more names are known by now.
+    /// Such nodes from which a full sync is now requested, because the names have changed.
     asked: BTreeSet<u64>,
-    /// Each with the time at which it came.
+    /// The queued flows, each with its arrival time.
     waiting: HashMap<(u8, FlowKey), (ToldFlow, u32)>,
-    /// Of the names by which those that wait were last looked up.
+    /// The version of the names against which the queued flows were last resolved.
     names_version: u64,
     pub(crate) counts: HeardCounts,
 }
 
-/// What came of flows that other nodes told of.
+/// Counters of the flows received from peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeardCounts {
-    /// Flows that were told of, ends included.
+    /// Flows received, including close events.
     pub heard_count: u64,
-    /// Those that were news, and are known now.
+    /// Flows that were applied to the flow table.
     pub taken_count: u64,
-    /// Those whose virtual server or member was not known here in time.
+    /// Flows that were discarded because their virtual server or member was not known in time.
     pub unknown_count: u64,
-    /// Those for which the flow table had no room.
+    /// Flows that did not fit in the flow table.
     pub no_room_count: u64,
-    /// Messages that were not understood.
+    /// Messages that could not be decoded.
     pub refused_count: u64,
 }
 
 impl Inbox {
-    /// Notes how far a node has told everything.
+    /// Records the progress of a node's full sync.
     pub(crate) fn note(&mut self, node_id: u64, progress: Progress) {
         match progress {
             Progress::None => return,
             Progress::UnderWay => self.complete.remove(&node_id),
             Progress::Done => self.complete.insert(node_id),
         };
-        // What it was asked for is on its way.
+        // The requested full sync has started.
         self.asked.remove(&node_id);
     }
 
-    /// Whether a node has told this process of all flows that it knows, and those that can be are taken over by the names
-    /// of `names_version`.
+    /// Whether a node has completed a full sync to this process, and the queued flows have been resolved against the
+    /// names of `names_version`.
     pub(crate) fn has_all_of(&self, node_id: u64, names_version: u64) -> bool {
         let is_whole = !self.lacking.contains(&node_id) && !self.asked.contains(&node_id);
         let is_looked_up = self.waiting.is_empty() || self.names_version == names_version;
         self.complete.contains(&node_id) && is_whole && is_looked_up
     }
 
-    /// Whether a node is to tell everything.
+    /// Whether to request a full sync from a node.
     pub(crate) fn lacks_some_of(&self, node_id: u64) -> bool {
         self.asked.contains(&node_id)
     }
 
-    /// Counts what became of a flow.
+    /// Counts the outcome of applying a flow.
     pub(crate) fn count(&mut self, adopted: Adopted) {
         match adopted {
             Adopted::Taken => self.counts.taken_count += 1,
@@ -80,7 +81,7 @@ impl Inbox {
         }
     }
 
-    /// Lets a flow wait until names change.
+    /// Queues a flow until the names change.
     pub(crate) fn wait(&mut self, node_id: u64, flow: ToldFlow, now_s: u32) {
         let place = (flow.protocol, flow.key);
         if self.waiting.len() < WAITING_MAX_COUNT || self.waiting.contains_key(&place) {
@@ -91,15 +92,14 @@ impl Inbox {
         }
     }
 
-    /// Forgets a flow that waits: something newer was heard of it.
+    /// Removes a queued flow, because a newer update has superseded it.
     pub(crate) fn forget(&mut self, protocol: u8, key: &FlowKey) {
         if !self.waiting.is_empty() {
             self.waiting.remove(&(protocol, *key));
         }
     }
 
-    /// The flows that wait, where the names are others than when they were last looked up; each with the time at which it
-    /// came.
+    /// Takes the queued flows with their arrival times, if the names have changed since they were last resolved.
     pub(crate) fn take_waiting(&mut self, names_version: u64, now_s: u32) -> Vec<(ToldFlow, u32)> {
         let waiting_count = self.waiting.len();
         self.waiting.retain(|_, (_, since_s)| now_s.saturating_sub(*since_s) <= WAITING_MAX_S);
@@ -112,9 +112,9 @@ impl Inbox {
         self.waiting.drain().map(|(_, waiting)| waiting).collect()
     }
 
-    /// Lets a flow go on waiting that is still not known by name.
+    /// Requeues a flow whose names still cannot be resolved.
     pub(crate) fn wait_on(&mut self, (flow, since_s): (ToldFlow, u32)) {
-        // Something newer may have come meanwhile.
+        // A newer update may have arrived in the meantime.
         self.waiting.entry((flow.protocol, flow.key)).or_insert((flow, since_s));
     }
 }

@@ -1,6 +1,6 @@
-//! What each of the other nodes is still to be told of flows.
+//! The sending side of flow sync: the flows that are pending for each peer.
 //!
-//! Invariant: bounded, whatever happens to a node; what is dropped is made up for by telling everything.
+//! Invariant: each queue is bounded, whatever happens to its peer. A full sync makes up for dropped flows.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,30 +8,30 @@ use std::sync::Arc;
 use super::table::FlowCursor;
 use super::wire::{PartWriter, Progress, ToldFlow};
 
-/// Flows that wait for a node. For one more everything is told anew.
+/// Maximum number of flows pending for one node. An overflow starts a full sync.
 pub(crate) const PENDING_MAX_COUNT: usize = 256 * 1024;
 
-/// One for each of the other nodes.
+/// One outbox for each peer.
 #[derive(Debug, Default)]
 pub(crate) struct Outboxes {
     by_node: BTreeMap<u64, Outbox>,
-    /// Flows that were pushed since the start.
+    /// Total number of flows pushed so far.
     pushed_count: u64,
     /// Nodes of a version that does not understand persistence entries.
     older: BTreeSet<u64>,
 }
 
-/// See the module.
+/// The send state for one peer.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    /// The oldest first; shared with the other nodes' outboxes.
+    /// Batches of flows, oldest first. They are shared with the other peers' outboxes.
     pending: VecDeque<Arc<[ToldFlow]>>,
-    /// How many of the first ones are told already.
+    /// Number of flows in the first batch that have already been sent.
     told_of_first: usize,
     pending_count: usize,
-    /// The process that is told; 0: none yet.
+    /// The peer's process, or 0 if it is not known yet.
     process: u64,
-    /// What is left to tell of everything.
+    /// The position of the full sync, if one is in progress.
     walk: Option<FlowCursor>,
     in_flight: Option<InFlight>,
     told_count: u64,
@@ -42,53 +42,53 @@ pub(crate) struct Outbox {
 #[derive(Debug)]
 struct InFlight {
     part: Arc<[u8]>,
-    /// How many of its flows were pending.
+    /// How many of the message's flows came from the pending queue.
     pending_count: usize,
     flow_count: usize,
 }
 
-/// What a node is told next.
+/// The next message for a node.
 #[expect(
     clippy::large_enum_variant,
     reason = "it is returned once for each part, and never stored"
 )]
 pub(crate) enum Next {
-    /// The same as before: it has not confirmed it.
+    /// A retransmission of the last message, which the node has not confirmed.
     Again(Arc<[u8]>),
-    /// Something new.
+    /// A new message.
     Draft(Draft),
 }
 
-/// A part that its outbox has begun. It is finished without it, as reading flows takes time.
+/// A message that the outbox has started. It is completed without holding the lock, because reading flows takes time.
 pub(crate) struct Draft {
     pub(crate) writer: PartWriter,
-    /// Where to go on with everything.
+    /// The position at which the full sync continues.
     pub(crate) walk: Option<FlowCursor>,
     process: u64,
     pending_count: usize,
     full_count: u64,
 }
 
-/// How a node is told.
+/// Counters of the flows sent to one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlowPeerCounts {
-    /// Flows that wait for it.
+    /// Flows that the node has not confirmed yet.
     pub pending_count: u64,
-    /// Flows that it was told of.
+    /// Flows that the node has confirmed.
     pub told_count: u64,
-    /// How often it was told everything.
+    /// Number of full syncs started.
     pub full_count: u64,
 }
 
 impl Outboxes {
-    /// Has one for each of these nodes, and no other.
+    /// Keeps one outbox for each of these nodes, and drops the others.
     pub(crate) fn follow(&mut self, node_ids: &BTreeSet<u64>) {
         self.by_node.retain(|node_id, _| node_ids.contains(node_id));
         for node_id in node_ids {
             let outbox = self.by_node.entry(*node_id).or_default();
             let is_older = self.older.contains(node_id);
             if std::mem::replace(&mut outbox.skips_persistence, is_older) != is_older {
-                // It has refused parts, or lacks the entries.
+                // The node has rejected messages, or is missing the persistence entries.
                 outbox.tell_all();
             }
         }
@@ -103,7 +103,7 @@ impl Outboxes {
         }
     }
 
-    /// Adds flows for every node; returns how many there were since the start.
+    /// Queues flows for every node, and returns the total number of flows pushed so far.
     pub(crate) fn push(&mut self, flows: Vec<ToldFlow>) -> u64 {
         if !flows.is_empty() {
             self.pushed_count += flows.len() as u64;
@@ -113,19 +113,19 @@ impl Outboxes {
         self.pushed_count
     }
 
-    /// That of a node.
+    /// The outbox of a node.
     pub(crate) fn get_mut(&mut self, node_id: u64) -> Option<&mut Outbox> {
         self.by_node.get_mut(&node_id)
     }
 
-    /// Whether a node was told of the flows up to `position`, as [`push`](Self::push) counts them.
+    /// Whether a node has confirmed all flows up to `position`, as counted by [`push`](Self::push).
     pub(crate) fn has_told(&self, node_id: u64, position: u64) -> bool {
         let Some(outbox) = self.by_node.get(&node_id) else { return true };
         let waiting_count = outbox.waiting_count() as u64;
         outbox.walk.is_none() && self.pushed_count.saturating_sub(waiting_count) >= position
     }
 
-    /// How a node is told.
+    /// Counters of the flows sent to a node.
     pub(crate) fn counts(&self, node_id: u64) -> FlowPeerCounts {
         let outbox = self.by_node.get(&node_id);
         outbox.map(Outbox::counts).unwrap_or_default()
@@ -134,7 +134,7 @@ impl Outboxes {
 
 impl Outbox {
     fn push(&mut self, flows: &Arc<[ToldFlow]>) {
-        // Who has never answered is told everything when it does.
+        // A node that has never responded gets a full sync when it does.
         if self.process == 0 {
             return;
         }
@@ -145,7 +145,7 @@ impl Outbox {
         self.pending_count += flows.len();
     }
 
-    /// Begins to tell everything, which makes up for all that waits.
+    /// Starts a full sync, which supersedes all pending flows.
     pub(crate) fn tell_all(&mut self) {
         self.pending.clear();
         (self.told_of_first, self.pending_count) = (0, 0);
@@ -153,21 +153,21 @@ impl Outbox {
         self.full_count += 1;
     }
 
-    /// Whether everything is being told.
+    /// Whether a full sync is in progress.
     pub(crate) fn is_telling_all(&self) -> bool {
         self.walk.is_some()
     }
 
-    /// Whether there is something to tell to that process.
+    /// Whether there is anything to send to this process.
     pub(crate) fn has_more(&self, process: u64) -> bool {
         let is_new = self.process != process;
         is_new || self.in_flight.is_some() || self.pending_count > 0 || self.walk.is_some()
     }
 
-    /// Begins the next part for that process.
+    /// Starts the next message for this process.
     pub(crate) fn begin(&mut self, process: u64, now_s: u32) -> Next {
         if self.process != process {
-            // It knows nothing of what the one before was told.
+            // A new process has none of the flows that were sent to the previous one.
             self.process = process;
             self.in_flight = None;
             self.tell_all();
@@ -196,10 +196,10 @@ impl Outbox {
         Next::Draft(Draft { writer, walk, process, pending_count, full_count })
     }
 
-    /// Notes what became of a draft, and gives the part to send. `walk` is what is left of everything then.
+    /// Completes a draft, and returns the message to send. `walk` is the new position of the full sync.
     pub(crate) fn finish(&mut self, draft: Draft, walk: Option<FlowCursor>) -> Arc<[u8]> {
         let Draft { writer, walk: before, process, pending_count, full_count } = draft;
-        // Otherwise everything has to be told anew by now.
+        // Keep the position only if no new full sync has started in the meantime.
         if self.full_count == full_count {
             self.walk = walk;
         }
@@ -214,7 +214,7 @@ impl Outbox {
         part
     }
 
-    /// Notes that the node has the last part.
+    /// Records that the node has received the last message.
     pub(crate) fn confirm(&mut self) {
         if let Some(in_flight) = self.in_flight.take() {
             self.told_count += in_flight.flow_count as u64;

@@ -1,46 +1,47 @@
-//! Which flows the other nodes are told of without anything having happened to them: so that they don't take them for
-//! silent, and know those that their own tables would not give.
+//! Periodically syncs flows that had no event, so that peers do not expire them and learn those that their own lookup
+//! tables would map to another member.
 //!
-//! Invariant: a flow that packets of pass here is told of again within [`REFRESH_S`], and the time of one reading.
+//! Invariant: a flow whose packets this node forwards is synced again within [`REFRESH_S`] plus the duration of one
+//! scan.
 
 use ballast_l4_packet::layout::{CLIENT_PROTOCOL, Flow, FlowEvent, flow_flags, flow_state};
 
 use super::table::FlowCursor;
 
-/// How often all flows are looked through, in s.
+/// Interval between scans of all flows, in seconds.
 pub(crate) const REFRESH_S: u32 = 60;
-/// The protocol's number.
+/// The IP protocol number of UDP.
 const UDP: u32 = 17;
-/// Flows that are looked at in one step.
+/// Number of flows scanned in one step.
 pub(crate) const STEP_COUNT: usize = 16 * 1024;
 
-/// See the module. Times are s since the machine started.
+/// The schedule of the refresh scans. Times are in seconds since boot.
 #[derive(Debug, Default)]
 pub(crate) struct Refresh {
     round: Option<Round>,
     began_s: u32,
     names_version: u64,
-    /// Something was lost of what the program said.
+    /// Whether flow events were lost.
     is_incomplete: bool,
 }
 
-/// A reading of all flows.
+/// One scan of all flows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Round {
     pub(crate) cursor: FlowCursor,
-    /// Flows that were silent since then have been told of as they are.
+    /// Flows that have been idle since this time are already up to date on the peers.
     since_s: u32,
-    /// Tables have changed: flows that others could guess until then have to be told of.
+    /// Whether the lookup tables have changed, so that peers may no longer derive the members of unsynced flows.
     has_new_tables: bool,
 }
 
 impl Refresh {
-    /// Notes that something was lost of what the program said of flows.
+    /// Records that flow events were lost.
     pub(crate) fn note_loss(&mut self) {
         self.is_incomplete = true;
     }
 
-    /// The reading that is under way now, if any.
+    /// The scan in progress, if any. Starts a new one if it is due.
     pub(crate) fn round(&mut self, names_version: u64, now_s: u32) -> Option<Round> {
         let is_due = self.is_incomplete || now_s.saturating_sub(self.began_s) >= REFRESH_S;
         if self.round.is_none() && is_due {
@@ -53,14 +54,14 @@ impl Refresh {
         self.round
     }
 
-    /// Notes where the reading goes on; none at its end.
+    /// Advances the scan to `cursor`, or ends it if that is `None`.
     pub(crate) fn go_on(&mut self, cursor: Option<FlowCursor>) {
         self.round = self.round.zip(cursor).map(|(round, cursor)| Round { cursor, ..round });
     }
 }
 
 impl Round {
-    /// Whether others are to be told of a flow; `epoch` is that of its virtual server.
+    /// Whether this scan must sync a flow. `epoch` is the epoch of its virtual server.
     pub(crate) fn concerns(&self, event: &FlowEvent, epoch: u32) -> bool {
         let flow = &event.flow;
         if flow.flags & flow_flags::HEARD != 0 || !lasts(flow) {
@@ -72,14 +73,14 @@ impl Round {
     }
 }
 
-/// Whether a node that knows nothing is to be told of a flow: not of those whose member its own table gives.
+/// Whether a full sync includes a flow. It omits flows whose member the peer can derive from its own lookup table.
 pub(crate) fn concerns_newcomers(event: &FlowEvent, epoch: u32) -> bool {
     let is_told = event.flow.flags & (flow_flags::TOLD | flow_flags::HEARD) != 0;
     lasts(&event.flow) && (is_told || may_be_strange(event, epoch))
 }
 
-/// Whether the present table may give another member than a flow has: it was never compared with it. Clients of TCP that
-/// have not answered don't count, as they may be forged.
+/// Whether the current lookup table may select another member, because the flow was never checked against it. Half-open
+/// TCP connections are excluded, because they may be spoofed.
 fn may_be_strange(event: &FlowEvent, epoch: u32) -> bool {
     let flow = &event.flow;
     let is_answered = event.protocol == UDP || flow.state != flow_state::OPENING;
@@ -88,7 +89,7 @@ fn may_be_strange(event: &FlowEvent, epoch: u32) -> bool {
     is_guessed && is_answered && flow.epoch != epoch
 }
 
-/// Whether the kernel forwards its packets, and more may come.
+/// Whether this is the original direction of a flow that the XDP program forwards and that is not closed.
 fn lasts(flow: &Flow) -> bool {
     flow.flags & (flow_flags::LOCAL | flow_flags::TO_CLIENT) == 0
         && flow.state != flow_state::CLOSED

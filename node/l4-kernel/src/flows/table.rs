@@ -1,20 +1,21 @@
-//! What telling other nodes of flows asks of the plane: the flows themselves, and what this node's numbers stand for.
+//! The interface between flow sync and the data plane: access to flows, and the mapping between map indexes and names.
 //!
-//! Invariant: numbers of virtual servers and members never leave the node; names do.
+//! Invariant: the indexes of virtual servers and members never leave the node. Only names are sent.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ballast_l4_packet::layout::{Flow, FlowEvent, FlowKey};
 
-/// The flows of this node. Everything may block for as long as a few thousand system calls take.
+/// The flows of this node. Any method may block for the duration of a few thousand system calls.
 pub trait FlowTable: Send + Sync + 'static {
-    /// Moves what the program has said of flows since the last time behind `out`, in its order, at most `max_count` of
-    /// it; whether something was lost since then because nobody took it in time.
+    /// Appends up to `max_count` pending flow events to `out`, in order. Returns whether events were lost since the
+    /// last call because the queue overflowed.
     fn take_events(&self, max_count: usize, out: &mut Vec<FlowEvent>) -> bool;
 
-    /// Puts flows behind `out`, in the direction from the client, from `from` on and at most `max_count` of them; where to
-    /// go on, none at the end. While flows come and go, one may be left out or come twice, but the end is reached.
+    /// Appends the original direction of up to `max_count` flows to `out`, starting at `from`. Returns the next cursor,
+    /// or `None` at the end. Concurrent changes may cause a flow to be skipped or repeated, but the scan always
+    /// terminates.
     fn read(
         &self,
         from: FlowCursor,
@@ -22,51 +23,51 @@ pub trait FlowTable: Send + Sync + 'static {
         out: &mut Vec<FlowEvent>,
     ) -> Option<FlowCursor>;
 
-    /// The same for the persistence table, from 0 on. Its entries are flows of
-    /// [`CLIENT_PROTOCOL`](ballast_l4_packet::layout::CLIENT_PROTOCOL), also for the next three methods.
+    /// Like [`read`](Self::read) for the persistence table, starting at 0. Its entries are represented as flows of
+    /// [`CLIENT_PROTOCOL`](ballast_l4_packet::layout::CLIENT_PROTOCOL), here and in the next three methods.
     fn read_clients(&self, from: u32, max_count: usize, out: &mut Vec<FlowEvent>) -> Option<u32>;
 
-    /// The flow with that key.
+    /// Looks up a flow.
     fn find(&self, protocol: u8, key: &FlowKey) -> Option<Flow>;
 
-    /// Adds a flow, or puts it in the place of the one that has the key; whether there was room.
+    /// Inserts or replaces a flow. Returns false if the table is full.
     fn insert(&self, protocol: u8, key: &FlowKey, flow: &Flow) -> bool;
 
     /// Removes a flow.
     fn remove(&self, protocol: u8, key: &FlowKey);
 
-    /// Has a flow of TCP or UDP reported among the events now, and again when it ends.
+    /// Marks a TCP or UDP flow as synced, so that it is reported as an event now and again when it ends.
     fn sync(&self, protocol: u8, key: &FlowKey);
 
-    /// Rises whenever one of the names below may have changed. 0 while no virtual server of the configuration has a mode in
-    /// which the kernel forwards packets; where one has, and the program can't be loaded here, it is not 0 all the same.
+    /// Increases whenever one of the mappings below may have changed. It is 0 while no configured virtual server uses a
+    /// kernel mode. Otherwise it is nonzero, even if the XDP program cannot be loaded on this node.
     fn names_version(&self) -> u64;
 
-    /// The present [`Service::epoch`](ballast_l4_packet::layout::Service::epoch) of a virtual server.
+    /// The current [`Service::epoch`](ballast_l4_packet::layout::Service::epoch) of a virtual server.
     fn epoch(&self, service: u32) -> u32;
 
-    /// The uid of a virtual server, by its place in `SERVICES`.
+    /// The UID of the virtual server at an index of `SERVICES`.
     fn service_uid(&self, service: u32) -> Option<Arc<str>>;
 
-    /// The place of a virtual server in `SERVICES`.
+    /// The index of a virtual server in `SERVICES`.
     fn service(&self, uid: &str) -> Option<u32>;
 
-    /// The declared address and port of a member, by its place in `MEMBERS`; none where another has the place by now.
+    /// The configured address and port of the member at an index of `MEMBERS`, or `None` if the index has been reused.
     fn member_address(&self, member: u32, generation: u32) -> Option<SocketAddr>;
 
-    /// The place in `MEMBERS` and the generation of the member with that declared address and port, of a pool that the
-    /// virtual server uses.
+    /// The index in `MEMBERS` and the generation of the member with this configured address and port, in any pool of
+    /// the virtual server.
     fn member(&self, service: u32, address: SocketAddr) -> Option<(u32, u32)>;
 
-    /// The seconds since the machine started, as [`Flow::seen_s`] counts them.
+    /// The time since boot in seconds, on the clock of [`Flow::seen_s`].
     fn now_s(&self) -> u32;
 }
 
-/// How far [`FlowTable::read`] has got.
+/// The position of a scan with [`FlowTable::read`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlowCursor {
-    /// Which flows: 0 for those of TCP, 1 for those of UDP, 2 for the persistence table.
+    /// The table being scanned: 0 for TCP flows, 1 for UDP flows, 2 for the persistence table.
     pub map: u8,
-    /// Where among them, as the flow table counts.
+    /// The position within that table.
     pub place: u32,
 }

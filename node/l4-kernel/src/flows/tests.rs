@@ -1,4 +1,4 @@
-//! Nodes with numbers of their own, without a network and without a kernel.
+//! Tests flow sync between nodes that use different map indexes, without a network or a kernel.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -9,7 +9,7 @@ use super::*;
 
 const TCP: u8 = 6;
 
-/// The flow table of a node whose numbers begin at `first`.
+/// The flow table of a node whose map indexes start at `first`.
 struct Fake {
     first: u32,
     now_s: AtomicU32,
@@ -28,7 +28,7 @@ struct Names {
 struct Node {
     table: Arc<Fake>,
     exchange: FlowExchange,
-    /// The process.
+    /// Identifies the process.
     boot: u64,
 }
 
@@ -74,7 +74,7 @@ impl Fake {
         names.members.push(member);
     }
 
-    /// A flow of full NAT, as the program makes it.
+    /// A full NAT flow, as the XDP program creates it.
     fn flow(&self, client_port: u16, state: u8) -> Flow {
         let becomes = FlowKey {
             source: address("10.0.0.1"),
@@ -97,7 +97,7 @@ impl Fake {
         }
     }
 
-    /// The program forwards a flow, and says so.
+    /// Simulates the XDP program forwarding a flow and reporting it.
     fn carry(&self, client_port: u16, state: u8) {
         let flow = self.flow(client_port, state);
         let key = key(client_port);
@@ -199,7 +199,7 @@ impl FlowTable for Fake {
 }
 
 impl Node {
-    /// Tells `other`, which is node `to`, everything that there is to tell it; returns how many parts that took.
+    /// Sends everything that is pending to `other`, whose node ID is `to`. Returns the number of messages.
     fn tell(&self, own_id: u64, other: &Self, to: u64) -> usize {
         self.exchange.gather(&BTreeSet::from([to]));
         let mut count = 0;
@@ -245,13 +245,13 @@ fn what_was_heard_is_told_to_newcomers_alone() {
     one.tell(1, &other, 2);
     other.tell(2, &third, 3);
     assert_eq!(third.client_flow(4_000), None, "the first node tells it by itself");
-    // The first node starts again, and its flows are known nowhere else.
+    // The first node restarts, so only the second still knows its flows.
     let newcomer = node(10_000);
     assert!(!newcomer.exchange.has_all_of(2));
     other.tell(2, &newcomer, 1);
     assert!(newcomer.exchange.has_all_of(2));
     assert!(newcomer.client_flow(4_000).is_some());
-    // What a process before was told last says nothing of this one.
+    // A full sync that was addressed to a previous process does not count for this one.
     other.exchange = FlowExchange::new(Arc::<Fake>::clone(&other.table));
     other.exchange.gather(&BTreeSet::from([1]));
     let part = other.exchange.next(1, 77);
@@ -288,7 +288,7 @@ fn an_end_is_told_and_ends_nothing_that_has_gone_on_here() {
         node.table.pass_time(30);
     }
     one.table.carry(4_000, flow_state::CLOSED);
-    // Its packets come to the other node by now, so that it is found silent here.
+    // The other node now forwards this flow, so the first node expires it as idle.
     other.table.carry(4_001, flow_state::OPEN);
     one.table.carry(4_001, flow_state::CLOSED);
     one.table.events.lock().unwrap()[1].flow.seen_s = 10_000;
@@ -308,7 +308,7 @@ fn connections_that_come_and_go_within_a_round_are_not_told_of() {
     assert_eq!(one.tell(1, &other, 2), 0);
     one.table.carry(4_001, flow_state::OPEN);
     one.tell(1, &other, 2);
-    // The client uses its port again: what was told of it has ended.
+    // The client reuses its port, so the synced connection has ended.
     one.table.carry(4_001, flow_state::CLOSED);
     one.table.carry(4_001, flow_state::OPEN);
     one.table.carry(4_001, flow_state::CLOSED);
@@ -346,13 +346,13 @@ fn persistence_entries_are_synced_only_to_nodes_that_understand_them() {
         Client { member: 100, generation: 1, service: 100, seen_s: 9_990, is_from_peer: 0 };
     one.table.insert(CLIENT_PROTOCOL, &entry, &client.to_flow());
     one.table.carry(4_000, flow_state::OPEN);
-    // An empty part as the previous release writes it.
+    // An empty message, as the previous release encodes it.
     let of_older = [&[1, 2][..], &one.boot.to_be_bytes(), &[0; 8]].concat();
     one.exchange.take_in(2, one.boot, &of_older).unwrap();
     one.tell(1, &other, 2);
     assert!(other.table.find(TCP, &key(4_000)).is_some());
     assert_eq!(other.table.find(CLIENT_PROTOCOL, &entry), None);
-    // It was upgraded.
+    // The peer has been upgraded.
     other.tell(2, &one, 1);
     one.tell(1, &other, 2);
     let synced = Client::from_flow(&other.table.find(CLIENT_PROTOCOL, &entry).unwrap());
@@ -385,7 +385,7 @@ fn an_end_arrives_although_the_clocks_round_differently() {
 #[test]
 fn a_short_connection_that_a_full_transfer_has_caught_ends_on_the_peer() {
     let (one, other) = (node(100), node(200));
-    // The event of its beginning is still in the ring buffer.
+    // The flow's open event is still in the ring buffer.
     one.table.insert(TCP, &key(4_000), &one.table.flow(4_000, flow_state::OPEN));
     one.tell(1, &other, 2);
     assert!(other.client_flow(4_000).is_some());

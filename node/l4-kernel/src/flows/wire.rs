@@ -1,23 +1,24 @@
-//! Flows as bytes, for another node.
+//! The wire format of flow sync messages.
 //!
 //! ```text
-//! part     version u8 = 1 │ bits u8: 1 everything is being told, 2 with this it is │ process u64
+//! part     version u8 = 1 │ progress u8: 1 full sync in progress, 2 this part completes it │ process u64
 //!          │ count u16 │ virtual servers… │ count u16 │ members… │ count u32 │ flows…
 //! server   length u8 │ uid
 //! member   4 or 6 u8 │ address │ port u16
-//! flow     form u8 │ silent for s u32 │ client │ reached
+//! flow     form u8 │ idle seconds u32 │ client │ destination
 //!          │ unless it has ended: state u8 │ mode u8 │ server u16 │ member u16
-//!          │ where it is translated: seen by the member as… │ the member's port u16
-//!          │ where a cookie began it: sequence u32 │ time u32 │ window i8
-//! client, reached, seen as    address │ port u16
+//!          │ if it is translated: source │ the member's port u16
+//!          │ if it began with a SYN cookie: sequence u32 │ time u32 │ window i8
+//! client, destination, source    address │ port u16
 //! ```
-//! Numbers are big-endian; servers and members are named by their places in the part. A node that gets a version that it
-//! does not know leaves the part out.
+//! A message is called a part. Integers are big-endian. Flows refer to virtual servers and members by their index
+//! within the part. A node discards a part with an unknown version.
 //!
-//! A node that understands persistence entries says so by one more name among the virtual servers, which older nodes ignore.
-//! Those would refuse a whole part with such an entry, so they get none.
+//! A node announces support for persistence entries with an extra name among the virtual servers, which older nodes
+//! ignore. Older nodes would reject a whole part that has such an entry, so they are sent none.
 //!
-//! Invariant: bytes from outside give a part or an error, and memory in proportion to their number.
+//! Invariant: decoding untrusted input returns a part or an error, and allocates memory in proportion to the input
+//! size.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -25,16 +26,16 @@ use std::sync::Arc;
 
 use ballast_l4_packet::layout::{Address, CLIENT_PROTOCOL, FlowKey, flow_state, mode};
 
-/// The largest part, in bytes.
+/// Maximum size of a part, in bytes.
 pub(crate) const PART_MAX_BYTES: usize = 1024 * 1024;
-/// What a flow may take at most, with a virtual server and a member that are named for the first time.
+/// Maximum encoded size of a flow, including a virtual server and a member that are new to the part.
 pub(crate) const FLOW_MAX_BYTES: usize = 1 + 4 + 18 + 18 + 6 + 20 + 9 + 256 + 19;
 
 const VERSION: u8 = 1;
 /// No virtual server has this uid.
 const HAS_PERSISTENCE: &str = "+persistence";
 const HEAD_BYTES: usize = 1 + 1 + 8 + 2 + 1 + HAS_PERSISTENCE.len() + 2 + 4;
-/// An IPv4 flow that has ended.
+/// The encoded size of an IPv4 flow that has ended.
 const FLOW_MIN_BYTES: usize = 1 + 4 + 6 + 6;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
@@ -50,46 +51,46 @@ mod form {
     pub(super) const ALL: u8 = (1 << 6) - 1;
 }
 
-/// What is wrong with a part.
+/// Why a sync message cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FlowWireError {
-    /// It is of a version that this node does not know.
+    /// This node does not support the message's version.
     #[error("unsupported flow sync version {0}")]
     UnknownVersion(u8),
-    /// It ends too early.
+    /// The message is truncated.
     #[error("the flow sync message is truncated")]
     Short,
-    /// There are bytes behind it.
+    /// The message has trailing bytes.
     #[error("the flow sync message has trailing data")]
     Long,
-    /// The uid of a virtual server is no text.
+    /// The UID of a virtual server is not valid UTF-8.
     #[error("a virtual server UID is not valid UTF-8")]
     NoText,
-    /// A number means nothing.
+    /// A field has an invalid value.
     #[error("unknown {0}")]
     Unknown(&'static str),
 }
 
-/// A flow as other nodes are told of it: without any number that only this node knows.
+/// A flow as it is synced to peers, without any node-local index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ToldFlow {
-    /// The protocol's number.
+    /// The IP protocol number.
     pub(crate) protocol: u8,
-    /// What packets of its client say.
+    /// The addresses and ports of the client's packets.
     pub(crate) key: FlowKey,
-    /// When its last packet came, in s since this machine started.
+    /// Arrival time of the latest packet, in seconds since this machine booted.
     pub(crate) seen_s: u32,
-    /// None: it has ended.
+    /// The state of the flow, or `None` if it has ended.
     pub(crate) lasting: Option<Lasting>,
 }
 
-/// What there is to tell of a flow that lasts.
+/// The synced state of a flow that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lasting {
-    /// The uid of its virtual server.
+    /// The UID of the virtual server.
     pub(crate) service: Arc<str>,
-    /// Its member, as declared.
+    /// The member's configured address and port.
     pub(crate) member: SocketAddr,
     /// One of [`flow_state`].
     pub(crate) state: u8,
@@ -99,18 +100,18 @@ pub(crate) struct Lasting {
     pub(crate) splice: Option<Splice>,
 }
 
-/// What the member's side of a flow of NAT is like. Ports stand as in packets.
+/// The member side of a NAT flow. Ports are in network byte order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Translation {
-    /// From where the member sees it come.
+    /// The source address that the member sees.
     pub(crate) source: Address,
-    /// From which port.
+    /// The source port that the member sees.
     pub(crate) source_port: u16,
-    /// Where the member is reached.
+    /// The destination port on the member.
     pub(crate) member_port: u16,
 }
 
-/// By what both sides of a flow differ that a cookie began.
+/// The offsets between the two halves of a connection that began with a SYN cookie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Splice {
     pub(crate) sequence_delta: u32,
@@ -118,22 +119,22 @@ pub(crate) struct Splice {
     pub(crate) window_shift: i8,
 }
 
-/// How far everything was told that a node knows.
+/// The progress of a full sync.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// It was told before, or will be.
+    /// No full sync is in progress.
     #[default]
     None,
-    /// More of it comes.
+    /// More parts of the full sync follow.
     UnderWay,
-    /// This is the last of it.
+    /// This part completes the full sync.
     Done,
 }
 
-/// What a node tells another.
+/// One flow sync message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
-    /// The process that it is told to.
+    /// The process that the message is addressed to.
     pub(crate) process: u64,
     pub(crate) progress: Progress,
     pub(crate) flows: Vec<ToldFlow>,
@@ -141,7 +142,7 @@ pub(crate) struct Part {
     pub(crate) has_persistence: bool,
 }
 
-/// Makes a part, flow after flow.
+/// Encodes a part, one flow at a time.
 pub(crate) struct PartWriter {
     now_s: u32,
     /// Whether persistence entries are left out.
@@ -155,7 +156,7 @@ pub(crate) struct PartWriter {
 }
 
 impl PartWriter {
-    /// An empty one; `now_s` is the clock of `seen_s`.
+    /// Creates an empty writer. `now_s` is the current time on the clock of `seen_s`.
     pub(crate) fn new(now_s: u32) -> Self {
         Self {
             now_s,
@@ -169,7 +170,7 @@ impl PartWriter {
         }
     }
 
-    /// For how many flows there is room in any case.
+    /// The number of flows that are guaranteed to fit.
     pub(crate) fn room_count(&self) -> usize {
         let used = self.service_bytes.len() + self.member_bytes.len() + self.flow_bytes.len();
         let by_bytes = PART_MAX_BYTES.saturating_sub(HEAD_BYTES + used) / FLOW_MAX_BYTES;
@@ -177,7 +178,7 @@ impl PartWriter {
         by_bytes.min(usize::from(u16::MAX) - names)
     }
 
-    /// Adds a flow, for which there must be room.
+    /// Adds a flow. The caller must have checked that there is room.
     pub(crate) fn push(&mut self, flow: &ToldFlow) {
         debug_assert!(self.room_count() > 0);
         let ToldFlow { protocol, key, seen_s, lasting } = flow;
@@ -218,12 +219,12 @@ impl PartWriter {
         }
     }
 
-    /// How many flows are in it.
+    /// The number of flows written so far.
     pub(crate) fn flow_count(&self) -> usize {
         self.flow_count as usize
     }
 
-    /// The part, for a process.
+    /// Returns the encoded part, addressed to `process`.
     pub(crate) fn finish(mut self, process: u64, progress: Progress) -> Arc<[u8]> {
         self.service(&HAS_PERSISTENCE.into());
         let progress = match progress {
@@ -233,7 +234,7 @@ impl PartWriter {
         };
         let mut bytes = vec![VERSION, progress];
         bytes.extend(process.to_be_bytes());
-        // Both have room: see `room_count`.
+        // `room_count` guarantees that both counts fit in a `u16`.
         bytes.extend((self.services.len() as u16).to_be_bytes());
         bytes.extend(self.service_bytes);
         bytes.extend((self.members.len() as u16).to_be_bytes());
@@ -244,7 +245,7 @@ impl PartWriter {
         bytes.into()
     }
 
-    /// An address and a port, which stands as in packets already.
+    /// Writes an address and a port. The port is already in network byte order.
     fn place(&mut self, is_ipv4: bool, address: &Address, port: u16) {
         let octets = address.octets();
         self.flow_bytes.extend(if is_ipv4 { &octets[12..] } else { &octets[..] });
@@ -257,7 +258,7 @@ impl PartWriter {
         }
         let at = self.services.len() as u16;
         self.services.insert(Arc::clone(uid), at);
-        // Uids are far shorter.
+        // Real UIDs are far shorter than this limit.
         let uid = &uid.as_bytes()[..uid.len().min(usize::from(u8::MAX))];
         self.service_bytes.push(uid.len() as u8);
         self.service_bytes.extend(uid);
@@ -286,10 +287,10 @@ impl PartWriter {
 }
 
 impl Part {
-    /// Reads a part; `now_s` is the clock that `seen_s` is to go by.
+    /// Decodes a part. `now_s` is the current time on the local clock of `seen_s`.
     ///
     /// # Errors
-    /// What is wrong with the bytes.
+    /// Fails if the bytes are not a valid part.
     pub(crate) fn decode(bytes: &[u8], now_s: u32) -> Result<Self, FlowWireError> {
         let mut reader = Reader(bytes);
         match reader.take()? {

@@ -1,6 +1,6 @@
-//! How the program comes and goes: what another process left is taken over, flows and all.
+//! Loads and unloads the XDP program, and takes over another process's pinned maps and links, including its flows.
 //!
-//! Invariant: while maps are pinned, there is no moment in which an interface that had the program has none.
+//! Invariant: while the maps are pinned, an interface that had the XDP program is never without one.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -28,11 +28,11 @@ use crate::tally::Tally;
 use crate::upkeep::Upkeep;
 use crate::watch::Watch;
 
-/// Why the program does not work here.
+/// Why the XDP program cannot be loaded.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub(crate) why: Message,
-    /// Whether another process is about to let go of it.
+    /// Whether the error is transient, because another process is about to release the XDP program.
     pub(crate) is_passing: bool,
 }
 
@@ -43,11 +43,11 @@ impl From<String> for Refusal {
     }
 }
 
-/// The flow table of the process before, where it had another size.
+/// The previous process's flow table, if it had a different size.
 pub(super) type SetAside = Option<Flows>;
 
 impl Forwarding {
-    /// Loads the program, or takes over what is pinned. Nothing is forwarded before [`follow`](Self::follow).
+    /// Loads the XDP program, reusing any pinned maps. Nothing is forwarded until [`follow`](Self::follow) is called.
     pub(crate) fn load(
         order: Order<'_>,
         listeners: Listeners,
@@ -123,7 +123,7 @@ impl Forwarding {
         Ok(forwarding)
     }
 
-    /// Takes over what another process has attached. Its program goes on there, with these maps, until this one is whole.
+    /// Takes over another process's links. Its program keeps running on the shared maps until ours is fully loaded.
     fn take_over(&mut self) {
         let Some(pins) = &self.pins else { return };
         self.set_aside.iter().for_each(|old| carry(old, &self.maps.flows, false));
@@ -131,12 +131,12 @@ impl Forwarding {
         self.has_predecessor = self.attachments.is_any();
     }
 
-    /// Whether virtual servers are served, here or by the program of the process before.
+    /// Whether virtual servers are being served, by this program or by the previous process's.
     pub(crate) fn is_ready(&self) -> bool {
         (self.has_predecessor || self.program.is_ready()) && !self.attachments.is_queued()
     }
 
-    /// Takes the place of that program, once all parts of this one are there.
+    /// Replaces the previous process's program, once all tail call programs of this one are loaded.
     pub(super) fn complete(&mut self) -> Result<(), String> {
         let state = if self.is_whole { None } else { self.program.state() };
         let Some(state) = state else { return Ok(()) };
@@ -144,24 +144,24 @@ impl Forwarding {
         self.is_whole = true;
         let Some(pins) = &self.pins else { return Ok(()) };
         self.attachments.renew(self.program.entry(), pins);
-        // Those that began meanwhile.
+        // Copy the flows that were created in the meantime.
         self.set_aside.take().iter().for_each(|old| carry(old, &self.maps.flows, true));
         pins.remove_maps(false);
         self.program.drop_others(&pins.maps());
         Ok(())
     }
 
-    /// Whether program and maps outlive this process.
+    /// Whether the XDP program and its maps outlive this process.
     pub(crate) fn is_pinned(&self) -> bool {
         self.pins.is_some()
     }
 
-    /// Lets go of it. It goes on where it is pinned and `keeps_serving`, and is gone otherwise.
+    /// Releases the XDP program. It keeps running if it is pinned and `keeps_serving` is set, and is removed otherwise.
     pub(crate) fn end(mut self, keeps_serving: bool) {
         if !keeps_serving {
             return self.remove();
         }
-        // Nobody adds to it afterwards.
+        // Finish loading now, because nothing loads the remaining programs later.
         if let Err(error) = self.program.finish().and_then(|()| self.complete()) {
             tracing::warn!(
                 error,
@@ -170,7 +170,7 @@ impl Forwarding {
         }
     }
 
-    /// Leaves it to the program of the process before, where there is one.
+    /// Abandons this program. The previous process's program, if any, stays attached.
     pub(crate) fn give_up(self) {
         if !self.has_predecessor {
             self.remove();
@@ -189,7 +189,7 @@ impl Drop for Forwarding {
     }
 }
 
-/// Removes what a process left that was killed, where no virtual server needs the program any more.
+/// Removes the pins that a killed process left behind, when no virtual server needs the XDP program any more.
 pub(crate) fn sweep(directory: &Path) {
     if !pins::is_there(directory) {
         return;
@@ -226,7 +226,7 @@ fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), Re
     }
 }
 
-/// Loads the program with the maps that are pinned; where those don't fit, with new ones.
+/// Loads the XDP program with the pinned maps, or with new ones if those are incompatible.
 fn load(flow_max_count: u32, pins: Option<&Pins>) -> Result<(Loaded, SetAside), String> {
     let Some(pins) = pins else {
         return Program::load(flow_max_count, None).map(|loaded| (loaded, None));
@@ -242,13 +242,13 @@ fn load(flow_max_count: u32, pins: Option<&Pins>) -> Result<(Loaded, SetAside), 
     }
     let mut set_aside = Flows::pinned(&maps).ok();
     if set_aside.take_if(|old| old.max_count() == flow_max_count).is_none() {
-        // What a process left that was killed among these maps goes too.
+        // Unpin the flow maps, including an incomplete set that a killed process left behind.
         flows::MAP_NAMES.iter().for_each(|name| drop(fs::remove_file(maps.join(name))));
     }
     Program::load(flow_max_count, Some(&maps)).map(|loaded| (loaded, set_aside))
 }
 
-/// Copies flows into a table of another size; with `missing`, only those that it does not have.
+/// Copies flows into a table of a different size. With `missing`, it skips flows that the new table already has.
 fn carry(old: &Flows, new: &Flows, missing: bool) {
     for protocol in [TCP, UDP] {
         let copied = old.for_each(protocol, |key, flow| {

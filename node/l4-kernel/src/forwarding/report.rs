@@ -1,4 +1,4 @@
-//! What is told of the program's work.
+//! Builds the status of the kernel data plane.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,15 +19,15 @@ use crate::maps::ByMember;
 use crate::watch::open_flows;
 use crate::ways::Reached;
 
-/// For how long a lack of ports is told.
+/// How long port exhaustion stays in the status.
 const SHORTAGE_TOLD: Duration = Duration::from_secs(60);
-/// Members that are listed, those of all virtual servers together: one pool may serve thousands.
+/// Maximum number of members listed across all virtual servers. Thousands of virtual servers may share one pool.
 const MEMBER_MAX_COUNT: usize = 200_000;
-/// Problems that are told at once.
+/// Maximum number of problems in the status.
 const PROBLEM_MAX_COUNT: usize = 10;
 
 impl Forwarding {
-    /// What it does, and has counted.
+    /// The current state and counters.
     pub(crate) fn status(&mut self, snapshot: &Snapshot) -> KernelStatus {
         let services = self.maps.counts(self.image.service_end()).unwrap_or_default();
         let drops = self.maps.drops(self.image.service_end()).unwrap_or_default();
@@ -112,7 +112,7 @@ impl Forwarding {
         }
     }
 
-    /// What the program would do with a packet.
+    /// What the XDP program would do with a packet.
     pub(crate) fn explain(&mut self, tuple: &FiveTuple) -> Result<PacketVerdict, String> {
         let failed = |error: std::io::Error| format!("cannot query the XDP program: {error}");
         let packet = explain::packet(tuple)?;
@@ -192,7 +192,7 @@ impl Forwarding {
         tables
     }
 
-    /// Notes when clients were turned away last for want of a port.
+    /// Records when clients were last dropped because of port exhaustion.
     fn note_shortages(&mut self, drops: &[Drops]) {
         for (drops, place) in drops.iter().zip(0_u32..) {
             let count = drops.0[Drop::NoPort as usize];
@@ -204,7 +204,7 @@ impl Forwarding {
     }
 }
 
-/// The virtual servers that the kernel should serve, where it does not, and why.
+/// The status of the virtual servers in kernel modes when the XDP program cannot serve them, with the reason.
 pub(crate) fn unserved(snapshot: &Snapshot, why: &Message) -> Vec<KernelVirtualServer> {
     let servers = snapshot.state.config.virtual_servers.iter();
     let wanted = servers.filter(|it| it.spec.enabled && it.spec.mode.forwards_packets());
@@ -218,7 +218,7 @@ pub(crate) fn unserved(snapshot: &Snapshot, why: &Message) -> Vec<KernelVirtualS
     unserved.collect()
 }
 
-/// Who serves a virtual server where the kernel does not.
+/// What serves a virtual server if the XDP program does not.
 fn instead(spec: &VirtualServerSpec) -> ServedBy {
     if spec.is_listened_for() { ServedBy::Workers } else { ServedBy::Nobody }
 }

@@ -1,33 +1,33 @@
-//! In which list each IPv4 /24 stands, so that the program need not search for nearly all sources.
+//! Maps each IPv4 /24 to the list that contains it, so that the XDP program needs no LPM lookup for nearly all sources.
 //!
-//! Invariant: a block says [`block::MIXED`] from before its networks change until all blocks are reckoned anew.
+//! Invariant: a block is set to [`block::MIXED`] before its networks change, and stays so until all blocks are rebuilt.
 
 use ballast_l4_packet::layout::{BLOCK_MAX_COUNT, Block, block};
 use ballast_model::Cidr;
 use std::net::IpAddr;
 
-/// How many /24 there are.
+/// Number of /24 networks.
 const COUNT: usize = 1 << 24;
-/// How many of them stand in one element.
+/// Number of /24 networks in one element of `BLOCKS`.
 const ELEMENT_COUNT: usize = COUNT / BLOCK_MAX_COUNT as usize;
 
-/// What `BLOCKS` has. Takes 16 MiB once there is a list.
+/// A copy of `BLOCKS`. It takes 16 MiB once there is a list.
 #[derive(Debug, Default)]
 pub(crate) struct Blocks {
-    /// By the first 24 bits; empty while nothing stands there.
+    /// Indexed by the first 24 bits of an address. It is empty while there are no lists.
     written: Vec<u8>,
-    /// Whether the kernel may have anything.
+    /// Whether the map's contents are unknown, because another process wrote them.
     is_unknown: bool,
     is_stale: bool,
 }
 
 impl Blocks {
-    /// With what another process left, if `is_unknown`.
+    /// `is_unknown` means that another process may have left entries in the map.
     pub(crate) fn new(is_unknown: bool) -> Self {
         Self { is_unknown, ..Self::default() }
     }
 
-    /// Has the program search for sources in networks that are about to change.
+    /// Marks networks that are about to change as mixed, so that the XDP program looks them up in the trie.
     pub(crate) fn mix(&mut self, networks: &[Cidr], changes: &mut Vec<(u32, Block)>) {
         if networks.is_empty() {
             return;
@@ -50,12 +50,12 @@ impl Blocks {
         changes.extend(elements.into_iter().map(|at| (at as u32, self.element(at))));
     }
 
-    /// Whether more is searched for than has to be.
+    /// Whether some blocks may be marked as mixed unnecessarily.
     pub(crate) fn is_stale(&self) -> bool {
         self.is_stale
     }
 
-    /// Reckons all blocks anew: what differs.
+    /// Rebuilds all blocks, and returns the elements that changed.
     pub(crate) fn reckon(&mut self, lists: &[(u32, Vec<Cidr>)]) -> Vec<(u32, Block)> {
         self.is_stale = false;
         let wanted = reckoned(lists);
@@ -76,7 +76,7 @@ fn element(cells: &[u8]) -> Block {
     Block(cells.try_into().unwrap_or([block::MIXED; ELEMENT_COUNT]))
 }
 
-/// The first /24 of an IPv4 network, how many it touches, and whether it has all of them.
+/// The first /24 of an IPv4 network, the number of /24s that it overlaps, and whether it covers them completely.
 fn covered(network: Cidr) -> Option<(usize, usize, bool)> {
     let IpAddr::V4(address) = network.address() else { return None };
     let first = (address.to_bits() >> 8) as usize;
@@ -86,7 +86,7 @@ fn covered(network: Cidr) -> Option<(usize, usize, bool)> {
 
 fn reckoned(lists: &[(u32, Vec<Cidr>)]) -> Vec<u8> {
     let mut cells = vec![block::NOWHERE; COUNT];
-    // Whole ones first: what has a part of one as well changes nothing where it is the same list.
+    // Complete blocks come first, so that a longer prefix in the same list does not make them mixed.
     for wants_whole in [true, false] {
         for (number, networks) in lists {
             let own = u8::try_from(*number).ok().filter(|number| *number <= block::LIST_MAX);

@@ -1,21 +1,21 @@
-//! What is to be written into the maps.
+//! A batch of map updates.
 //!
-//! Invariant: written in the order of the fields, no packet sees half a change: whatever is pointed at is there before
-//! what points at it, and goes after.
+//! Invariant: if the fields are written in order, no packet sees a partial update. An entry is added before anything
+//! refers to it, and removed after the last reference is gone.
 
 use ballast_l4_packet::layout::{
     Block, ListenerKey, Member, NetworkData, Pool, RangeData, Selection, Service, SlotChunk,
     SourceAddress,
 };
 
-/// A prefix of a trie: how many leading bits count, and of what.
+/// A key of an LPM trie: the prefix length and the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Prefix<D> {
     pub(crate) bits: u32,
     pub(crate) data: D,
 }
 
-/// What is to be written into the maps, in this order.
+/// Map updates, in the order in which they must be written.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) members: Vec<(u32, Member)>,
@@ -32,16 +32,16 @@ pub(crate) struct Changes {
     pub(crate) gone_ranges: Vec<Prefix<RangeData>>,
     pub(crate) gone_networks: Vec<Prefix<NetworkData>>,
     pub(crate) gone_selections: Vec<u32>,
-    /// Places that somebody else had before: their counters begin anew.
+    /// Reused indexes, whose counters must be reset.
     pub(crate) new_members: Vec<u32>,
     pub(crate) new_services: Vec<u32>,
-    /// Whether `SETTINGS` has other addresses.
+    /// Whether the address bitmaps in `SETTINGS` must be updated.
     pub(crate) has_other_addresses: bool,
-    /// Who has which place, for the next process.
+    /// The index assignments, for the next process.
     pub(crate) names: Names,
 }
 
-/// Names by their places; 0 where nobody has it any more.
+/// Pairs of index and name hash. A hash of 0 means that the index is now free.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     pub(crate) services: Vec<(u32, u64)>,
@@ -50,7 +50,7 @@ pub(crate) struct Names {
 }
 
 impl Changes {
-    /// Whether the program is led elsewhere by address and port.
+    /// Whether `LISTENERS` or `RANGES` changes.
     pub(crate) fn has_other_listeners(&self) -> bool {
         !(self.listeners.is_empty()
             && self.ranges.is_empty()

@@ -1,7 +1,7 @@
-//! By which addresses and ports the program finds virtual servers.
+//! The addresses and ports by which the XDP program looks up virtual servers.
 //!
-//! Invariant: an address with a port leads to one virtual server. One that was taken from it leads there, for its flows
-//! alone, until they have ended or another has it.
+//! Invariant: an address and port map to one virtual server. After they are removed from it, they still map to it for
+//! existing flows only, until those have ended or another virtual server takes them.
 
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use ballast_model::{Transport, VirtualServerSpec};
 
 use super::changes::{Changes, Prefix};
 
-/// Leading bits of [`RangeData`] before the port: address and protocol.
+/// The bits of [`RangeData`] that precede the port: the address and the protocol.
 const BEFORE_PORT_BITS: u32 = 136;
 
 /// An entry of `LISTENERS` or `RANGES`.
@@ -23,18 +23,18 @@ pub(crate) enum Entry {
     Range(Prefix<RangeData>),
 }
 
-/// Where the program finds virtual servers.
+/// The contents of `LISTENERS` and `RANGES`.
 #[derive(Debug, Default)]
 pub(crate) struct Listeners {
-    /// The place in `SERVICES`, with [`LISTENER_LEAVES`] where only flows go on.
+    /// The index into `SERVICES`, with [`LISTENER_LEAVES`] if only existing flows continue.
     owners: HashMap<Entry, u32>,
-    /// Those of them that are left, and the round of ageing in which they were.
+    /// The draining entries, each with the ageing round in which it started draining.
     leaving: HashMap<Entry, u64>,
     range_count: usize,
 }
 
 impl Listeners {
-    /// With what another process has entered: all of it leaves unless it is entered again.
+    /// Starts from the entries of a previous process. All of them drain unless they are added again.
     pub(crate) fn new(found: impl Iterator<Item = (Entry, u32)>) -> Self {
         let owners: HashMap<Entry, u32> = found.collect();
         let leaving = owners.keys().map(|entry| (*entry, 0)).collect();
@@ -42,7 +42,7 @@ impl Listeners {
         Self { owners, leaving, range_count }
     }
 
-    /// Leads entries to a virtual server; how many had no room.
+    /// Maps entries to a virtual server, and returns how many did not fit.
     pub(crate) fn enter(
         &mut self,
         entries: &[Entry],
@@ -65,7 +65,7 @@ impl Listeners {
         refused_count
     }
 
-    /// Takes entries from a virtual server: its flows go on.
+    /// Starts draining entries of a virtual server. Its existing flows continue.
     pub(crate) fn leave(
         &mut self,
         entries: &[Entry],
@@ -82,7 +82,7 @@ impl Listeners {
         }
     }
 
-    /// Removes what leads to a virtual server, whether or not it has left.
+    /// Removes entries of a virtual server, whether or not they are draining.
     pub(crate) fn remove(&mut self, entries: &[Entry], service: u32, changes: &mut Changes) {
         for entry in entries {
             if self.owners.get(entry).is_some_and(|owner| owner & !LISTENER_LEAVES == service) {
@@ -91,7 +91,7 @@ impl Listeners {
         }
     }
 
-    /// Removes what had left before a round of ageing began, and no flow of that round came by.
+    /// Removes the entries that started draining before an ageing round, and matched no flow in that round.
     pub(crate) fn release(&mut self, round: u64, used: &HashSet<Entry>, changes: &mut Changes) {
         let ended =
             self.leaving.iter().filter(|(entry, left)| **left < round && !used.contains(*entry));
@@ -100,7 +100,7 @@ impl Listeners {
         }
     }
 
-    /// The entry that a flow came by, in the client's direction, where that has left.
+    /// The entry that the original direction of a flow matches, if that entry is draining.
     pub(crate) fn left_by(&self, protocol: u8, key: &FlowKey) -> Option<Entry> {
         if self.leaving.is_empty() {
             return None;
@@ -116,12 +116,12 @@ impl Listeners {
         found.filter(|entry| self.leaving.contains_key(entry))
     }
 
-    /// Whether some have left.
+    /// Whether any entry is draining.
     pub(crate) fn is_any_leaving(&self) -> bool {
         !self.leaving.is_empty()
     }
 
-    /// The addresses that packets may come to.
+    /// The virtual IP addresses of all entries.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = Address> + '_ {
         self.owners.keys().map(|entry| match entry {
             Entry::Port(key) => key.address,
@@ -129,7 +129,7 @@ impl Listeners {
         })
     }
 
-    /// Takes from virtual servers what another process has entered and this one has not.
+    /// Starts draining the previous process's entries that this process has not added again.
     pub(crate) fn leave_unclaimed(&mut self, changes: &mut Changes) {
         for entry in self.leaving.keys() {
             if let Some(owner) = self.owners.get_mut(entry).filter(|it| **it & LISTENER_LEAVES == 0)
@@ -140,7 +140,7 @@ impl Listeners {
         }
     }
 
-    /// The virtual servers that anything leads to.
+    /// The virtual servers that any entry maps to.
     pub(crate) fn services(&self) -> HashSet<u32> {
         self.owners.values().map(|owner| owner & !LISTENER_LEAVES).collect()
     }
@@ -174,7 +174,7 @@ impl Changes {
     }
 }
 
-/// The number of a protocol in packets.
+/// The IP protocol number of a transport.
 pub(crate) fn protocol(transport: Transport) -> u8 {
     match transport {
         Transport::Tcp => 6,
@@ -182,7 +182,7 @@ pub(crate) fn protocol(transport: Transport) -> u8 {
     }
 }
 
-/// The entries of a virtual server, of its addresses that `wants` names.
+/// The entries of a virtual server, for those of its addresses that `wants` accepts.
 pub(crate) fn entries(spec: &VirtualServerSpec, wants: impl Fn(IpAddr) -> bool) -> Vec<Entry> {
     let protocol = protocol(spec.protocol.transport());
     let mut entries = Vec::new();

@@ -1,8 +1,9 @@
-//! Lists of networks that virtual servers go by: whom they deny, whom alone they let in, who has a pool of its own.
+//! The network lists of virtual servers: deny lists, allow lists, and lists that map regions to pools.
 //!
-//! Virtual servers with the same regions share a list. Where a region changes, only the networks are written that differ.
+//! Virtual servers with the same regions share a list. When a region changes, only the networks that differ are
+//! written.
 //!
-//! Invariant: a network leaves a list only when no region of the list has it any more.
+//! Invariant: a network is removed from a list only when no region of the list contains it any more.
 
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -14,28 +15,28 @@ use ballast_model::{Cidr, RegionSpec, Resource};
 
 use super::changes::{Changes, Prefix};
 
-/// Leading bits of [`NetworkData`] before the address.
+/// The bits of [`NetworkData`] that precede the address.
 const BEFORE_ADDRESS_BITS: u32 = 32;
-/// Numbers from here on have no place in [`block`]: for lists that don't need one.
+/// IDs from this one up do not fit in a [`block`]. They are for lists that do not need to.
 const FIRST_LARGE: u32 = 256;
 
-/// What a list is made of.
+/// The regions that make up a list.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Content {
-    /// Regions by name: who is denied, or let in.
+    /// The region names of a deny or allow list.
     Plain(Vec<String>),
-    /// Regions with the places of their pools in `POOLS`.
+    /// Region names, each with the index of its pool in `POOLS`.
     Pools(Vec<(String, u32)>),
 }
 
-/// What networks lead to in lists of who is denied or let in.
+/// The value of every network in a deny or allow list.
 const IS_LISTED: u32 = 1;
 
 /// The lists in `NETWORKS`.
 #[derive(Debug, Default)]
 pub(crate) struct Lists {
     lists: HashMap<Content, List>,
-    /// Numbers that the process before used: its networks are removed later.
+    /// IDs that the previous process used. Their networks are removed later.
     avoided: HashSet<u32>,
 }
 
@@ -43,22 +44,23 @@ pub(crate) struct Lists {
 struct List {
     number: u32,
     regions: Vec<Arc<Resource<RegionSpec>>>,
-    /// The time at which its networks were looked at last, in ms since the Unix epoch.
+    /// When its networks were last evaluated, in milliseconds since the Unix epoch.
     at_ms: u64,
 }
 
 impl Lists {
-    /// Without numbers that are in use still.
+    /// Creates an empty set of lists that does not allocate the IDs in `avoided`, which are still in use.
     pub(crate) fn new(avoided: HashSet<u32>) -> Self {
         Self { lists: HashMap::new(), avoided }
     }
 
-    /// Numbers whose networks nobody asks for any more.
+    /// Takes the previous process's IDs, whose networks are no longer used.
     pub(crate) fn take_avoided(&mut self) -> HashSet<u32> {
         std::mem::take(&mut self.avoided)
     }
 
-    /// The number of the list with that content as the regions are now; 0 where it is empty.
+    /// Creates or updates the list with this content from the current regions. Returns its ID, or 0 if it has no
+    /// regions.
     pub(crate) fn follow(
         &mut self,
         content: &Content,
@@ -72,7 +74,7 @@ impl Lists {
             return 0;
         }
         let is_plain = content.is_plain();
-        // What a virtual server names is there.
+        // Every region that a virtual server references exists.
         let found = members.iter().filter_map(|(name, _)| regions.get(name).cloned());
         let regions: Vec<_> = found.collect();
         let (number, differing) = match self.lists.get_mut(content) {
@@ -99,7 +101,7 @@ impl Lists {
         number
     }
 
-    /// Removes the lists that nobody goes by any more.
+    /// Removes the lists that are no longer used.
     pub(crate) fn keep(
         &mut self,
         is_used: impl Fn(u32) -> bool,
@@ -119,7 +121,7 @@ impl Lists {
         });
     }
 
-    /// When the next network leaves by itself, in ms since the Unix epoch.
+    /// When the next temporary network expires, in milliseconds since the Unix epoch.
     pub(crate) fn next_change_ms(&self) -> Option<u64> {
         let lists = self.lists.values();
         lists
@@ -129,13 +131,13 @@ impl Lists {
             .min()
     }
 
-    /// The lists of who is denied or let in, with their networks.
+    /// The deny and allow lists, with their networks.
     pub(crate) fn plain(&self) -> Vec<(u32, Vec<Cidr>)> {
         let plain = self.lists.iter().filter(|(content, _)| content.is_plain());
         plain.map(|(_, list)| (list.number, list.networks().collect())).collect()
     }
 
-    /// Whether a region that some list is made of has an address.
+    /// Whether a region that is used in a list contains an address.
     pub(crate) fn is_in_region(&self, region: &str, address: IpAddr, now_ms: u64) -> bool {
         let mut regions = self.lists.values().flat_map(|list| &list.regions);
         let region = regions.find(|known| known.name == region);
@@ -146,7 +148,7 @@ impl Lists {
         let used: HashSet<u32> = self.lists.values().map(|list| list.number).collect();
         let is_free = |number: &u32| !used.contains(number) && !self.avoided.contains(number);
         let small = (1..=u32::from(block::LIST_MAX)).filter(|_| is_plain);
-        // There are fewer lists than numbers.
+        // There are always fewer lists than IDs.
         small.chain(FIRST_LARGE..).find(is_free).unwrap_or(u32::MAX)
     }
 }
@@ -156,7 +158,7 @@ impl Content {
         matches!(self, Self::Plain(_))
     }
 
-    /// Its regions, each with what its networks lead to.
+    /// The regions, each with the value that its networks map to.
     fn members(&self) -> Vec<(&str, u32)> {
         match self {
             Self::Plain(names) => names.iter().map(|name| (name.as_str(), IS_LISTED)).collect(),
@@ -171,7 +173,7 @@ impl List {
     }
 }
 
-/// The networks that a region had at one time and has not at the other.
+/// The networks that are in only one of two versions of a region, each evaluated at its own time.
 fn differing(
     old: &Arc<Resource<RegionSpec>>,
     new: &Arc<Resource<RegionSpec>>,
@@ -189,7 +191,8 @@ fn differing(
     before.symmetric_difference(&after).copied().collect()
 }
 
-/// Writes what these networks lead to now: the first region that has one decides; without any it goes.
+/// Writes the current values of these networks. The first region that contains a network wins, and a network in no
+/// region is removed.
 fn write<'a>(
     number: u32,
     networks: &HashSet<Cidr>,

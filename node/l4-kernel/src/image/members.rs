@@ -1,7 +1,7 @@
-//! Members' places in `MEMBERS`, and what stands there.
+//! Allocates the indexes of members in `MEMBERS`, and builds their elements.
 //!
-//! Invariant: a pool's members are all in one half of the array, so that slots, which have 16 bits, can name them by their
-//! distance from its beginning. One that has left keeps its place while it may have flows; whoever gets it then has another
+//! Invariant: all members of a pool are in the same half of the array, so that a 16-bit slot can hold their offset from
+//! its start. A removed member keeps its index while it may have flows. The next member at that index gets a new
 //! generation.
 
 use std::collections::HashMap;
@@ -12,55 +12,55 @@ use ballast_l4_packet::layout::{Address, MEMBER_MAX_COUNT, Member, member_flags}
 use super::places::{Places, Taken};
 use crate::ways::{Reached, Ways};
 
-/// As many places as a slot can name.
+/// The number of members that a 16-bit slot can address.
 const HALF_COUNT: u32 = 1 << 16;
 
-/// Who has which place in `MEMBERS`.
+/// The index allocator for `MEMBERS`.
 #[derive(Debug)]
 pub(crate) struct MemberPlaces {
     halves: [Places; 2],
-    /// By place.
+    /// The generation of each index.
     generations: Vec<u32>,
-    /// Those that have left: their names, and the round of ageing that began before they did.
+    /// Removed members by index: the name hash, and the last ageing round that began before the removal.
     leaving: HashMap<u32, (u64, u64)>,
 }
 
-/// A place that a member has.
+/// The index allocated to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemberPlace {
     pub(crate) place: u32,
     pub(crate) generation: u32,
-    /// Whether it was taken just now.
+    /// Whether the index was newly allocated.
     pub(crate) is_new: bool,
-    /// Whether it was taken just now and somebody else had it before.
+    /// Whether the index was newly allocated and had belonged to another member.
     pub(crate) is_reused: bool,
 }
 
 impl MemberPlaces {
-    /// With what another process has given out: names and generations by place.
+    /// Restores a previous process's allocations from the name hash and generation at each index.
     pub(crate) fn new(names: &[u64], generations: Vec<u32>) -> Self {
         let restored = |first: u32, end: u32| {
             let taken = names.iter().zip(0_u32..).map(|(name, place)| (place, *name));
             Places::restored(first..end, taken)
         };
-        // Place 0 is nobody's.
+        // Index 0 is reserved.
         let halves = [restored(1, HALF_COUNT), restored(HALF_COUNT, MEMBER_MAX_COUNT)];
         let leaving = halves.iter().flat_map(Places::names);
         let leaving = leaving.map(|(name, place)| (place, (name, 0))).collect();
         Self { halves, generations, leaving }
     }
 
-    /// The half that has more room.
+    /// The half that has more free indexes.
     pub(crate) fn emptier_half(&self) -> usize {
         usize::from(self.halves[1].free_count() > self.halves[0].free_count())
     }
 
-    /// The half that has the place of that name.
+    /// The half in which this name has an index.
     pub(crate) fn half_of(&self, name: u64) -> Option<usize> {
         self.halves.iter().position(|half| half.find(name).is_some())
     }
 
-    /// The first place of a half.
+    /// The first index of a half.
     pub(crate) fn first_of(half: usize) -> u32 {
         if half == 0 { 0 } else { HALF_COUNT }
     }
@@ -72,7 +72,7 @@ impl MemberPlaces {
             self.generations.resize(at + 1, 0);
         }
         if taken.is_new {
-            // Never 0, which is that of an empty element.
+            // Generation 0 is reserved for empty elements.
             self.generations[at] = self.generations[at].wrapping_add(1).max(1);
         }
         self.leaving.remove(&taken.place);
@@ -81,12 +81,12 @@ impl MemberPlaces {
         Some(MemberPlace { place, generation, is_new, is_reused })
     }
 
-    /// Notes that a member has left, in that round of ageing.
+    /// Records that a member was removed during this ageing round.
     pub(crate) fn leave(&mut self, place: u32, name: u64, round: u64) {
         self.leaving.insert(place, (name, round));
     }
 
-    /// Gives the places back of those that had left before `round` began, and had no flows in it; which ones.
+    /// Releases and returns the indexes of members that were removed before `round` began and had no flows in it.
     pub(crate) fn release(&mut self, round: u64, has_flows: impl Fn(u32) -> bool) -> Vec<u32> {
         let ended =
             self.leaving.iter().filter(|(place, (_, left))| *left < round && !has_flows(**place));
@@ -100,26 +100,26 @@ impl MemberPlaces {
         ended.into_iter().map(|(place, _)| place).collect()
     }
 
-    /// Whether this member has left and still has its place.
+    /// Whether this member was removed but still holds its index.
     pub(crate) fn is_leaving(&self, place: u32, generation: u32) -> bool {
         self.leaving.contains_key(&place)
             && self.generations.get(place as usize) == Some(&generation)
     }
 
-    /// Whether somebody has left and may have flows still.
+    /// Whether any removed member may still have flows.
     pub(crate) fn is_any_leaving(&self) -> bool {
         !self.leaving.is_empty()
     }
 }
 
-/// What tells a member from all others, in this process and the next: pool, name and address.
+/// A hash of a member's pool, name and address, which identifies it across processes.
 pub(crate) fn name_of(pool_uid: &str, member: &PoolMember) -> u64 {
     hash_bytes(format!("{pool_uid}\0{}\0{}", member.name, member.address).as_bytes())
 }
 
-/// What `MEMBERS` has of a member.
+/// Builds a member's element for `MEMBERS`.
 ///
-/// It counts as up where it takes new clients, though it may be down: so a pool does that fails open.
+/// A member that accepts new clients counts as up even if it is down, which happens when its pool fails open.
 pub(crate) fn element(
     member: &PoolMember,
     generation: u32,

@@ -1,27 +1,27 @@
-//! Who has which place in an array of the kernel's.
+//! Allocates indexes in an eBPF array.
 //!
-//! Invariant: who has a place keeps it until it is given back. The place that was free for longest is taken first.
+//! Invariant: a name keeps its index until it is released. The index that has been free for longest is allocated first.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
-/// Places in one array, by the names of who has them.
+/// The allocated indexes of one array, keyed by name hash.
 #[derive(Debug)]
 pub(crate) struct Places {
     range: Range<u32>,
-    /// The first that nobody has had.
+    /// The lowest index that has never been allocated.
     next: u32,
     by_name: HashMap<u64, u32>,
     free: VecDeque<u32>,
 }
 
-/// A place that somebody has.
+/// An allocated index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Taken {
     pub(crate) place: u32,
-    /// Whether it was taken just now.
+    /// Whether the index was newly allocated.
     pub(crate) is_new: bool,
-    /// Whether it was taken just now and somebody else had it before.
+    /// Whether the index was newly allocated and had belonged to another name.
     pub(crate) is_reused: bool,
 }
 
@@ -30,7 +30,7 @@ impl Places {
         Self { next: range.start, range, by_name: HashMap::new(), free: VecDeque::new() }
     }
 
-    /// The same after another process has given them out: whatever it names.
+    /// Restores a previous process's allocations from pairs of index and name hash.
     pub(crate) fn restored(range: Range<u32>, names: impl Iterator<Item = (u32, u64)>) -> Self {
         let mut places = Self::new(range.clone());
         let mut taken = HashSet::new();
@@ -45,7 +45,7 @@ impl Places {
         places
     }
 
-    /// The place of that name, a free one where it has none; none where all are taken.
+    /// Returns the index of a name, and allocates one if it has none. Returns `None` if the array is full.
     pub(crate) fn take(&mut self, name: u64) -> Option<Taken> {
         if let Some(place) = self.by_name.get(&name) {
             return Some(Taken { place: *place, is_new: false, is_reused: false });
@@ -57,24 +57,24 @@ impl Places {
         Some(Taken { place, is_new: true, is_reused })
     }
 
-    /// Gives a place back.
+    /// Releases the index of a name.
     pub(crate) fn release(&mut self, name: u64) -> Option<u32> {
         let place = self.by_name.remove(&name)?;
         self.free.push_back(place);
         Some(place)
     }
 
-    /// The place of that name.
+    /// Looks up the index of a name.
     pub(crate) fn find(&self, name: u64) -> Option<u32> {
         self.by_name.get(&name).copied()
     }
 
-    /// How many can be taken.
+    /// The number of free indexes.
     pub(crate) fn free_count(&self) -> usize {
         (self.range.end - self.next) as usize + self.free.len()
     }
 
-    /// Who has places.
+    /// All names with their indexes.
     pub(crate) fn names(&self) -> impl Iterator<Item = (u64, u32)> + '_ {
         self.by_name.iter().map(|(name, place)| (*name, *place))
     }

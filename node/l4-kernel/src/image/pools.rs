@@ -1,7 +1,7 @@
-//! Pools: their members' elements, and their lookup tables for each way in which members are reached.
+//! The pools in the maps: their members' elements, and one lookup table for each reachability requirement.
 //!
-//! Invariant: a table is written whole into slots that nobody reads, and only then takes the place of the one before. Slots
-//! are used again once no packet can be on its way through them.
+//! Invariant: a table is written completely to unused slots before it replaces the previous one. Slots are reused only
+//! after a grace period, when no packet can still be reading them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -20,21 +20,21 @@ use crate::ways::{Reached, Ways};
 
 mod selection;
 
-/// A packet has passed long before, in ms.
+/// The grace period before replaced slots are reused, in milliseconds. It is far longer than any packet takes.
 const GRACE_MS: u64 = 1_000;
 
-/// Which members packets can be sent to.
+/// Which members a forwarding mode can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Reach {
-    /// All, as in a tunnel.
+    /// All members, as in tunnel mode.
     Anywhere,
-    /// Those of IPv4 or of IPv6.
+    /// The members of one address family.
     Family { is_ipv4: bool },
-    /// Those of one family that are on a link of the node.
+    /// The on-link members of one address family.
     OnLink { is_ipv4: bool },
 }
 
-/// What tells a table from all others, in this process and the next.
+/// A hash that identifies a lookup table across processes.
 fn table_name(pool_uid: &str, reach: Reach) -> u64 {
     let family = |is_ipv4: bool| if is_ipv4 { 4 } else { 6 };
     let number = match reach {
@@ -46,7 +46,7 @@ fn table_name(pool_uid: &str, reach: Reach) -> u64 {
 }
 
 impl Reach {
-    /// Whether a member can be reached; what is not known yet can.
+    /// Whether a member is reachable. A member whose route has not been looked up yet counts as reachable.
     pub(crate) fn has(self, address: std::net::IpAddr, ways: &Ways) -> bool {
         let way = ways.to(address);
         let is_there =
@@ -62,19 +62,19 @@ impl Reach {
     }
 }
 
-/// The pools that virtual servers use, and how their members are reached.
+/// The pools that virtual servers use, and how their members must be reachable.
 pub(crate) type Wanted = BTreeMap<Arc<str>, (Arc<Pool>, BTreeSet<Reach>)>;
 
-/// What pools depend on beside themselves.
+/// The runtime state that the lookup tables depend on, besides the pools themselves.
 #[derive(Clone, Copy)]
 pub(crate) struct Conditions<'a> {
     pub(crate) ways: &'a Ways,
-    /// Places of members that have as many connections as they may.
+    /// The indexes of members that are at their connection limit.
     pub(crate) full: &'a HashSet<u32>,
-    /// Those that are ejected. They count as down, so that persistent clients leave them.
+    /// The indexes of ejected members. They count as down, so that persistent clients leave them.
     pub(crate) ejected: &'a HashSet<u32>,
     pub(crate) now_ms: u64,
-    /// The round of ageing that is under way.
+    /// The current ageing round.
     pub(crate) round: u64,
 }
 
@@ -85,9 +85,9 @@ pub(crate) struct Pools {
     places: Places,
     members: MemberPlaces,
     chunks: Spans,
-    /// Slots of tables that were replaced, and when.
+    /// The slots of replaced tables, each with the time of replacement.
     retired: VecDeque<(u64, Span)>,
-    /// Whether places are taken still that the process before gave out, and nobody has asked for.
+    /// Whether indexes that the previous process allocated may still be held without being used.
     has_unclaimed: bool,
 }
 
@@ -97,15 +97,15 @@ struct Entry {
     half: usize,
     members: Vec<Placed>,
     tables: Vec<Table>,
-    /// [`Pool::member_changes`] as it was looked at last.
+    /// The last observed value of [`Pool::member_changes`].
     seen_changes: u64,
-    /// When time alone changes something, in ms since the Unix epoch.
+    /// When the tables next change without any event, in milliseconds since the Unix epoch.
     until_ms: Option<u64>,
     /// Whether the node itself is a member.
     has_local_member: bool,
 }
 
-/// A member as it stands in its element; place 0 where there was none left.
+/// A member's index and its last written element. The index is 0 if the array was full.
 #[derive(Clone, Copy, Debug, Default)]
 struct Placed {
     place: u32,
@@ -120,15 +120,15 @@ struct Table {
     declared: Option<Arc<LookupTable>>,
     shares: Shares,
     span: Option<Span>,
-    /// Where its slots had no room.
+    /// Whether its slots did not fit in `SLOTS`.
     has_no_room: bool,
-    /// Whether its slots lead to where members were before.
+    /// Whether its slots refer to outdated member indexes.
     is_stale: bool,
-    /// Whether no member is available, for another reason than connection limits.
+    /// Whether no member is available, for a reason other than connection limits.
     is_down: bool,
 }
 
-/// What stands in the maps when a process begins.
+/// The contents of the pool maps when a process starts.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     pub(crate) pool_names: Vec<u64>,
@@ -145,7 +145,7 @@ impl Pools {
         for (pool, name) in found.pools.iter().zip(&found.pool_names) {
             let span = Span { at: pool.chunk_at, count: pool.slot_count.div_ceil(SLOTS_PER_CHUNK) };
             if *name != 0 && span.count > 0 && chunks.claim(span) {
-                // Until every table is written anew, which the first configuration does.
+                // Reserved until the first configuration has rewritten every table.
                 retired.push_back((u64::MAX, span));
             }
         }
@@ -159,8 +159,8 @@ impl Pools {
         }
     }
 
-    /// Takes up the pools that are wanted, and what changed of them. Those that are not stay until
-    /// [`release`](Self::release); the places of tables that lead elsewhere are added to `touched`.
+    /// Adds or updates the wanted pools. The other pools stay until [`release`](Self::release). The indexes of changed
+    /// tables are added to `touched`.
     pub(crate) fn follow(
         &mut self,
         wanted: &Wanted,
@@ -207,7 +207,7 @@ impl Pools {
         problems
     }
 
-    /// Looks at the pools again in which a member may take other clients than before; `is_due` names others.
+    /// Updates the pools whose members have changed state, and those for which `is_due` returns true.
     pub(crate) fn refresh(
         &mut self,
         conditions: Conditions<'_>,
@@ -227,7 +227,7 @@ impl Pools {
         }
     }
 
-    /// Gives members of a new or changed pool their places.
+    /// Allocates indexes for the members of a new or changed pool.
     fn place_members(
         &mut self,
         uid: &Arc<str>,
@@ -262,7 +262,7 @@ impl Pools {
             let written = written.get(&taken.place).copied().unwrap_or(nothing);
             placed.push(Placed { place: taken.place, name: *name, written });
         }
-        // Slots lead to places: one that moved has to be written though the table is the same.
+        // Slots hold member indexes, so they must be rewritten if a member's index changed, even if the table did not.
         let places = |members: &[Placed]| members.iter().map(|it| it.place).collect::<Vec<_>>();
         let has_moved = places(&before) != places(&placed);
         tables.iter_mut().for_each(|table| table.is_stale |= has_moved);
@@ -286,7 +286,7 @@ impl Pools {
         })
     }
 
-    /// A member that has left: its connections go on, and what it has by UDP goes elsewhere.
+    /// Drains a removed member: its TCP connections continue, and its UDP flows move to other members.
     fn leave(&mut self, member: Placed, round: u64, changes: &mut Changes) {
         if member.place == 0 {
             return;
@@ -305,7 +305,7 @@ impl Pools {
     ) {
         let Some(entry) = self.entries.get_mut(uid) else { return };
         let Conditions { ways, full, ejected, now_ms, .. } = conditions;
-        // Before anything is looked at, so that what changes meanwhile is seen the next time.
+        // Read the counter first, so that concurrent changes are picked up next time.
         entry.seen_changes = entry.pool.member_changes();
         let takers = entry.pool.shares(now_ms, |_| false);
         let members = entry.pool.members().iter().zip(&mut entry.members).zip(&takers.parts);
@@ -355,7 +355,7 @@ impl Pools {
         }
     }
 
-    /// Gives back what nobody uses any more: pools that are not wanted, and slots that no packet can be at.
+    /// Releases the pools that are no longer wanted, and the slots whose grace period has ended.
     pub(crate) fn release(
         &mut self,
         wanted: &Wanted,
@@ -385,7 +385,7 @@ impl Pools {
         self.reclaim(now_ms);
     }
 
-    /// What the process before had is read by nobody once every table was written anew.
+    /// Releases the previous process's slots and indexes, which are unused once every table has been rewritten.
     fn release_unclaimed(&mut self, now_ms: u64, changes: &mut Changes) {
         self.retired.iter_mut().for_each(|(at_ms, _)| *at_ms = now_ms.min(*at_ms));
         let tables = self.entries.values().flat_map(|entry| &entry.tables);
@@ -404,7 +404,7 @@ impl Pools {
         self.retired.extend(table.span.map(|span| (now_ms, span)));
     }
 
-    /// Frees the slots that were given up a while ago.
+    /// Frees the slots whose grace period has ended.
     pub(crate) fn reclaim(&mut self, now_ms: u64) {
         let is_over = |at_ms: u64| at_ms != u64::MAX && now_ms.saturating_sub(at_ms) >= GRACE_MS;
         while let Some((_, span)) = self.retired.pop_front_if(|(at_ms, _)| is_over(*at_ms)) {
@@ -412,7 +412,7 @@ impl Pools {
         }
     }
 
-    /// Gives the places of members back that had left before a round of ageing began, and had no flows in it.
+    /// Releases the indexes of members that were removed before an ageing round began and had no flows in it.
     pub(crate) fn release_members(
         &mut self,
         round: u64,
@@ -424,17 +424,17 @@ impl Pools {
         }
     }
 
-    /// Whether members have left that may have flows still.
+    /// Whether any removed member may still have flows.
     pub(crate) fn is_any_leaving(&self) -> bool {
         self.members.is_any_leaving()
     }
 
-    /// Whether this member has left and still has its place.
+    /// Whether this member was removed but still holds its index.
     pub(crate) fn is_leaving(&self, place: u32, generation: u32) -> bool {
         self.members.is_leaving(place, generation)
     }
 
-    /// The place of a pool's table.
+    /// The index of a pool's table in `POOLS`.
     pub(crate) fn place(&self, uid: &str, reach: Reach) -> Option<u32> {
         self.entries.get(uid)?.table(reach).map(|table| table.place)
     }
@@ -450,7 +450,7 @@ impl Pools {
         self.entries.get(uid).is_some_and(|entry| entry.has_local_member)
     }
 
-    /// The pool that has a place in `POOLS`.
+    /// The pool at an index of `POOLS`.
     pub(crate) fn pool_at(&self, place: u32) -> Option<&Arc<Pool>> {
         let mut entries = self.entries.values();
         let has = |entry: &&Entry| entry.tables.iter().any(|table| table.place == place);
@@ -462,7 +462,7 @@ impl Pools {
         self.entries.get(uid).map(|entry| entry.pool.name())
     }
 
-    /// The members of a pool with their places and generations; place 0 for those without one.
+    /// The members of a pool with their indexes and generations. The index is 0 for a member that has none.
     pub(crate) fn members_of(
         &self,
         uid: &str,
@@ -473,7 +473,7 @@ impl Pools {
             .map(|(member, placed)| (member, placed.place, placed.written.generation))
     }
 
-    /// Every pool by its uid, with the hash and size of its table as it was declared.
+    /// Every pool with its UID, and its lookup table as configured.
     pub(crate) fn all(
         &self,
     ) -> impl Iterator<Item = (&Arc<str>, &Arc<Pool>, Option<&LookupTable>)> {
@@ -499,18 +499,18 @@ impl Table {
             shares: Shares::default(),
             span: None,
             has_no_room: false,
-            // Somebody else's may stand there.
+            // The element may still hold another pool's table.
             is_stale: true,
             is_down: false,
         }
     }
 
-    /// Whether the kernel has it as it was made last.
+    /// Whether the maps hold the latest version of the table.
     fn is_written(&self) -> bool {
         !self.has_no_room && !self.is_stale && (self.span.is_some() || !self.shares.is_any())
     }
 
-    /// Writes slots, each the distance of its member from `first`.
+    /// Writes the slots. Each one holds its member's offset from index `first`.
     fn write(
         &mut self,
         distances: &[u16],
@@ -521,7 +521,7 @@ impl Table {
         self.is_stale = false;
         let count = distances.len().div_ceil(SLOTS_PER_CHUNK as usize) as u32;
         let free = if count == 0 { None } else { chunks.take(count) };
-        // Without room for both, slots are changed one by one: each is right at any moment.
+        // If a second copy does not fit, update the slots in place. Each slot is valid at every moment.
         let in_place = || self.span.filter(|span| count > 0 && span.count == count);
         let span = free.or_else(in_place);
         self.has_no_room = count > 0 && span.is_none();

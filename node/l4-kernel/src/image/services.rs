@@ -1,6 +1,6 @@
-//! What `SERVICES` has of a virtual server.
+//! Builds a virtual server's element for `SERVICES`.
 //!
-//! Invariant: it follows from the declaration and from where pools, lists and addresses stand, on nothing else.
+//! Invariant: the element depends only on the configuration and on the indexes of its pools, lists and SNAT addresses.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -14,20 +14,20 @@ use super::lists::Content;
 use super::pools::Reach;
 use super::spans::Span;
 
-/// How long a client that has not answered is remembered, in s: it asks again sooner.
+/// Idle timeout of a half-open TCP connection, in seconds. A real client retransmits sooner.
 const UNANSWERED_S: u32 = 30;
 
-/// The part of a virtual server that has a place of its own: NAT and direct routing keep to one family, so that one with
-/// addresses of both has two.
+/// The part of a virtual server that has its own index. NAT and direct routing cannot cross address families, so a
+/// dual-stack virtual server has two parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Part {
-    /// None: addresses of both families.
+    /// The address family, or `None` for both.
     pub(crate) is_ipv4: Option<bool>,
     /// Whether it is the second of two.
     pub(crate) is_second: bool,
 }
 
-/// Where things stand that a virtual server goes by.
+/// The indexes of the pool, lists and SNAT addresses that a virtual server uses.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Places {
     pub(crate) pool: u32,
@@ -37,12 +37,12 @@ pub(crate) struct Places {
     pub(crate) sources: Option<Span>,
 }
 
-/// What changes while it serves.
+/// The runtime state of a virtual server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// New clients must answer a cookie.
+    /// Whether SYN cookies are on.
     pub(crate) asks_cookies: bool,
-    /// It has as many connections as it may.
+    /// Whether it is at its connection limit.
     pub(crate) is_full: bool,
 }
 
@@ -57,12 +57,12 @@ impl Part {
         parts.map(|(is_ipv4, is_second)| Self { is_ipv4: Some(is_ipv4), is_second }).collect()
     }
 
-    /// Whether it has an address.
+    /// Whether an address belongs to this part's address family.
     pub(crate) fn has(self, address: IpAddr) -> bool {
         self.is_ipv4.is_none_or(|is_ipv4| is_ipv4 == address.is_ipv4())
     }
 
-    /// How its members are reached.
+    /// Which members this part can reach.
     pub(crate) fn reach(self, spec: &VirtualServerSpec) -> Reach {
         match (spec.mode, self.is_ipv4) {
             (Mode::Dr, Some(is_ipv4)) => Reach::OnLink { is_ipv4 },
@@ -71,40 +71,40 @@ impl Part {
         }
     }
 
-    /// The addresses that its members see instead of clients'.
+    /// The SNAT addresses of this part's address family.
     pub(crate) fn sources(self, packets: &PacketSettings) -> Vec<IpAddr> {
         packets.source_addresses.iter().copied().filter(|address| self.has(*address)).collect()
     }
 }
 
-/// The pools of a virtual server: its own first, then those of regions.
+/// The pools of a virtual server: the default pool first, then those of its regions.
 pub(crate) fn pools(spec: &VirtualServerSpec) -> impl Iterator<Item = &str> {
     let regions = spec.packets.iter().flat_map(|packets| &packets.region_pools);
     std::iter::once(spec.pool.as_str()).chain(regions.map(|it| it.pool.as_str()))
 }
 
-/// The list of these regions: the same one in whatever order they were declared.
+/// The deny or allow list of these regions, independent of their order in the configuration.
 pub(crate) fn listed(regions: &[String]) -> Content {
     let sorted: BTreeSet<&String> = regions.iter().collect();
     Content::Plain(sorted.into_iter().cloned().collect())
 }
 
 impl Standing {
-    /// What `SERVICES` has while it stands so.
+    /// Applies the runtime state to a configured element of `SERVICES`.
     pub(crate) fn apply(self, declared: Service) -> Service {
         let mut service = declared;
         if self.asks_cookies {
             service.flags |= service_flags::COOKIES;
         }
         if self.is_full {
-            // The pool without slots.
+            // Pool 0 has no slots.
             (service.pool, service.region_list) = (0, 0);
         }
         service
     }
 }
 
-/// What `SERVICES` has as it was declared, but for its epoch.
+/// Builds the configured element of `SERVICES`, except for its epoch.
 pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Places) -> Service {
     let packets = spec.packet_settings();
     let limits = &spec.source_limits;
@@ -149,7 +149,7 @@ pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Pl
     service
 }
 
-/// Longest silence of a flow, and of one whose member has not answered, in s.
+/// The idle timeouts of an established flow and of one that is not established yet, in seconds.
 fn patience(spec: &VirtualServerSpec) -> (u32, u32) {
     let seconds = |ms: u64| u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX).max(1);
     match spec.protocol.transport() {
@@ -163,14 +163,14 @@ fn patience(spec: &VirtualServerSpec) -> (u32, u32) {
     }
 }
 
-/// Has a client keep its member whatever port it comes from, where that was asked for.
+/// Enables hashing by source address, if source persistence or the algorithm requires it.
 fn stick(service: &mut Service, spec: &VirtualServerSpec, algorithm: Algorithm) {
     let bits = match spec.persistence {
         Persistence::Source { ipv4_prefix_bits, ipv6_prefix_bits, .. } => {
             service.flags |= service_flags::PERSISTS;
             Some((ipv4_prefix_bits, ipv6_prefix_bits))
         }
-        // These go by the client's address in any mode.
+        // These algorithms hash the client's address in every mode.
         _ if !algorithm.spreads() => Some((32, 128)),
         _ => None,
     };

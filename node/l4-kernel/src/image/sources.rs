@@ -1,6 +1,6 @@
-//! Addresses that clients of full NAT are given, and this node's share of their ports.
+//! The source addresses for full NAT (SNAT), and this node's share of their ports.
 //!
-//! Invariant: no two nodes that know the same members of the cluster have a port in common, so that none has to ask another.
+//! Invariant: nodes that agree on the cluster membership have disjoint port ranges, so they need no coordination.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -11,10 +11,10 @@ use ballast_model::{Config, NodeRole};
 use super::changes::Changes;
 use super::spans::{Span, Spans};
 
-/// Ports below are for servers.
+/// Lower ports are reserved for servers.
 const FIRST_PORT: u32 = 1_024;
 
-/// Ports of each address.
+/// The port range that a node uses on every SNAT address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PortShare {
     pub(crate) port_at: u16,
@@ -25,7 +25,7 @@ pub(crate) struct PortShare {
 #[derive(Debug)]
 pub(crate) struct Sources {
     free: Spans,
-    /// By the addresses that stand there, in their order.
+    /// The allocated spans, keyed by their ordered addresses.
     placed: HashMap<Vec<IpAddr>, Span>,
     share: PortShare,
 }
@@ -39,7 +39,7 @@ impl Sources {
         }
     }
 
-    /// Notes which ports this node has.
+    /// Sets this node's port range.
     pub(crate) fn set_share(&mut self, share: PortShare, changes: &mut Changes) {
         if self.share != share {
             self.share = share;
@@ -49,7 +49,7 @@ impl Sources {
         }
     }
 
-    /// Where these addresses stand; none without room.
+    /// Finds or allocates the span for these addresses. Returns `None` if they do not fit.
     pub(crate) fn place(&mut self, addresses: &[IpAddr], changes: &mut Changes) -> Option<Span> {
         if let Some(span) = self.placed.get(addresses) {
             return Some(*span);
@@ -60,7 +60,7 @@ impl Sources {
         Some(span)
     }
 
-    /// Gives up those that no virtual server has any more.
+    /// Releases the spans that no virtual server uses any more.
     pub(crate) fn keep(&mut self, is_used: impl Fn(Span) -> bool) {
         let free = &mut self.free;
         self.placed.retain(|_, span| {
@@ -72,7 +72,7 @@ impl Sources {
         });
     }
 
-    /// Every address.
+    /// All SNAT addresses.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.placed.keys().flatten().copied()
     }
@@ -88,14 +88,16 @@ fn write(addresses: &[IpAddr], span: Span, share: PortShare, changes: &mut Chang
     changes.sources.extend((span.at..).zip(elements));
 }
 
-/// The ports of a node. One that joins takes of others' shares; it changes no port that a node keeps.
+/// The port range of a node. When a node joins, existing ranges can only shrink: no node gets a port that it did not
+/// have.
 pub(crate) fn port_share(config: &Config, node_id: u64) -> PortShare {
     let nodes = config.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic);
     let mut ids: Vec<u64> = nodes.map(|node| node.spec.node_id).chain([node_id]).collect();
     ids.sort_unstable();
     ids.dedup();
     let rank = ids.iter().position(|id| *id == node_id).unwrap_or(0) as u32;
-    // Halves, quarters, eighths: the second has the second half, the third the second half of the first one's.
+    // Split into halves, quarters and so on: the second node gets the second half, and the third gets the second
+    // quarter.
     let bits = (ids.len() as u32).next_power_of_two().trailing_zeros();
     let place = if bits == 0 { 0 } else { rank.reverse_bits() >> (32 - bits) };
     let port_count = ((1 << 16) - FIRST_PORT) >> bits;

@@ -1,11 +1,11 @@
-//! Stretches of an array of the kernel's, such as lookup tables.
+//! Allocates contiguous ranges of an eBPF array, for example for lookup tables.
 //!
-//! Invariant: stretches that are given out never overlap, and free ones that touch are one.
+//! Invariant: allocated spans never overlap, and adjacent free spans are merged.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// A stretch of elements.
+/// A contiguous range of elements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) at: u32,
@@ -15,7 +15,7 @@ pub(crate) struct Span {
 /// The free elements of one array.
 #[derive(Debug)]
 pub(crate) struct Spans {
-    /// How many there are from each place on.
+    /// The length of each free span, keyed by its start.
     free: BTreeMap<u32, u32>,
 }
 
@@ -24,7 +24,7 @@ impl Spans {
         Self { free: BTreeMap::from([(range.start, range.end - range.start)]) }
     }
 
-    /// A free stretch, the first that is long enough.
+    /// Allocates the first free span that is long enough.
     pub(crate) fn take(&mut self, count: u32) -> Option<Span> {
         let (at, length) = self.free.iter().find(|(_, length)| **length >= count)?;
         let (at, length) = (*at, *length);
@@ -35,7 +35,7 @@ impl Spans {
         Some(Span { at, count })
     }
 
-    /// Takes a certain stretch out; whether it was free.
+    /// Allocates a specific span, and returns whether it was free.
     pub(crate) fn claim(&mut self, span: Span) -> bool {
         let end = span.at.saturating_add(span.count);
         let before = self.free.range(..=span.at).next_back().map(|(at, length)| (*at, *length));
@@ -52,7 +52,7 @@ impl Spans {
         true
     }
 
-    /// Gives a stretch back.
+    /// Frees a span.
     pub(crate) fn release(&mut self, span: Span) {
         let (mut at, mut count) = (span.at, span.count);
         if let Some(behind) = self.free.remove(&(at + count)) {

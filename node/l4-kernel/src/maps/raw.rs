@@ -1,7 +1,7 @@
-//! Many elements of a map at once, for which `aya` has no calls (bpf(2)).
+//! Map access through bpf(2), including the batch operations that `aya` does not expose.
 //!
-//! Invariant: keys and values are plain data of exactly the sizes that the kernel has for the map: who opens a [`RawMap`]
-//! checks them.
+//! Invariant: keys and values are plain data of exactly the map's key and value sizes, which are checked when a
+//! [`RawMap`] is opened.
 #![expect(unsafe_code, reason = "elements are read as the bytes that the kernel has written")]
 
 use std::fmt;
@@ -15,14 +15,14 @@ use aya::maps::{Map, MapData};
 
 use crate::bpf::{self, Attributes, Command};
 
-/// Entries, and from where to go on.
+/// A batch of entries, and the cursor for the next batch.
 type Batch<K, V> = (Vec<(K, V)>, Option<Cursor>);
 
-/// Fails where the element is there already.
+/// `BPF_NOEXIST`: the update fails if the element exists.
 pub(crate) const NO_EXIST: u64 = 1;
-/// `BPF_EXIST`: only an element that is there is written.
+/// `BPF_EXIST`: the update fails unless the element exists.
 pub(crate) const EXIST: u64 = 2;
-/// What the kernel says of maps that know no batches (linux/errno.h), beside `EINVAL`.
+/// `ENOTSUPP` (linux/errno.h). The kernel returns this or `EINVAL` for maps without batch operations.
 const NOT_SUPPORTED: i32 = 524;
 
 /// The part of `union bpf_attr` for one element.
@@ -35,7 +35,7 @@ struct ElementAttributes {
     flags: u64,
 }
 
-/// The same for many.
+/// The part of `union bpf_attr` for batch operations.
 #[repr(C)]
 struct BatchAttributes {
     from: u64,
@@ -48,25 +48,25 @@ struct BatchAttributes {
     flags: u64,
 }
 
-// SAFETY: numbers without padding; keys and values are alive where it is made, and of the map's sizes.
+// SAFETY: the type consists of integers without padding. Callers point it to a live key and value of the map's sizes.
 unsafe impl Attributes for ElementAttributes {}
-// SAFETY: the same, for as many as `count` says.
+// SAFETY: as above, for `count` keys and values.
 unsafe impl Attributes for BatchAttributes {}
 
-/// A map of the kernel's. Values of a map by CPU are read as one for each, see [`RawMap::read_by_cpu`].
+/// An eBPF map. A per-CPU map has one value for each CPU, see [`RawMap::read_by_cpu`].
 pub(crate) struct RawMap<K, V> {
     map: MapData,
     types: PhantomData<fn(K) -> V>,
 }
 
-/// Where to go on reading: a place of a hash map, or the last key of any other one, which fits in.
+/// The position of a batch read: a bucket index for a hash map, or the last key for other maps. Any such key fits.
 pub(crate) type Cursor = [u32; 8];
 
-/// What a batch found, and where to go on; none at the end.
+/// A batch of entries, and the cursor for the next batch, which is `None` at the end.
 pub(crate) type Found<K, V> = (Vec<(K, V)>, Option<Cursor>);
 
 impl<K: Pod, V: Pod> RawMap<K, V> {
-    /// Takes a map whose keys and values have these sizes.
+    /// Wraps a map, and checks that its key and value sizes match `K` and `V`.
     pub(crate) fn new(map: Map) -> io::Result<Self> {
         let map = data(map)?;
         let info = map.info().map_err(io::Error::other)?;
@@ -80,7 +80,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         Ok(Self { map, types: PhantomData })
     }
 
-    /// Most elements.
+    /// The map's `max_entries`.
     pub(crate) fn max_count(&self) -> u32 {
         self.map.info().map_or(0, |info| info.max_entries())
     }
@@ -90,7 +90,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         self.value(Command::Lookup, key)
     }
 
-    /// Removes a key of a hash map; the value that it had at that moment.
+    /// Atomically removes a key from a hash map, and returns its value.
     pub(crate) fn take(&self, key: &K) -> io::Result<Option<V>> {
         self.value(Command::LookupAndDelete, key)
     }
@@ -99,7 +99,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         let mut value = std::mem::MaybeUninit::<V>::zeroed();
         let mut attributes = self.element(key, value.as_mut_ptr() as u64, 0);
         match bpf::call(command, &mut attributes) {
-            // SAFETY: the kernel has written all of it, as the sizes are those of the map; any bytes are a value.
+            // SAFETY: the kernel has written the whole value, because the sizes match. Any bit pattern is a valid `V`.
             Ok(_) => Ok(Some(unsafe { value.assume_init() })),
             Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(None),
             Err(error) => Err(error),
@@ -112,7 +112,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         bpf::call(Command::Update, &mut attributes).map(drop)
     }
 
-    /// Removes a key; one that is not there is removed already.
+    /// Removes a key. A missing key is not an error.
     pub(crate) fn remove(&self, key: &K) -> io::Result<()> {
         match bpf::call(Command::Delete, &mut self.element(key, 0, 0)) {
             Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(()),
@@ -120,7 +120,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         }
     }
 
-    /// Writes many values, those that come first first.
+    /// Writes many values, in order.
     pub(crate) fn set_all(&self, elements: &[(K, V)]) -> io::Result<()> {
         let (keys, values): (Vec<K>, Vec<V>) = elements.iter().copied().unzip();
         let mut done = 0;
@@ -141,7 +141,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         Ok(())
     }
 
-    /// Removes many keys; those that are not there are removed already.
+    /// Removes many keys. Missing keys are not an error.
     pub(crate) fn remove_all(&self, keys: &[K]) -> io::Result<()> {
         let mut done = 0;
         while done < keys.len() {
@@ -151,7 +151,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
             let count = (attributes.count as usize).min(rest.len());
             match result {
                 Ok(_) => done += count.max(1),
-                // It ends at the first one that is not there.
+                // The batch stops at the first missing key, so skip that key.
                 Err(error) if error.raw_os_error() == Some(libc::ENOENT) => done += count + 1,
                 Err(error) if knows_no_batches(&error) => {
                     return rest.iter().try_for_each(|key| self.remove(key));
@@ -162,10 +162,10 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         Ok(())
     }
 
-    /// About `count` elements, from the beginning or where the last ones ended.
+    /// Reads about `count` elements, starting at the cursor or at the beginning.
     pub(crate) fn read(&self, from: Option<Cursor>, count: usize) -> io::Result<Found<K, V>> {
         self.read_values(from, count, size_of::<V>(), |bytes| {
-            // SAFETY: `bytes` has the size of a value, which any bytes are.
+            // SAFETY: `bytes` has the size of a `V`, and any bit pattern is a valid `V`.
             unsafe { bytes.as_ptr().cast::<V>().read_unaligned() }
         })
     }
@@ -178,7 +178,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         value: impl Fn(&[u8]) -> T,
     ) -> io::Result<Batch<K, T>> {
         loop {
-            // In words of 8 bytes, so that keys are aligned.
+            // Allocate 8-byte words, so that the keys are aligned.
             let mut keys = vec![0_u64; (count * size_of::<K>()).div_ceil(8)];
             let mut values = vec![0_u64; (count * value_bytes).div_ceil(8)];
             let mut end = Cursor::default();
@@ -191,7 +191,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
             let next = match result {
                 Ok(_) => Some(end),
                 Err(error) if error.raw_os_error() == Some(libc::ENOENT) => None,
-                // One place of the hash has more than there is room for.
+                // One hash bucket has more elements than the buffer can hold.
                 Err(error)
                     if error.raw_os_error() == Some(libc::ENOSPC) && count < BATCH_MAX_COUNT =>
                 {
@@ -202,7 +202,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
             };
             let bytes = bytes_of(&values);
             let elements = (0..found).map(|at| {
-                // SAFETY: the kernel has written `found` keys; any bytes are one.
+                // SAFETY: the kernel has written `found` keys, and any bit pattern is a valid `K`.
                 let key = unsafe { keys.as_ptr().cast::<K>().add(at).read_unaligned() };
                 (key, value(&bytes[at * value_bytes..(at + 1) * value_bytes]))
             });
@@ -250,7 +250,7 @@ impl<V: Pod> RawMap<u32, V> {
         Ok(all)
     }
 
-    /// Some elements of an array that has one for each of `cpu_count` CPUs, added up.
+    /// Reads a range of a per-CPU array, and combines each element's `cpu_count` values with `add`.
     pub(crate) fn read_by_cpu(
         &self,
         places: Range<u32>,
@@ -260,7 +260,7 @@ impl<V: Pod> RawMap<u32, V> {
         let stride = size_of::<V>().next_multiple_of(8);
         let sum = |bytes: &[u8]| {
             let each = bytes.chunks_exact(stride).map(|bytes| {
-                // SAFETY: `bytes` has at least the size of a value, which any bytes are.
+                // SAFETY: `bytes` has at least the size of a `V`, and any bit pattern is a valid `V`.
                 unsafe { bytes.as_ptr().cast::<V>().read_unaligned() }
             });
             each.reduce(|mut sum, value| {
@@ -287,7 +287,7 @@ impl<V: Pod> RawMap<u32, V> {
         let stride = size_of::<V>().next_multiple_of(8);
         let mut values = vec![0_u64; stride / 8 * cpu_count];
         for each in values.chunks_exact_mut(stride / 8) {
-            // SAFETY: there is room for a value.
+            // SAFETY: the chunk has at least the size of a `V`.
             unsafe { each.as_mut_ptr().cast::<V>().write_unaligned(*value) };
         }
         let mut attributes = self.element(&at, values.as_ptr() as u64, 0);
@@ -307,19 +307,19 @@ impl<K, V> AsFd for RawMap<K, V> {
     }
 }
 
-/// Elements that are read at once.
+/// Number of elements to read in one batch.
 pub(crate) const BATCH_COUNT: usize = 4_096;
 const BATCH_MAX_COUNT: usize = 1 << 20;
 
-/// The value at the beginning of some bytes; none where they are too few.
+/// Reads a value from the start of `bytes`, or returns `None` if they are too short.
 pub(crate) fn value_of<T: Pod>(bytes: &[u8]) -> Option<T> {
     let is_whole = bytes.len() >= size_of::<T>();
-    // SAFETY: there are as many bytes as it has, and any are a value.
+    // SAFETY: `bytes` has at least the size of a `T`, and any bit pattern is a valid `T`.
     is_whole.then(|| unsafe { bytes.as_ptr().cast::<T>().read_unaligned() })
 }
 
 fn bytes_of(words: &[u64]) -> &[u8] {
-    // SAFETY: any number is eight bytes.
+    // SAFETY: every `u64` consists of eight initialized bytes.
     unsafe { std::slice::from_raw_parts(words.as_ptr().cast(), size_of_val(words)) }
 }
 
@@ -327,7 +327,7 @@ fn knows_no_batches(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(NOT_SUPPORTED | libc::EINVAL | libc::EOPNOTSUPP))
 }
 
-/// What `aya` holds of a map, of whatever kind.
+/// Extracts the `MapData` from any supported map type.
 fn data(map: Map) -> io::Result<MapData> {
     match map {
         Map::Array(data)

@@ -1,4 +1,4 @@
-//! What flows, members and lists do to packets.
+//! Tests how flows, members and lists affect packets.
 
 use ballast_l4_packet::layout::{
     Block, Drop, LISTENER_LEAVES, ListenerKey, NetworkData, Pool, RangeData, SourceAddress, block,
@@ -27,7 +27,7 @@ fn what_is_not_served_is_left_to_the_kernel() {
     let mut arp = vec![0xff; 60];
     arp[12..14].copy_from_slice(&[8, 6]);
     assert_eq!(site.send(&arp), (Outcome::Passed, arp));
-    // A range of ports, as one prefix; and a port on its way out.
+    // A port range that is a single prefix, and a draining port.
     let [high, low] = 8_192_u16.to_be_bytes();
     let data =
         RangeData { address: address("192.0.2.10"), protocol: 6, port: [high, low], zero: 0 };
@@ -48,7 +48,7 @@ fn flows_stay_with_their_member_while_it_serves() {
     assert_eq!(send(&mut site, &syn), Outcome::Returned);
     assert_eq!(send(&mut site, &datagram), Outcome::Returned);
     let (member, other) = (site.member_of(6, CLIENT, SERVER), site.member_of(17, CLIENT, SERVER));
-    // The table gives all slots to others: open flows don't mind, and other nodes are told.
+    // The lookup table now selects another member. Existing flows keep theirs, and are synced to peers.
     let elsewhere = u16::from(member % 3);
     site.model.slots[0].0.fill(elsewhere);
     site.model.services[1].epoch += 1;
@@ -61,17 +61,17 @@ fn flows_stay_with_their_member_while_it_serves() {
     let told = site.model.take_told();
     let states: Vec<_> = told.iter().map(|(protocol, _, flow)| (*protocol, flow.state)).collect();
     assert_eq!(states, [(6, flow_state::OPENING), (6, flow_state::CLOSING)]);
-    // UDP leaves a member that is down, TCP waits for it.
+    // UDP flows leave a member that is down, whereas TCP connections stay.
     site.model.members[usize::from(other)].flags = member_flags::SERVES;
     site.write();
     assert_eq!(send(&mut site, &datagram), Outcome::Returned);
     assert_eq!(u16::from(site.member_of(17, CLIENT, SERVER)), elsewhere + 1);
-    // A new client with the same port, once the connection has ended, is chosen for anew.
+    // A new connection that reuses the port of a closed one gets a newly selected member.
     assert_eq!(send(&mut site, &syn), Outcome::Returned);
     assert_eq!(u16::from(site.member_of(6, CLIENT, SERVER)), elsewhere + 1);
     let told = site.model.take_told();
     assert!(told.iter().any(|(protocol, _, it)| (*protocol, it.state) == (6, flow_state::CLOSED)));
-    // Another member took the place: its flows are none of this one's.
+    // Another member reuses the index, which invalidates the existing flows.
     site.model.members.iter_mut().for_each(|member| member.generation += 1);
     site.write();
     assert_eq!(send(&mut site, &Packet::tcp(CLIENT, SERVER, ACK)), Outcome::Returned);
@@ -158,7 +158,7 @@ fn members_see_the_nodes_own_address_where_there_is_one() {
     assert_eq!(flow.becomes, key("10.1.0.50:50000", "10.1.0.11:8080"));
     let answer = Packet::tcp("10.1.0.11:8080", "10.1.0.50:50000", SYN | ACK);
     assert_eq!(send(&mut site, &answer.by(member_link(1), [2; 6])), Outcome::Returned);
-    // There is one port, and somebody has it.
+    // The only SNAT port is in use.
     assert_eq!(send(&mut site, &Packet::tcp("198.51.100.8:1", SERVER, SYN)), Outcome::Dropped);
     assert_eq!(site.drops(SERVICE, Drop::NoPort), 1);
     site.assert_same();

@@ -1,4 +1,4 @@
-//! Any packets, whole and damaged: the program does what its model does, and makes no wrong checksum.
+//! Sends random valid and corrupted packets. The XDP program must match its model, and must keep checksums valid.
 
 use ballast_l4_packet::layout::mode;
 use proptest::prelude::*;
@@ -16,7 +16,7 @@ const PARTS: [&str; 6] = [
     "ballast_spliced",
 ];
 
-/// A packet to a virtual server or from a member, and a byte of it that is damaged.
+/// A packet to a virtual server or from a member, and optionally a byte to corrupt.
 fn packets() -> impl Strategy<Value = (Packet, Option<(usize, u8)>)> {
     let flags = prop::sample::select(vec![SYN, ACK, ACK, ACK | FIN, RST, SYN | ACK, 0]);
     let tags = prop::sample::select(vec![vec![], vec![], vec![[0x81, 0, 0, 7]]]);
@@ -65,7 +65,7 @@ fn program_and_model_agree() {
                 }
                 let (outcome, sent) = site.send(&frame);
                 if damage.is_none() && outcome == Outcome::Returned {
-                    // The tags are those of the way, not always the packet's.
+                    // The output has the next hop's VLAN tags, which may differ from the input's.
                     let tag_count = usize::from(sent[12..14] == [0x81, 0]);
                     assert_sums(&sent[14 + 4 * tag_count..]);
                 }

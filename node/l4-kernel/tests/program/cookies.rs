@@ -1,4 +1,4 @@
-//! Clients who have to show that they are there: cookies with NAT, wrong acknowledgements with the other modes.
+//! Tests SYN flood protection: SYN cookies in NAT mode, and challenges in the other modes.
 
 use ballast_l4_packet::layout::{
     Drop, POOL_IS_DOWN, Pool, flow_flags, flow_state, mode, service_flags,
@@ -12,7 +12,7 @@ const IPV4: [&str; 3] = ["192.0.2.10:80", "198.51.100.7:4000", "10.1.0."];
 const IPV6: [&str; 3] = ["[2001:db8::10]:80", "[2001:db8:7::7]:4000", "fd00:1::"];
 const PARTS: [&str; 3] = ["ballast_question", "ballast_answer", "ballast_spliced"];
 
-/// What a segment says, in the order of its header; options by kind.
+/// The fields of a TCP segment, in header order. The options are sorted by kind.
 #[derive(Debug)]
 struct Segment {
     flags: u8,
@@ -23,7 +23,7 @@ struct Segment {
 }
 
 impl Segment {
-    /// Reads one from a frame without tags.
+    /// Parses the segment in an untagged frame.
     fn read(frame: &[u8]) -> Self {
         let at = if frame[12] == 8 { 34 } else { 54 };
         let header = &frame[at..];
@@ -55,7 +55,7 @@ impl Segment {
         self.options.iter().find(|(found, _)| *found == kind).map(|(_, content)| &content[..])
     }
 
-    /// The sender's time, and what it heard of the other one's.
+    /// TSval and TSecr.
     fn times(&self) -> (u32, u32) {
         let times = self.option(8).expect("timestamps");
         let number = |at: usize| u32::from_be_bytes(times[at..at + 4].try_into().expect("4"));
@@ -63,7 +63,7 @@ impl Segment {
     }
 }
 
-/// A segment with these numbers, and the timestamps `times` among padding where they are given.
+/// A segment with these sequence and acknowledgment numbers, and a padded timestamps option if `times` is given.
 fn segment(
     from: &str,
     to: &str,
@@ -94,7 +94,7 @@ fn asking(mode: u8, [server, _, members]: [&str; 3]) -> Site {
 fn members_hear_of_clients_who_sent_their_cookie_back() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = asking(mode::NAT, [server, client, members]);
-        // MSS 1400, selective acknowledgements, time 1000, windows shifted by 8.
+        // MSS 1400, SACK permitted, TSval 1000, window scale 8.
         let mut syn = segment(client, server, SYN, [100, 0], None);
         let Kind::Tcp { options, .. } = &mut syn.kind else { unreachable!() };
         options.extend([2, 4, 5, 120, 4, 2, 8, 10, 0, 0, 3, 232, 0, 0, 0, 0, 1, 3, 3, 8]);
@@ -126,13 +126,13 @@ fn members_hear_of_clients_who_sent_their_cookie_back() {
         crate::packets::assert_sums(&frame[14..]);
         let reset = Segment::read(&frame);
         assert_eq!((reset.flags, reset.sequence), (RST, 9_000));
-        // The client asks whether it may send, and the member is asked again.
+        // The client sends a window probe, which triggers another SYN to the member.
         let probe = segment(client, server, ACK, [100, cookie + 1], Some([1300, offer.times().0]));
         let (_, frame) = site.send(&probe.frame());
         assert_eq!(Segment::read(&frame).sequence, 100);
         assert_eq!(site.flows(6).len(), 2);
 
-        // The member's time is 50,000, its windows are shifted by 9, and its first number is 7.
+        // The member's TSval is 50,000, its window scale is 9, and its ISN is 7.
         let mut joined = segment(&behind, client, SYN | ACK, [7, 101], None);
         let Kind::Tcp { options, .. } = &mut joined.kind else { unreachable!() };
         options.extend([2, 4, 5, 180, 4, 2, 8, 10, 0, 0, 195, 80, 0, 0, 3, 233, 1, 3, 3, 9]);
@@ -165,7 +165,7 @@ fn members_hear_of_clients_who_sent_their_cookie_back() {
     }
 }
 
-/// A client begins anew by the port that it had, whose connection is remembered for a while.
+/// The client reconnects from the same port while the closed flow is still in the table.
 fn come_again(site: &mut Site, server: &str, client: &str) {
     let (_, frame) = site.send(&segment(client, server, SYN, [5_000, 0], None).frame());
     let offer = Segment::read(&frame);
@@ -262,7 +262,7 @@ fn clients_come_again_whose_last_connection_needed_no_cookie() {
     come_again(&mut site, server, client);
 }
 
-/// Client and member talk: each hears the numbers that it knows.
+/// Client and member exchange data. Each must see sequence numbers and timestamps in its own number space.
 fn talk(site: &mut Site, [server, client, behind]: [&str; 3], cookie: u32, told: u32) {
     let member = site.member_of(6, client, server);
     let state = |site: &Site| site.model.known_flow(6, &key(client, server)).expect("a flow").state;
@@ -270,7 +270,7 @@ fn talk(site: &mut Site, [server, client, behind]: [&str; 3], cookie: u32, told:
     let mut data = segment(client, server, ACK, [101, cookie + 1], Some([1002, told]));
     data.content = b"GET / HTTP/1.0\r\n\r\n".to_vec();
     let Kind::Tcp { options, .. } = &mut data.kind else { unreachable!() };
-    // At an odd place, and a block that is acknowledged beyond the first byte.
+    // A SACK block at an odd offset, which covers data beyond the first byte.
     options.extend([1, 5, 10]);
     options.extend([cookie + 9, cookie + 19].iter().flat_map(|number| number.to_be_bytes()));
     options.push(0);
@@ -323,7 +323,7 @@ fn made_up_cookies_are_dropped() {
     assert_eq!(site.drops(SERVICE, Drop::BadCookie), 20);
     let reset = segment(client, server, RST, [101, 0], None).frame();
     assert_eq!(site.send(&reset), (Outcome::Passed, reset));
-    // While nobody is asked, such a packet is of a connection whose flow was forgotten.
+    // With cookies off, such a segment is treated as part of a connection whose flow was evicted.
     site.model.services[1].flags = 0;
     site.write();
     let packet = segment(client, server, ACK, [101, 5], None);
@@ -352,7 +352,7 @@ fn clients_of_other_modes_say_that_an_answer_was_wrong() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = asking(mode::DR, [server, client, members]);
         let syn = segment(client, server, SYN, [0x8765_4321, 0], None);
-        // Its own number is chance.
+        // The sequence number of the challenge is random, so kernel and model differ.
         let (outcome, frame) = site.send_to_kernel(&syn.frame());
         assert_eq!(outcome, Outcome::Returned);
         crate::packets::assert_sums(&frame[14..]);

@@ -1,4 +1,4 @@
-//! ICMP errors: those that the node sends, and those that it brings to who sent the packet.
+//! Tests the ICMP errors that the node sends, and those that it forwards to the original sender.
 
 use ballast_l4_packet::layout::{Drop, POOL_IS_DOWN, Pool, frame_event, mode};
 
@@ -8,7 +8,7 @@ use crate::site::{CLIENT_LINK, NODE_LINK, Outcome, SERVICE, Site, member_link};
 const IPV4: [&str; 3] = ["192.0.2.10:80", "198.51.100.7:4000", "10.1.0."];
 const IPV6: [&str; 3] = ["[2001:db8::10]:80", "[2001:db8:7::7]:4000", "fd00:1::"];
 
-/// An error of ICMP or ICMPv6 about a packet, of which it has the first bytes.
+/// An ICMP or ICMPv6 error that quotes `about`.
 fn error(from: &str, to: &str, mtu: u16, about: &[u8]) -> Packet {
     let is_ipv4 = !from.starts_with('[');
     let [high, low] = mtu.to_be_bytes();
@@ -119,7 +119,7 @@ fn clients_hear_of_errors_about_their_packets_to_members() {
         let behind = format!("{}:0", site.behind(member, 0).rsplit_once(':').unwrap().0);
         let to = format!("{}:0", client.rsplit_once(':').unwrap().0);
         let vip = format!("{}:0", server.rsplit_once(':').unwrap().0);
-        // The member itself has nobody at that port.
+        // The member's port is closed.
         let packet = error(&behind, &to, 0, &sent[14..]).by(member_link(member), NODE_LINK);
         let about = first.after_router().ip();
         let expected = error(&vip, &to, 0, &about).by([2, 0, 0, 0, 0, 2], CLIENT_LINK);

@@ -1,4 +1,4 @@
-//! Packets that are not plain: VLAN tags, options, extension headers, fragments, and what nobody sends in earnest.
+//! Tests unusual packets: VLAN tags, IP options, extension headers, fragments and malformed packets.
 
 use ballast_l4_packet::layout::{Drop, Link, mode};
 
@@ -30,7 +30,7 @@ fn vlan_tags_stay_or_become_those_of_the_way() {
         }
         site.assert_same();
     }
-    // The way to members is another VLAN on the same wire, and back again.
+    // The members are on another VLAN of the same link. Check both directions.
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &["ballast_fragment"]);
     let there = [0x81, 0, 0, 20];
     let link = Link { interface: site.device, tags: [u32::from_ne_bytes(there), 0], mtu: 1500 };
@@ -76,7 +76,7 @@ fn options_and_extension_headers_are_passed_over() {
     site.assert_same();
 }
 
-/// Sends a packet through NAT, and fails unless nothing but its addresses was changed.
+/// Sends a packet through NAT, and asserts that only its addresses, port and TTL changed.
 fn nat(site: &mut Site, packet: &Packet) {
     let (outcome, frame) = site.send(&packet.frame());
     assert_eq!(outcome, Outcome::Returned, "{packet:?}");
@@ -101,7 +101,7 @@ fn malformed_packets_are_dropped_where_a_virtual_server_has_the_port() {
     }
     let tcp = Packet::tcp(CLIENT, SERVER, ACK).frame();
     let udp = Packet::udp(CLIENT, SERVER).frame();
-    // Headers of TCP that are too short, and longer than the packet; a packet that is longer than its frame.
+    // A TCP data offset that is too small or too large, an IP length beyond the frame, and invalid UDP lengths.
     for (frame, at, value) in
         [(&tcp, 46, 0x40), (&tcp, 46, 0xf0), (&tcp, 17, 200), (&udp, 39, 7), (&udp, 39, 99)]
     {
@@ -136,7 +136,7 @@ fn what_is_cut_off_is_never_read() {
     }
 }
 
-/// A packet in fragments, each of whose contents but the last has `size` bytes, a multiple of 8.
+/// Fragments a packet. Each fragment but the last has a payload of `size` bytes, which must be a multiple of 8.
 fn fragments(packet: &Packet, id: u8, size: usize) -> Vec<Vec<u8>> {
     let whole = packet.transport();
     let count = whole.len().div_ceil(size);
@@ -176,7 +176,7 @@ fn fragments_follow_the_first_one() {
         let mut packet = Packet::udp(client, server);
         packet.content = (0..100).collect();
         let parts = fragments(&packet, 1, 48);
-        // The kernel gets what comes before the first one.
+        // A fragment that arrives before the first one is passed to the network stack.
         assert_eq!(site.send(&parts[1]), (Outcome::Passed, parts[1].clone()));
         assert_eq!(site.drops(0, Drop::Fragment), 1);
         let sent: Vec<_> = parts.iter().map(|part| site.send(part)).collect();

@@ -1,4 +1,4 @@
-//! The program in the kernel for one site after another, and how tests reach its maps.
+//! Loads the XDP program and reuses it across test sites, and gives tests access to its maps.
 
 use std::io::ErrorKind;
 use std::sync::{Arc, Mutex};
@@ -17,31 +17,31 @@ use ballast_l4_packet::layout::{
 static OBJECT: &[u8] =
     aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/program/ballast.bpf.o"));
 
-/// So few that tests with more clients have flows in the overflow too.
+/// Small enough that tests with many clients also use the overflow map.
 const SLOT_COUNT: u32 = 14;
 
-/// The part that every site has beside the entry, and its place.
+/// The index and name of the slow path, which every site has in addition to the entry program.
 pub(crate) const LONG_WAY: (u32, &str) = (program::tail::RECEIVE, program::RECEIVE);
 
-/// The parts that any packet may need.
+/// The tail call programs that any packet may need.
 const COMMON_TAILS: [u32; 4] =
     [LONG_WAY.0, program::tail::REJECT, program::tail::OVERSIZED, program::tail::VIRTUAL_MAC];
 
-/// Stands among the parts of a site whose program is loaded as for CPUs that may reorder writes.
+/// A pseudo program name that makes a site load the XDP program as for CPUs that may reorder stores.
 pub(crate) const FOR_ANY_CPU: &str = "for any CPU";
 
-/// The parts of a program, the program, and its flows.
+/// The names of the extra tail call programs, the loaded object and its flow table.
 type Loaded = (Vec<String>, Ebpf, Arc<Flows>);
 
-/// Programs that were loaded for sites that are gone: the kernel takes a second or two to look at them all.
+/// The programs of dropped sites, cached because the verifier takes a second or two to check them.
 static LOADED: Mutex<Vec<Loaded>> = Mutex::new(Vec::new());
 
-/// Keeps the program of a site that is gone for the next one.
+/// Caches the program of a dropped site for the next one.
 pub(crate) fn keep(loaded: Loaded) {
     LOADED.lock().expect("nobody panics here").push(loaded);
 }
 
-/// The program with these parts and empty maps: that of a site that is gone, or a new one.
+/// Returns an object with these tail call programs and empty maps, either from the cache or newly loaded.
 pub(crate) fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
     let mut found = LOADED.lock().expect("nobody panics here");
     if let Some(at) = found.iter().position(|(known, ..)| known == parts) {
@@ -81,7 +81,7 @@ pub(crate) fn tails(ebpf: &mut Ebpf) -> ProgramArray<&mut MapData> {
     ProgramArray::try_from(ebpf.map_mut(program::TAILS).expect("TAILS")).expect("an array")
 }
 
-/// Gives a part that is loaded its place.
+/// Installs a loaded program in the tail call array.
 pub(crate) fn enter(ebpf: &mut Ebpf, (place, name): (u32, &str)) {
     let part: &Xdp = ebpf.program(name).expect("a part").try_into().expect("XDP");
     let part = part.fd().expect("it was loaded").try_clone().expect("a file descriptor");
@@ -94,7 +94,7 @@ pub(crate) fn flows(table: &Flows, protocol: u8) -> Vec<(FlowKey, Flow)> {
     flows
 }
 
-/// Forgets all that a site before has left in the maps.
+/// Clears everything that a previous site left in the maps.
 fn empty(ebpf: &mut Ebpf) {
     remove_all::<ListenerKey, u32>(ebpf, program::LISTENERS);
     remove_all::<u32, Link>(ebpf, program::LINKS);
@@ -136,9 +136,9 @@ fn remove_all<K: Pod, V: Pod>(ebpf: &mut Ebpf, name: &str) {
     keys.iter().for_each(|key| map.remove(key).expect("it was there"));
 }
 
-/// Empties an element on all CPUs.
+/// Zeroes an element on all CPUs.
 fn clear<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32) {
-    // SAFETY: zeroes are a value of all that stands in maps.
+    // SAFETY: all zeros is a valid value of every map type.
     set_by_cpu(ebpf, name, at, unsafe { std::mem::zeroed::<T>() });
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn set_by_cpu<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32, element: 
 
 fn load(ebpf: &mut Ebpf, name: &str) {
     let part: &mut Xdp = ebpf.program_mut(name).expect("a part").try_into().expect("XDP");
-    // The kernel stops looking at a program when its process gets a signal.
+    // A signal interrupts the verifier, so retry.
     let result = (0..5).map(|_| part.load()).find(|result| match result {
         Err(ProgramError::LoadError { io_error, .. }) => io_error.kind() != ErrorKind::WouldBlock,
         _ => true,

@@ -1,4 +1,4 @@
-//! Every mode with every family and protocol: new flows, known ones, and answers.
+//! Tests every mode with every address family and protocol: new flows, existing flows and replies.
 
 use ballast_l4_packet::layout::{Drop, mode};
 
@@ -64,7 +64,7 @@ fn tunnels_leave_the_packet_inside_as_it_came() {
                 let mut unsummed = datagram.clone();
                 unsummed.kind = Kind::Udp { has_checksum: false };
                 let mut packets = vec![syn, datagram];
-                // UDP over IPv6 has a checksum.
+                // UDP over IPv6 requires a checksum.
                 packets.extend(server.starts_with('1').then_some(unsummed));
                 for mut packet in packets {
                     packet.class = 0xb9;
@@ -76,7 +76,7 @@ fn tunnels_leave_the_packet_inside_as_it_came() {
     }
 }
 
-/// Sends a packet, and takes the one around it apart.
+/// Sends a packet, and checks its encapsulation.
 fn tunnelled(site: &mut Site, packet: &Packet, is_gue: bool) {
     let (outcome, frame) = site.send(&packet.frame());
     assert_eq!(outcome, Outcome::Returned, "{packet:?}");
@@ -110,7 +110,7 @@ fn tunnelled(site: &mut Site, packet: &Packet, is_gue: bool) {
         assert_eq!(frame, expected);
         return;
     }
-    // The flow label is any number.
+    // The flow label may have any value.
     expected[15] = expected[15] & 0xf0 | frame[15] & 0x0f;
     expected[16..18].copy_from_slice(&frame[16..18]);
     assert_eq!(frame, expected);

@@ -1,4 +1,4 @@
-//! Packets, written out byte by byte, with checksums that are computed here and nowhere else.
+//! Builds packets byte by byte, with checksums that are computed independently of the code under test.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,7 +7,7 @@ pub(crate) const SYN: u8 = 2;
 pub(crate) const RST: u8 = 4;
 pub(crate) const ACK: u8 = 16;
 
-/// A hardware address.
+/// A MAC address.
 pub(crate) type HardwareAddress = [u8; 6];
 
 /// What an IP packet carries.
@@ -23,7 +23,7 @@ pub(crate) enum Kind {
     Udp {
         has_checksum: bool,
     },
-    /// Anything else, with its protocol's number.
+    /// Any other protocol, with its IP protocol number.
     Raw(u8),
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Packet {
     pub(crate) hops: u8,
     pub(crate) class: u8,
     pub(crate) ip_options: Vec<u8>,
-    /// Extension headers of IPv6, each with its protocol's number; the first byte is written here.
+    /// IPv6 extension headers, each with its protocol number. The Next Header byte is filled in automatically.
     pub(crate) extensions: Vec<(u8, Vec<u8>)>,
     pub(crate) kind: Kind,
     pub(crate) content: Vec<u8>,
@@ -135,7 +135,7 @@ impl Packet {
         }
     }
 
-    /// TCP or UDP with its content, or what stands there instead.
+    /// The TCP or UDP header and payload, or the raw payload.
     pub(crate) fn transport(&self) -> Vec<u8> {
         let ports = [self.from.port().to_be_bytes(), self.to.port().to_be_bytes()].concat();
         let (mut bytes, checksum_at) = match &self.kind {
@@ -170,7 +170,7 @@ impl Packet {
         bytes
     }
 
-    /// The same packet after a router.
+    /// The same packet with its TTL decremented.
     pub(crate) fn after_router(mut self) -> Self {
         self.hops -= 1;
         self
@@ -187,7 +187,7 @@ impl Packet {
     }
 }
 
-/// What TCP, UDP and ICMPv6 count beside themselves; of an even length.
+/// The pseudo-header of TCP, UDP and ICMPv6. Its length is even.
 pub(crate) fn pseudo(from: IpAddr, to: IpAddr, protocol: u8, length: usize) -> Vec<u8> {
     let mut bytes = match (from, to) {
         (IpAddr::V4(from), IpAddr::V4(to)) => [from.octets(), to.octets()].concat(),
@@ -210,7 +210,7 @@ pub(crate) fn sum(bytes: &[u8]) -> u16 {
     sum as u16
 }
 
-/// Fails unless all checksums of an IP packet are right, and those of the packets in it.
+/// Asserts that all checksums of an IP packet are valid, including those of IP-in-IP packets inside it.
 pub(crate) fn assert_sums(ip: &[u8]) {
     let is_ipv4 = ip[0] >> 4 == 4;
     let (mut protocol, mut at, length, from, to) = if is_ipv4 {

@@ -1,4 +1,4 @@
-//! A virtual server with members, in the kernel and in the model alike.
+//! A test fixture: a virtual server with members, set up identically in the kernel and in the model.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,28 +25,28 @@ use crate::loaded::{LONG_WAY, enter, flows, keep, loaded, set, set_by_cpu, tails
 use crate::namespace::{Namespace, ip};
 use crate::packets::{HardwareAddress, Packet, SYN, assert_sums};
 
-/// The node's side of the device, and its members' hardware addresses.
+/// The MAC address of the node's device.
 pub(crate) const NODE_LINK: HardwareAddress = [2, 0, 0, 0, 1, 1];
-/// The router by which clients come.
+/// The MAC address of the router that clients come through.
 pub(crate) const CLIENT_LINK: HardwareAddress = [2, 0, 0, 0, 0, 1];
 /// The virtual server of every site.
 pub(crate) const SERVICE: u32 = 1;
 
-/// What became of a frame.
+/// The XDP action for a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Passed,
     Dropped,
-    /// Back by the interface that it came by.
+    /// `XDP_TX`: transmitted on the ingress interface.
     Returned,
-    /// By another one.
+    /// `XDP_REDIRECT`: transmitted on another interface.
     Redirected,
 }
 
 /// `listeners_epoch` of the last site.
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
-/// The kernel's program and its model, with the same maps.
+/// The XDP program and its model, with the same map contents.
 pub(crate) struct Site {
     parts: Vec<String>,
     namespace: Namespace,
@@ -56,12 +56,12 @@ pub(crate) struct Site {
     pub(crate) device: u32,
 }
 
-/// The hardware address of a member.
+/// The MAC address of a member.
 pub(crate) fn member_link(member: u8) -> HardwareAddress {
     [2, 0, 0, 0, 2, member]
 }
 
-/// An address of IPv4 or IPv6 as the maps have it.
+/// Parses an IPv4 or IPv6 address into its map representation.
 pub(crate) fn address(text: &str) -> Address {
     text.parse::<IpAddr>().expect("an address").into()
 }
@@ -78,8 +78,8 @@ pub(crate) fn key(from: &str, to: &str) -> FlowKey {
 }
 
 impl Site {
-    /// A virtual server at that address and port, for TCP and UDP, and members 1 to 3, whose addresses begin with `member`:
-    /// 10.1.0. or fd00:1::. `parts` are those of the program that are needed besides its entry.
+    /// Creates a TCP and UDP virtual server at this address and port, and members 1 to 3, whose addresses start with
+    /// `member`: 10.1.0. or fd00:1::. `parts` names the extra tail call programs to load.
     pub(crate) fn new(mode: u8, server: &str, member: &str, parts: &[&str]) -> Self {
         let server = key(server, server);
         let namespace = Namespace::new();
@@ -152,7 +152,7 @@ impl Site {
         site
     }
 
-    /// Says what frames to members look like on the wire.
+    /// Sets the `LINKS` entry of the device that leads to the members.
     pub(crate) fn set_link(&mut self, link: Link) {
         self.model.links.insert(self.device, link);
         for route in self.model.routes.values_mut() {
@@ -163,7 +163,7 @@ impl Site {
         self.write();
     }
 
-    /// Has the kernel know the way to a client, by a router with this hardware address.
+    /// Adds a route to a client, through a router with this MAC address.
     pub(crate) fn route_to(&mut self, client: &str, router: HardwareAddress) {
         self.namespace.enter();
         let [.., last] = router;
@@ -181,7 +181,7 @@ impl Site {
         self.model.routes.insert(client, Route::Known { hop, is_on_link: false });
     }
 
-    /// Has the node hold an address.
+    /// Assigns an address to the node.
     pub(crate) fn hold(&mut self, text: &str) {
         self.namespace.enter();
         let options = if text.contains(':') { " nodad" } else { "" };
@@ -203,18 +203,18 @@ impl Site {
         SocketAddr::new(address.into(), port).to_string()
     }
 
-    /// The node's address towards members.
+    /// The node's source address on the route to the members.
     pub(crate) fn behind_node(&self) -> String {
         SocketAddr::new(self.model.members[1].node_address.into(), 0).to_string()
     }
 
-    /// Writes the virtual servers alone: CPUs keep what they remember of addresses.
+    /// Writes only `SERVICES`, so that the per-CPU listener caches stay valid.
     pub(crate) fn write_services(&mut self) {
         let ebpf = self.ebpf.as_mut().expect("it is there until the end");
         set(ebpf, program::SERVICES, &self.model.services);
     }
 
-    /// Writes what the model has into the kernel's maps.
+    /// Copies the model's maps to the kernel.
     pub(crate) fn write(&mut self) {
         let model = &self.model;
         let ebpf = self.ebpf.as_mut().expect("it is there until the end");
@@ -264,7 +264,7 @@ impl Site {
         set(ebpf, program::SETTINGS, &[self.model.settings]);
     }
 
-    /// Has both decide about a frame that came by the device, and fails where they differ.
+    /// Runs a frame through both the kernel and the model, and asserts that the results are equal.
     pub(crate) fn send(&mut self, frame: &[u8]) -> (Outcome, Vec<u8>) {
         let found = self.send_to_kernel(frame);
         let modelled = self.send_to_model(frame);
@@ -272,7 +272,7 @@ impl Site {
         found
     }
 
-    /// The same with a packet, of which a right one is expected.
+    /// Sends a packet, and asserts its outcome, the output frame and its checksums.
     pub(crate) fn expect(&mut self, packet: &Packet, outcome: Outcome, expected: &[u8]) {
         let (found, bytes) = self.send(&packet.frame());
         assert_eq!(found, outcome, "{packet:?}");
@@ -302,7 +302,7 @@ impl Site {
         let ebpf = self.ebpf.as_mut().expect("it is there until the end");
         let program = ebpf.program_mut(program::ENTRY).expect("the entry");
         let program: &mut Xdp = program.try_into().expect("XDP");
-        // `struct xdp_md`: where the frame is, where it ends, its notes, the interface, the queue, where it leaves.
+        // `struct xdp_md`: data, data_end, data_meta, ingress_ifindex, rx_queue_index, egress_ifindex.
         let context = [0, frame.len() as u32, 0, self.device, 0, 0];
         let context: Vec<u8> = context.iter().flat_map(|number| number.to_ne_bytes()).collect();
         let mut out = vec![0; frame.len() + 256];
@@ -328,18 +328,18 @@ impl Site {
         self.ebpf.as_ref().expect("it is there until the end")
     }
 
-    /// The flows that the kernel knows.
+    /// The flows in the kernel's flow table.
     pub(crate) fn flows(&self, protocol: u8) -> Vec<(FlowKey, Flow)> {
         flows(&self.table, protocol)
     }
 
-    /// Has both forget a flow of TCP.
+    /// Removes a TCP flow from both the kernel and the model.
     pub(crate) fn forget(&mut self, key: &FlowKey) {
         self.model.forget(6, key);
         assert!(self.table.take(6, key).expect("a table").is_some());
     }
 
-    /// Changes all flows of both.
+    /// Modifies all flows in both the kernel and the model.
     pub(crate) fn change_flows(&mut self, change: impl Fn(&mut Flow)) {
         for (protocol, key, mut flow) in self.model.known_flows() {
             change(&mut flow);
@@ -348,13 +348,13 @@ impl Site {
         }
     }
 
-    /// Runs a test while the kernel passes what the short way leaves. One CPU has then seen the virtual server, and knows
-    /// the ways to its members for good.
+    /// Runs a test without the slow path, so that packets that miss the fast path are passed. The test is pinned to one
+    /// CPU, whose caches already hold the virtual server and the members' next hops.
     pub(crate) fn without_long_way(&mut self, server: &str, test: impl FnOnce(&mut Self)) {
         let mut cpu = CpuSet::new();
         cpu.set(sched_getcpu());
         sched_setaffinity(None, &cpu).expect("the CPU that it runs on");
-        // Nobody comes from where it goes to, so no flow begins.
+        // The source equals the destination, so these packets warm the cache without creating a flow.
         self.send_to_kernel(&Packet::udp(server, server).frame());
         self.send_to_kernel(&Packet::tcp(server, server, SYN).frame());
         let ebpf = self.ebpf.as_mut().expect("it is there until the end");
@@ -369,7 +369,7 @@ impl Site {
         enter(self.ebpf.as_mut().expect("it is there until the end"), LONG_WAY);
     }
 
-    /// What was counted of the virtual server.
+    /// The counters of the virtual server.
     pub(crate) fn counts(&self) -> Counts {
         self.sum(program::COUNTS, SERVICE, |sum: &mut Counts, one| {
             sum.packets_in += one.packets_in;
@@ -383,7 +383,7 @@ impl Site {
         })
     }
 
-    /// What was counted of a member.
+    /// The counters of a member.
     pub(crate) fn member_counts(&self, member: u32) -> MemberCounts {
         self.sum(program::MEMBER_COUNTS, member, |sum: &mut MemberCounts, one| {
             sum.packets_in += one.packets_in;
@@ -409,7 +409,7 @@ impl Site {
         sum
     }
 
-    /// Fails unless both have counted the same, and know the same flows.
+    /// Asserts that the kernel and the model have the same counters and flows.
     pub(crate) fn assert_same(&self) {
         let map = self.ebpf().map(program::LOADS).expect("LOADS");
         let loads: Array<_, i64> = Array::try_from(map).expect("an array");
@@ -445,7 +445,8 @@ impl Site {
                 .map(|(_, key, flow)| (key, flow))
                 .collect();
             for flows in [&mut found, &mut modelled] {
-                // Both look at the clock, one after the other. A flow that a test has made old has 1.
+                // The two read the clock at different moments, so clamp the timestamps. A flow that a test has aged
+                // keeps its value of 1.
                 flows.iter_mut().for_each(|(_, flow)| flow.seen_s = flow.seen_s.min(2));
                 flows.sort_by_key(|(key, _)| {
                     (key.source, key.destination, key.source_port, key.destination_port)

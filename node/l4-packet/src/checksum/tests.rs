@@ -5,8 +5,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The checksum by division instead of carries, as a number: the sum of words is the same as the rest by 0xffff, but
-/// that only a sum of nothing is 0.
+/// Reference implementation that uses a remainder instead of carries. The ones' complement sum equals the plain sum
+/// modulo 0xffff, except that only all-zero input sums to 0.
 fn by_division(bytes: &[u8]) -> u16 {
     let word = |pair: &[u8]| u64::from(pair[0]) << 8 | u64::from(*pair.get(1).unwrap_or(&0));
     let sum: u64 = bytes.chunks(2).map(word).sum();
@@ -20,7 +20,7 @@ fn address(text: &str) -> Address {
     text.parse::<IpAddr>().unwrap().into()
 }
 
-/// The pseudo-header as the RFCs draw it.
+/// The pseudo-header as the RFCs lay it out.
 fn pseudo_bytes(source: &Address, destination: &Address, protocol: u8, length: u32) -> Vec<u8> {
     match (IpAddr::from(*source), IpAddr::from(*destination)) {
         (IpAddr::V4(source), IpAddr::V4(destination)) => {
@@ -48,7 +48,7 @@ fn change_is_that_of_rfc_1624() {
     assert_eq!(changed(word(0xdd2f), change), 0);
 }
 
-/// An answer to an echo request differs by its type, 0 instead of 8. Who adds that without the carry gets 0x00ff here.
+/// An echo reply has type 0 instead of 8. An implementation without the end-around carry gets 0x00ff here.
 #[test]
 fn carry_is_added_at_the_end() {
     let change = Sum::default().replace_u16(0x0800_u16.to_be(), 0);
@@ -67,7 +67,7 @@ fn odd_last_byte_is_followed_by_zero() {
 fn udp_without_checksum_stays_so_and_no_other_loses_it() {
     let change = Sum::default().replace_u32(7, 9);
     assert_eq!(changed_udp(0, change), 0);
-    // The checksum of TCP becomes 0 by this change.
+    // This change makes a TCP checksum 0.
     let change = Sum::default().replace_u16(0x5555, 0x3285);
     assert_eq!(changed(0xdd2f, change), 0);
     assert_eq!(changed_udp(0xdd2f, change), 0xffff);
@@ -122,7 +122,7 @@ proptest! {
         prop_assert_eq!(u16::from_be(sum.checksum()), by_division(&bytes));
     }
 
-    /// New addresses and ports: the checksum is what a new packet would have.
+    /// After addresses and ports are rewritten, the incremental checksum equals a full recomputation.
     #[test]
     fn changed_checksum_is_that_of_the_new_packet(
         (source, destination) in pairs(),

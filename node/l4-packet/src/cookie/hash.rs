@@ -1,10 +1,10 @@
-//! SipHash-1-3 of a flow: short, keyed, and made of what eBPF has.
+//! SipHash-1-3 of a flow: a keyed hash for short inputs that needs only operations that eBPF has.
 //!
-//! Invariant: all nodes get the same number, whatever order their machines keep bytes in.
+//! Invariant: all nodes compute the same hash, regardless of their byte order.
 
 use crate::layout::FlowKey;
 
-/// The hash of addresses, ports, `step` and `purpose`, in this order, as bytes.
+/// Hashes the bytes of the addresses, the ports, `step` and `purpose`, in that order.
 #[inline(always)]
 pub(super) fn hash(key: &[u64; 2], flow: &FlowKey, step: u32, purpose: u8) -> u64 {
     let [a, b, c, d] = flow.source.0;
@@ -12,7 +12,7 @@ pub(super) fn hash(key: &[u64; 2], flow: &FlowKey, step: u32, purpose: u8) -> u6
     let ports = u32::from(u16::from_le(flow.source_port))
         | u32::from(u16::from_le(flow.destination_port)) << 16;
     let state = State::new(key);
-    // What all IPv4 addresses begin with says nothing. The length, which ends the last word, keeps the families apart.
+    // Skip the constant IPv4-mapped prefix. The length in the last word distinguishes the address families.
     let (state, length) = if flow.destination.is_ipv4() {
         (state.with(joined(d, h)), 17)
     } else {
@@ -23,13 +23,13 @@ pub(super) fn hash(key: &[u64; 2], flow: &FlowKey, step: u32, purpose: u8) -> u6
     state.with(u64::from(ports) | u64::from(step) << 32).with(last).finish()
 }
 
-/// Two words of an address as one of the hash.
+/// Combines two 32-bit words of an address into one message word.
 #[inline(always)]
 const fn joined(first: u32, second: u32) -> u64 {
     u32::from_le(first) as u64 | (u32::from_le(second) as u64) << 32
 }
 
-/// What SipHash knows between two words (Aumasson and Bernstein, "SipHash: a fast short-input PRF").
+/// The internal state of SipHash (Aumasson and Bernstein, "SipHash: a fast short-input PRF").
 #[derive(Clone, Copy)]
 struct State([u64; 4]);
 

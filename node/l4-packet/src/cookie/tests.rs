@@ -54,7 +54,7 @@ fn flows() -> impl Strategy<Value = FlowKey> {
     )
 }
 
-/// SipHash as its paper writes it, with as many rounds.
+/// Reference implementation of SipHash that follows the paper, with the given numbers of rounds.
 fn siphash(rounds: (usize, usize), key: &[u64; 2], bytes: &[u8]) -> u64 {
     let mut v = [
         key[0] ^ 0x736f_6d65_7073_6575,
@@ -87,7 +87,7 @@ fn siphash(rounds: (usize, usize), key: &[u64; 2], bytes: &[u8]) -> u64 {
     v[0] ^ v[1] ^ v[2] ^ v[3]
 }
 
-/// The paper's own example is of SipHash-2-4; the standard library has SipHash-1-3 with no key.
+/// The paper's test vector is for SipHash-2-4. The standard library uses SipHash-1-3 with an all-zero key.
 #[test]
 fn example_of_the_tests_is_siphash() {
     let bytes: Vec<u8> = (0..15).collect();
@@ -116,7 +116,7 @@ fn cookie_is_good_for_two_steps() {
         assert!(is_good(STEP) && is_good(STEP + 1));
         // Another node's clock may be a little behind.
         assert!(is_good(STEP - 1));
-        // The last two bits are the same every fourth step.
+        // The two low bits repeat every four steps.
         for far in [2, 3, 4, 5, 8, 1 << 20] {
             assert!(!is_good(STEP + far) && !is_good(STEP - far), "{far} steps away");
         }
@@ -147,7 +147,7 @@ fn guessed_cookies_are_refused() {
     }
 }
 
-/// Where the ACK was lost, what comes next has the number of the SYN itself.
+/// If the final ACK was lost, the next segment is a window probe with the sequence number of the SYN.
 #[test]
 fn client_that_asks_for_the_window_is_known() {
     for client_sequence in [0, 1, 1_000, u32::MAX] {
@@ -208,7 +208,7 @@ fn timestamp_has_the_bits_of_linux() {
     assert_eq!(sent(&plain, false), 0x1234_5640 | 0b00_1111);
 }
 
-/// Without timestamps nothing comes back but the cookie, so nothing may be promised that the member does not hear of.
+/// Without timestamps only the cookie comes back, so the SYN-ACK must not offer options that the member would not get.
 #[test]
 fn nothing_is_offered_that_would_be_forgotten() {
     let client =
@@ -237,8 +237,8 @@ proptest! {
         prop_assert_eq!(answer.map(|answer| answer.client_sequence), Some(client_sequence));
     }
 
-    /// A client takes no number up to that of its SYN, and firewalls let none pass that is further behind than a
-    /// window.
+    /// A client rejects any acknowledgment number up to its ISN, and firewalls drop one that is more than a window
+    /// behind.
     #[test]
     fn clients_refuse_the_wrong_acknowledgement(
         key: [u64; 2],
@@ -252,7 +252,7 @@ proptest! {
         prop_assert!(is_answered(&key, &flow, number, step.wrapping_add(later)));
     }
 
-    /// What the member is asked for is what the client asked us for.
+    /// The SYN to the member has the same options as the client's SYN.
     #[test]
     fn options_come_back_with_the_timestamp(
         window_scale in prop::option::of(0_u8..=14),

@@ -9,14 +9,14 @@ fn address(text: &str) -> Address {
     text.parse::<IpAddr>().unwrap().into()
 }
 
-/// Sums up bytes of any number: those of a packet as it stands.
+/// The ones' complement sum of a byte slice of any length.
 fn sum(bytes: &[u8]) -> Sum {
     bytes.chunks(2).fold(Sum::default(), |sum, pair| {
         sum.add_u16(u16::from_ne_bytes([pair[0], *pair.get(1).unwrap_or(&0)]))
     })
 }
 
-/// 1,400 bytes at most, about a packet of 1,500 that began with these 28.
+/// Reports an MTU of 1,400 for a 1,500-byte packet, and quotes its first 28 bytes.
 #[test]
 fn message_of_ipv4_is_that_of_rfc_1191() {
     let quoted = [
@@ -39,12 +39,12 @@ fn errors_about_connections_go_to_members() {
     for (kind, code) in [(3, 0), (3, 1), (3, 3), (3, 13), (11, 0), (11, 1), (12, 0)] {
         assert!(ipv4(kind, code, 0), "{kind} {code}");
     }
-    // Echo and its answer, source quench, redirect, timestamps.
+    // Echo request and reply, source quench, redirect, timestamp request and reply.
     for kind in [0, 4, 5, 8, 13, 14] {
         assert!(!ipv4(kind, 0, 1_500), "{kind}");
     }
     let ipv6 = |kind| concerns_flows(false, &[kind, 0, 0, 0, 0, 0, 5, 0]);
-    // Echo and its answer, neighbours and routers.
+    // Echo request and reply, and Neighbor Discovery.
     for kind in [0, 128, 129, 133, 134, 135, 136, 137] {
         assert!(!ipv6(kind), "{kind}");
     }
@@ -67,7 +67,7 @@ fn nobody_makes_packets_smaller_than_links_do() {
 }
 
 proptest! {
-    /// The receiver counts the pseudo-header that RFC 8200 §8.1 draws, the header and all that follows.
+    /// The receiver sums the pseudo-header of RFC 8200 §8.1, the ICMPv6 header and the quoted packet.
     #[test]
     fn receivers_find_the_checksum_right(quoted in prop::collection::vec(any::<u8>(), 48..300), mtu: u32) {
         let (node, client) = (address("2001:db8::1"), address("2001:db8:7::9"));

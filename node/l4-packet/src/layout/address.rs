@@ -1,17 +1,17 @@
-//! Addresses as packets have them.
+//! IP addresses in network byte order.
 //!
-//! Invariant: IPv4 and IPv6 share one form, so that keys of maps need no second one.
+//! Invariant: IPv4 and IPv6 share one representation, so each map needs only one key type.
 
-/// What stands before the IPv4 address in an IPv6 address that holds one, as in packets.
+/// The third word of an IPv4-mapped IPv6 address, in network byte order.
 const IPV4_PREFIX: u32 = u32::from_ne_bytes([0, 0, 0xff, 0xff]);
 
-/// An IP address as in packets; IPv4 as `::ffff:a.b.c.d`.
+/// An IP address in network byte order. IPv4 is stored as the IPv4-mapped address `::ffff:a.b.c.d`.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address(pub [u32; 4]);
 
 impl Address {
-    /// An IPv4 address, as it stands in packets.
+    /// Wraps an IPv4 address that is in network byte order.
     #[inline(always)]
     pub const fn ipv4(address: u32) -> Self {
         Self([0, 0, IPV4_PREFIX, address])
@@ -23,27 +23,27 @@ impl Address {
         self.0[0] | self.0[1] | (self.0[2] ^ IPV4_PREFIX) == 0
     }
 
-    /// Whether both are the same: one comparison, where `==` may make four.
+    /// Tests for equality with one comparison, whereas `==` may compile to four.
     #[inline(always)]
     pub const fn is(&self, other: &Self) -> bool {
         self.difference(other) == 0
     }
 
-    /// The same by four comparisons, which are shorter where the compiler knows some of the numbers.
+    /// Tests for equality word by word. This compiles to less code when some of the words are constants.
     #[inline(always)]
     pub const fn equals(&self, other: &Self) -> bool {
         let ([a, b, c, d], [e, f, g, h]) = (&self.0, &other.0);
         *d == *h && *c == *g && *b == *f && *a == *e
     }
 
-    /// 0 where both are the same.
+    /// Returns 0 if and only if the addresses are equal.
     #[inline(always)]
     pub(crate) const fn difference(&self, other: &Self) -> u32 {
         let ([a, b, c, d], [e, f, g, h]) = (self.0, other.0);
         (a ^ e) | (b ^ f) | (c ^ g) | (d ^ h)
     }
 
-    /// Its 16 bytes.
+    /// Returns the 16 bytes of the address.
     pub const fn octets(&self) -> [u8; 16] {
         let mut octets = [0; 16];
         let mut at = 0;
@@ -54,7 +54,7 @@ impl Address {
         octets
     }
 
-    /// The address with these 16 bytes.
+    /// Creates an address from its 16 bytes.
     pub const fn from_octets(octets: [u8; 16]) -> Self {
         let mut words = [0; 4];
         let mut at = 0;
@@ -71,7 +71,7 @@ impl Address {
         Self(words)
     }
 
-    /// Its first address with as many leading bits: of 32 where it is IPv4, else of 128.
+    /// Masks the address to a prefix of `bits` bits: out of 32 for IPv4, and out of 128 for IPv6.
     #[inline(always)]
     pub const fn network(&self, bits: u8) -> Self {
         let [a, b, c, d] = self.0;
@@ -87,14 +87,14 @@ impl Address {
         ])
     }
 
-    /// A number that few addresses share.
+    /// A 32-bit hash of the address, with the high bits folded into the low ones.
     #[inline(always)]
     pub(crate) const fn folded(&self) -> u32 {
         let mixed = self.multiplied();
         mixed ^ (mixed >> 15)
     }
 
-    /// A number whose highest bits few addresses share.
+    /// A multiplicative hash of the address. Only its high bits are well distributed.
     #[inline(always)]
     pub(crate) const fn multiplied(&self) -> u32 {
         let [a, b, c, d] = self.0;
@@ -102,7 +102,7 @@ impl Address {
     }
 }
 
-/// As many leading bits, 64 at most.
+/// A mask of `bits` leading ones, 64 at most.
 #[inline(always)]
 const fn mask(bits: u32) -> u64 {
     if bits >= 64 { u64::MAX } else { !(u64::MAX >> bits) }

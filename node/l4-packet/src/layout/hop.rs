@@ -1,11 +1,11 @@
-//! Hardware addresses in one piece, as frames begin with them.
+//! The destination and source MAC address as one value, as they appear at the start of a frame.
 //!
-//! Invariant: `link` is 12 bytes in the order of frames, whatever order the machine's numbers have.
+//! Invariant: `link` holds 12 bytes in wire order, regardless of the host's byte order.
 
 use super::{Hop, KEPT_TAGS};
 
 impl Hop {
-    /// The first bytes of frames to one hardware address from another.
+    /// Packs a destination and a source MAC address into the first 12 bytes of a frame.
     pub const fn link(to: [u8; 6], from: [u8; 6]) -> [u32; 3] {
         [
             u32::from_ne_bytes([to[0], to[1], to[2], to[3]]),
@@ -14,20 +14,20 @@ impl Hop {
         ]
     }
 
-    /// The first bytes of the answer to a frame with these.
+    /// Swaps the source and destination MAC address, for a reply.
     #[inline(always)]
     pub const fn answer(link: [u32; 3]) -> [u32; 3] {
         let (a, b, c) = (u32::from_le(link[0]), u32::from_le(link[1]), u32::from_le(link[2]));
         [(b >> 16 | c << 16).to_le(), (c >> 16 | a << 16).to_le(), (a >> 16 | b << 16).to_le()]
     }
 
-    /// Whether it is known, and a frame without tags has none on it either.
+    /// Whether the hop is resolved and adds no VLAN tag to an untagged frame.
     #[inline(always)]
     pub(crate) const fn is_plain(&self) -> bool {
         self.interface != 0 && (self.tags[0] == KEPT_TAGS || self.tags[0] | self.tags[1] == 0)
     }
 
-    /// 0 where both are the same: one comparison, where `==` makes several.
+    /// Returns 0 if and only if the hops are equal. This takes one comparison, whereas `==` takes several.
     #[inline(always)]
     pub const fn difference(&self, other: &Self) -> u32 {
         let ([a, b, c], [d, e, f]) = (self.link, other.link);

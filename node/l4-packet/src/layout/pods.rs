@@ -1,6 +1,6 @@
-//! What `aya` asks of types that the node writes into maps.
+//! Implements `aya::Pod` for the types that the node stores in maps.
 //!
-//! Invariant: each of them is `repr(C)`, has no padding, and any bytes are a value of it.
+//! Invariant: each type is `repr(C)`, has no padding, and is valid for any bit pattern.
 #![allow(unsafe_code, reason = "the mark that `aya` asks for is an unsafe trait")]
 
 use super::gate::Scan;
@@ -15,7 +15,7 @@ use crate::table::Slot;
 macro_rules! pods {
     ($($name:ident)*) => {
         $(
-            // SAFETY: `repr(C)` of numbers without padding, as the tests of `layout` check.
+            // SAFETY: the type is `repr(C)` and consists of integers without padding, as the tests of `layout` check.
             unsafe impl aya::Pod for $name {}
         )*
     };

@@ -1,20 +1,20 @@
-//! The names in the program's object, for who loads it.
+//! Names of the programs and maps in the eBPF object, for the loader.
 //!
-//! Invariant: the program is loaded as a whole; `ballast` calls the others by their place in `TAILS`.
+//! Invariant: the object is loaded as a whole, and `ballast` tail-calls the other programs by their index in `TAILS`.
 
-/// What interfaces are given.
+/// The entry program, which is attached to interfaces.
 pub const ENTRY: &str = "ballast";
-/// The long way, at [`tail::RECEIVE`]. The entry is of no use without it.
+/// The slow path, at index [`tail::RECEIVE`]. The entry program does not work without it.
 pub const RECEIVE: &str = "ballast_receive";
-/// The same without a trace; it is run by hand, and leaves what it decided in [`EXPLAINED`].
+/// The slow path without side effects. It is run with `BPF_PROG_TEST_RUN` and stores its result in [`EXPLAINED`].
 pub const EXPLAIN: &str = "ballast_explain";
 
-/// A byte that the loader sets to 1 where CPUs see each other's writes in the order in which they were made, as on x86.
+/// A byte that the loader sets to 1 on architectures where CPUs see each other's stores in program order, such as x86.
 pub const WRITES_IN_ORDER: &str = "WRITES_IN_ORDER";
 
-/// The array of programs that others go on in.
+/// The program array for tail calls.
 pub const TAILS: &str = "TAILS";
-/// Each other place of [`TAILS`] with the program that belongs there.
+/// The other tail call programs, each with its index in [`TAILS`].
 pub const TAIL_PROGRAMS: &[(u32, &str)] = &[
     (tail::FRAGMENT, "ballast_fragment"),
     (tail::ERROR, "ballast_error"),
@@ -36,24 +36,24 @@ pub const GATE_PROGRAMS: [(u32, &str); 3] = [
     (tail::GATE, "ballast_gate"),
 ];
 
-/// Places of the programs that only cookies need.
+/// Indexes of the programs that only SYN cookies need.
 pub const COOKIE_TAILS: &[u32] = &[tail::QUESTION, tail::ANSWER, tail::SPLICED];
 
-/// Places in [`TAILS`].
+/// Indexes into [`TAILS`].
 pub mod tail {
-    /// Parts of a packet.
+    /// IP fragments, and other packets that need the full parser or a checksum over their payload.
     pub const FRAGMENT: u32 = 0;
     /// ICMP errors about packets of flows.
     pub const ERROR: u32 = 1;
-    /// Tells a client that its packets are too large.
+    /// Sends ICMP "fragmentation needed" and ICMPv6 "packet too big" errors.
     pub const TOO_BIG: u32 = 2;
-    /// Asks clients whether they are there.
+    /// Answers a SYN with a SYN cookie or a challenge.
     pub const QUESTION: u32 = 3;
-    /// Hears their answers.
+    /// Validates the client's response to a SYN cookie or a challenge.
     pub const ANSWER: u32 = 4;
-    /// Flows that a cookie began.
+    /// Connections that began with a SYN cookie.
     pub const SPLICED: u32 = 5;
-    /// ICMP errors about tunnels.
+    /// ICMP errors about encapsulated packets.
     pub const RELAY: u32 = 6;
     /// Source persistence and least connections.
     pub const SELECT: u32 = 7;
@@ -63,7 +63,7 @@ pub mod tail {
     pub const OVERSIZED: u32 = 9;
     /// Frames for a virtual MAC that is not in `OWN_MACS`.
     pub const VIRTUAL_MAC: u32 = 10;
-    /// The long way, for what the entry does not decide.
+    /// The slow path, for packets that the entry program does not handle.
     pub const RECEIVE: u32 = 11;
     /// The fast path, for frames that have passed the gate.
     pub const FORWARD: u32 = 12;
@@ -71,42 +71,42 @@ pub mod tail {
     pub const SCAN: u32 = 13;
     /// Bans and server names. It is empty unless they are in use.
     pub const GATE: u32 = 14;
-    /// How many places there are.
+    /// Number of elements in the program array.
     pub const COUNT: u32 = 15;
 }
 
 /// Array of one [`Settings`](super::Settings).
 pub const SETTINGS: &str = "SETTINGS";
-/// Hash map from [`ListenerKey`](super::ListenerKey) to a place in [`SERVICES`], with
+/// Hash map from [`ListenerKey`](super::ListenerKey) to an index into [`SERVICES`], possibly with the flag
 /// [`LISTENER_LEAVES`](super::LISTENER_LEAVES).
 pub const LISTENERS: &str = "LISTENERS";
-/// Trie from [`RangeData`](super::RangeData) to the same.
+/// LPM trie from [`RangeData`](super::RangeData) to the same values as in [`LISTENERS`].
 pub const RANGES: &str = "RANGES";
-/// Array of [`Service`](super::Service); 0 is none.
+/// Array of [`Service`](super::Service). Index 0 means none.
 pub const SERVICES: &str = "SERVICES";
-/// Array of [`Pool`](super::Pool); 0 is the one without slots.
+/// Array of [`Pool`](super::Pool). Index 0 is a pool without slots.
 pub const POOLS: &str = "POOLS";
 /// Array of [`SlotChunk`](super::SlotChunk).
 pub const SLOTS: &str = "SLOTS";
-/// Array of [`Member`](super::Member); 0 is none.
+/// Array of [`Member`](super::Member). Index 0 means none.
 pub const MEMBERS: &str = "MEMBERS";
-/// Array of [`SourceAddress`](super::SourceAddress); 0 is none.
+/// Array of [`SourceAddress`](super::SourceAddress). Index 0 means none.
 pub const SOURCES: &str = "SOURCES";
-/// Trie from [`NetworkData`](super::NetworkData) to a `u32`: in lists of regions the place in [`POOLS`], else 1.
+/// LPM trie from [`NetworkData`](super::NetworkData) to an index into [`POOLS`] for region lists, or to 1 for others.
 pub const NETWORKS: &str = "NETWORKS";
 /// Array of [`Block`](super::Block).
 pub const BLOCKS: &str = "BLOCKS";
-/// Hash map from the number of an interface to [`Link`](super::Link).
+/// Hash map from interface index to [`Link`](super::Link).
 pub const LINKS: &str = "LINKS";
-/// Array by CPU of [`KnownHop`](super::KnownHop), by place in [`MEMBERS`].
+/// Per-CPU array of [`KnownHop`](super::KnownHop), indexed like [`MEMBERS`].
 pub const HOPS: &str = "HOPS";
 /// Array of the flow table's [`Shape`](crate::table::Shape) and [`Bucket`](crate::table::Bucket)s.
 pub const FLOW_BUCKETS: &str = "FLOW_BUCKETS";
-/// Array of its [`Slot`](crate::table::Slot)s.
+/// Array of the flow table's [`Slot`](crate::table::Slot)s.
 pub const FLOW_SLOTS: &str = "FLOW_SLOTS";
-/// LRU hash map from [`FlowKey`](super::FlowKey) to [`Flow`](super::Flow), for flows of TCP that have no slot.
+/// LRU hash map from [`FlowKey`](super::FlowKey) to [`Flow`](super::Flow), for TCP flows that have no slot.
 pub const TCP_OVERFLOW: &str = "TCP_OVERFLOW";
-/// The same for UDP.
+/// Like [`TCP_OVERFLOW`], for UDP flows.
 pub const UDP_OVERFLOW: &str = "UDP_OVERFLOW";
 /// LRU hash map from [`FragmentKey`](super::FragmentKey) to [`FragmentPorts`](super::FragmentPorts).
 pub const FRAGMENTS: &str = "FRAGMENTS";
@@ -120,29 +120,29 @@ pub const OWN_MACS: &str = "OWN_MACS";
 pub const SELECTIONS: &str = "SELECTIONS";
 /// Hash map from [`ClientKey`](super::ClientKey) to [`Client`](super::Client).
 pub const CLIENTS: &str = "CLIENTS";
-/// Array of each member's active connections, by place in [`MEMBERS`]: signed 64-bit numbers that are changed atomically.
+/// Array of each member's active connections, indexed like [`MEMBERS`]: signed 64-bit counters, updated atomically.
 pub const LOADS: &str = "LOADS";
 /// Ring buffer of [`FrameEvent`](super::FrameEvent)s.
 pub const FRAMES: &str = "FRAMES";
-/// Array by CPU of [`Counts`](super::Counts), by place in [`SERVICES`].
+/// Per-CPU array of [`Counts`](super::Counts), indexed like [`SERVICES`].
 pub const COUNTS: &str = "COUNTS";
-/// Array by CPU of [`MemberCounts`](super::MemberCounts), by place in [`MEMBERS`].
+/// Per-CPU array of [`MemberCounts`](super::MemberCounts), indexed like [`MEMBERS`].
 pub const MEMBER_COUNTS: &str = "MEMBER_COUNTS";
-/// Array by CPU of [`Drops`](super::Drops), by place in [`SERVICES`].
+/// Per-CPU array of [`Drops`](super::Drops), indexed like [`SERVICES`].
 pub const DROPS: &str = "DROPS";
 /// Ring buffer of [`event`](super::event)s.
 pub const EVENTS: &str = "EVENTS";
-/// Array by CPU of one [`Explained`](super::Explained).
+/// Per-CPU array of one [`Explained`](super::Explained).
 pub const EXPLAINED: &str = "EXPLAINED";
 /// Array of one [`AddressBits`](super::gate::AddressBits).
 pub const GATED: &str = "GATED";
-/// Trie from [`RangeData`](super::RangeData) to a virtual server's number and flags in the [gate](super::gate).
+/// LPM trie from [`RangeData`](super::RangeData) to a virtual server's number and flags in the [gate](super::gate).
 pub const TARGETS: &str = "TARGETS";
-/// Trie from a [`ban_key`](super::gate::ban_key) to the end of the ban.
+/// LPM trie from a [`ban_key`](super::gate::ban_key) to the ban's expiry time.
 pub const BANS: &str = "BANS";
 /// Hash map from [`NameKey`](super::gate::NameKey) to the bits of a listed name.
 pub const NAMES: &str = "NAMES";
 /// Hash map from [`FlowKey`](super::FlowKey) to [`Scan`](super::gate::Scan).
 pub const SCANS: &str = "SCANS";
-/// Array by CPU of [`GateCounts`](super::gate::GateCounts).
+/// Per-CPU array of [`GateCounts`](super::gate::GateCounts).
 pub const GATE_COUNTS: &str = "GATE_COUNTS";

@@ -2,7 +2,7 @@
 
 use super::{Address, Flow, FlowKey};
 
-/// What a record of the ring buffer `EVENTS` is about: its first 4 bytes.
+/// Record types of the ring buffer `EVENTS`. The type is in the first 4 bytes of a record.
 pub mod event {
     /// [`FlowEvent`](super::FlowEvent).
     pub const FLOW: u32 = 1;
@@ -12,50 +12,50 @@ pub mod event {
     pub const SAMPLE: u32 = 3;
 }
 
-/// A flow that other nodes could not guess: the client's direction of it.
+/// A flow that peers cannot derive from their own lookup tables, in the original (client-to-member) direction.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlowEvent {
     /// [`event::FLOW`].
     pub kind: u32,
-    /// The protocol's number.
+    /// The IP protocol number.
     pub protocol: u32,
-    /// Its key.
+    /// The flow's key.
     pub key: FlowKey,
-    /// Its value.
+    /// The flow's entry.
     pub flow: Flow,
 }
 
-/// A next hop whose hardware address the kernel does not know.
+/// A next hop whose MAC address the kernel has not resolved.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NeighbourEvent {
     /// [`event::NEIGHBOUR`].
     pub kind: u32,
-    /// The device that it is behind.
+    /// Index of the interface that leads to the next hop.
     pub interface: u32,
-    /// A member, a client, or a router on the way to one.
+    /// The IP address of a member, a client or a gateway.
     pub address: Address,
 }
 
-/// Most bytes of a packet in a sample.
+/// Maximum number of bytes captured from a packet.
 pub const SAMPLE_MAX_BYTES: usize = 256;
 
-/// A copy of a packet as it came.
+/// A captured packet, as it was received.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SampleEvent {
     /// [`event::SAMPLE`].
     pub kind: u32,
-    /// Its length, in bytes.
+    /// Original length of the frame, in bytes.
     pub length: u32,
-    /// When it came, in ns since the machine started.
+    /// Arrival time, in nanoseconds since boot.
     pub at_ns: u64,
-    /// How many of `bytes` are of it.
+    /// Number of valid bytes in `bytes`.
     pub copied: u32,
-    /// The virtual server, in `SERVICES`.
+    /// Index into `SERVICES`.
     pub service: u32,
-    /// Its first bytes, from the Ethernet header on.
+    /// The first bytes of the frame, starting with the Ethernet header.
     pub bytes: [u8; SAMPLE_MAX_BYTES],
 }
 
@@ -76,11 +76,11 @@ pub mod frame_event {
 pub struct FrameEvent {
     /// One of [`frame_event`].
     pub kind: u32,
-    /// The interface to send by.
+    /// Index of the egress interface.
     pub interface: u32,
     /// The largest IP packet that may be sent, in bytes; 0 unless the frame is oversized.
     pub mtu: u32,
-    /// When the frame arrived, in s since the machine started.
+    /// Arrival time of the frame, in seconds since boot.
     pub at_s: u32,
     /// The length of the frame, in bytes.
     pub length: u32,

@@ -1,34 +1,35 @@
-//! What holds for the whole node, and which addresses are worth a look at all.
+//! Node-wide settings, and hashed bitmaps of the addresses that the XDP program handles.
 //!
-//! Invariant: an address that was entered is found; others may be, which costs a look-up and nothing else.
+//! Invariant: the bitmaps have no false negatives. A false positive costs only a map lookup.
 
 use super::Address;
 
-/// 64-bit words of a set of addresses.
+/// Number of 64-bit words in an address bitmap.
 const WORD_COUNT: usize = 512;
 
-/// The one element of `SETTINGS`: what holds for the whole node.
+/// The only element of `SETTINGS`: the node-wide settings.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The key of cookies, the same on every node.
+    /// The secret key for SYN cookies, which is the same on every node.
     pub cookie_key: [u64; 2],
-    /// ICMP errors and fragments that are looked at each second, on each CPU; so many ICMP errors are sent, too.
+    /// Per-CPU limit on the ICMP errors and fragments that are processed each second. It also limits the ICMP errors
+    /// that are sent.
     pub budget_per_s: u32,
-    /// The virtual server whose packets are copied for people to look at, in `SERVICES`; 0: none.
+    /// Index into `SERVICES` of the virtual server whose packets are captured, or 0 for none.
     pub sampled_service: u32,
-    /// Of how many such packets one is copied.
+    /// Sampling rate: one in this many packets is captured.
     pub sampled_of: u32,
-    /// Bytes that are copied of each.
+    /// Number of bytes captured from each packet.
     pub sampled_bytes: u32,
-    /// Rises after `LISTENERS` or `RANGES` have changed: CPUs remember what they found there. Never 0.
+    /// Incremented when `LISTENERS` or `RANGES` changes, which invalidates the per-CPU lookup caches. Never 0.
     pub listeners_epoch: u32,
-    /// What the machine's seconds since its start lack of those since 1970: nodes check each other's cookies.
+    /// Unix time minus the time since boot, in seconds. Nodes need a common clock to validate each other's cookies.
     pub clock_offset_s: u32,
-    /// By hash, the addresses of virtual servers. Whatever is neither to one of them nor between members and clients is let
-    /// through at once.
+    /// Hashed bitmap of the virtual IP addresses. A packet that matches neither this bitmap nor `answering` is passed
+    /// to the network stack immediately.
     pub served: [u64; WORD_COUNT],
-    /// By hash, the addresses of members of NAT, and those that their clients are given.
+    /// Hashed bitmap of the addresses of NAT members and of the SNAT addresses.
     pub answering: [u64; WORD_COUNT],
 }
 
@@ -39,7 +40,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Nothing is served.
+    /// Settings that match no address.
     pub const EMPTY: Self = Self {
         cookie_key: [0; 2],
         budget_per_s: 0,
@@ -52,33 +53,33 @@ impl Settings {
         answering: [0; WORD_COUNT],
     };
 
-    /// The place of an address in [`Settings::served`] and [`Settings::answering`]: the word, and the number of its bit.
+    /// The word and bit index of an address in [`Settings::served`] and [`Settings::answering`].
     #[inline(always)]
     const fn place_of(address: &Address) -> (usize, u32) {
         let hash = address.multiplied();
         ((hash >> (32 - WORD_COUNT.ilog2())) as usize, (hash >> (26 - WORD_COUNT.ilog2())) % 64)
     }
 
-    /// Enters a virtual server's address.
+    /// Adds a virtual IP address.
     pub const fn serve(&mut self, address: &Address) {
         let (word, bit) = Self::place_of(address);
         self.served[word] |= 1 << bit;
     }
 
-    /// Enters the address of a member of NAT, or one that clients are given.
+    /// Adds the address of a NAT member, or an SNAT address.
     pub const fn answer(&mut self, address: &Address) {
         let (word, bit) = Self::place_of(address);
         self.answering[word] |= 1 << bit;
     }
 
-    /// Whether it may be a virtual server's address.
+    /// Whether `address` may be a virtual IP address.
     #[inline(always)]
     pub const fn may_serve(&self, address: &Address) -> bool {
         let (word, bit) = Self::place_of(address);
         self.served[word] >> bit & 1 != 0
     }
 
-    /// Whether it may be the address of a member of NAT, or one that a client was given.
+    /// Whether `address` may be the address of a NAT member, or an SNAT address.
     #[inline(always)]
     pub const fn may_answer(&self, address: &Address) -> bool {
         let (word, bit) = Self::place_of(address);

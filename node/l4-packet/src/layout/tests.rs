@@ -5,7 +5,7 @@ use std::vec::Vec;
 
 use super::*;
 
-/// Sizes as the fields add up: padding would be bytes that nobody has written.
+/// Each size must equal the sum of the field sizes, because padding would be uninitialized memory.
 #[test]
 fn types_have_no_padding() {
     assert_eq!(size_of::<ListenerKey>(), 16 + 2 + 1 + 1);

@@ -5,13 +5,13 @@ use proptest::prelude::*;
 use super::*;
 use crate::checksum::changed;
 
-/// What Linux, Windows and macOS send.
+/// The SYN options that Linux, Windows and macOS send.
 const LINUX: [u8; 20] = [2, 4, 5, 0xb4, 4, 2, 8, 10, 0, 0, 3, 0xe8, 0, 0, 0, 0, 1, 3, 3, 7];
 const WINDOWS: [u8; 12] = [2, 4, 5, 0xb4, 1, 3, 3, 8, 1, 1, 4, 2];
 const MACOS: [u8; 24] =
     [2, 4, 5, 0xb4, 1, 3, 3, 6, 1, 1, 8, 10, 0, 0, 3, 0xe8, 0, 0, 0, 0, 4, 2, 0, 0];
 
-/// A frame that is options from its start to its end.
+/// A frame that contains only TCP options.
 struct Bytes(Vec<u8>);
 
 impl Frame for Bytes {
@@ -52,7 +52,7 @@ fn read_all(bytes: &[u8]) -> SynOptions {
     read(&Bytes(bytes.to_vec()), 0, bytes.len())
 }
 
-/// What becomes of the bytes; the checksum is compared on the way.
+/// Translates the options, and asserts that the incremental checksum is correct.
 fn translated(bytes: &[u8], length: usize, by: &Shifts) -> Vec<u8> {
     let mut frame = Bytes(bytes.to_vec());
     let checksum = |frame: &Bytes| !frame.sum(0, bytes.len()).unwrap();
@@ -78,7 +78,7 @@ fn options_are_found_where_they_begin() {
     assert_eq!(read(&frame, 4, LINUX.len()), read_all(&LINUX));
 }
 
-/// Whatever the header's length is, an option counts when all of it is there, though the frame goes on.
+/// An option counts only if it ends within the given length, even if the frame continues.
 #[test]
 fn options_that_are_cut_off_do_not_count() {
     for length in 0..=LINUX.len() {
@@ -108,11 +108,11 @@ fn zero_is_a_time_but_no_mss() {
 
 #[test]
 fn what_is_unknown_or_has_a_wrong_length_is_passed_over() {
-    // Fast open, then an MSS of 3 bytes and permission for SACK of 4.
+    // TCP Fast Open, then an MSS option of length 3 and a SACK-permitted option of length 4.
     let bytes = [34, 2, 2, 3, 9, 4, 4, 0, 0, 3, 3, 5];
     let only_scale = SynOptions { window_scale: Some(5), ..SynOptions::default() };
     assert_eq!(read_all(&bytes), only_scale);
-    // Nothing can follow an option that has no length, nor the end.
+    // Parsing stops at a length below 2, and at End of Option List.
     assert_eq!(read_all(&[34, 0, 3, 3, 5, 0]), SynOptions::default());
     assert_eq!(read_all(&[34, 1, 3, 3, 5, 0]), SynOptions::default());
     assert_eq!(read_all(&[0, 3, 3, 5]), SynOptions::default());
@@ -163,7 +163,7 @@ fn windows_promise_no_more_than_there_is() {
     assert_eq!(window(127, -7), 0);
 }
 
-/// An option of any kind, mostly one that is known, with a length that mostly fits.
+/// An arbitrary option, usually of a known kind and with a valid length.
 fn any_option() -> impl Strategy<Value = Vec<u8>> {
     let of = |kind: u8, length: usize| {
         prop::collection::vec(any::<u8>(), length)
@@ -210,7 +210,7 @@ proptest! {
         prop_assert_eq!(read_all(&write(&options)), options);
     }
 
-    /// The checksum follows every change, wherever options begin and end, and what was shifted can be shifted back.
+    /// The checksum stays correct at any option alignment, and translation is reversible.
     #[test]
     fn translation_can_be_undone(bytes in any_options(), length in 0..=MAX_BYTES, by: [u32; 3]) {
         let [value, echo, sack] = by;

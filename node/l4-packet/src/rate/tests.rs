@@ -14,7 +14,7 @@ fn service(packets: (u32, u32), flows: (u32, u32)) -> Service {
     }
 }
 
-/// How many of `count` packets pass that come at once.
+/// Sends `count` packets at the same instant, and returns how many pass.
 fn passed(rate: &mut Rate, service: &Service, now_ns: u64, count: usize) -> usize {
     (0..count).filter(|_| take(rate, service, now_ns, false).is_none()).count()
 }
@@ -25,7 +25,7 @@ fn burst_passes_at_once_and_the_rate_from_then_on() {
     let mut rate = fresh(&service, 5);
     assert_eq!(passed(&mut rate, &service, 5, 1_000), 20);
     assert_eq!(passed(&mut rate, &service, 5 + SECOND_NS / 10, 1_000), 10);
-    // Nobody saves up more than the burst.
+    // Tokens do not accumulate beyond the burst size.
     assert_eq!(passed(&mut rate, &service, 3_600 * SECOND_NS, 1_000), 20);
 }
 
@@ -67,7 +67,7 @@ fn other_cpu_with_an_earlier_clock_adds_nothing() {
     assert_eq!(rate.at_ns, SECOND_NS);
 }
 
-/// Packets that come each 300 ns earn less than a microsecond each time.
+/// With a packet every 300 ns, each interval is shorter than the refill resolution of 1 µs.
 #[test]
 fn short_times_add_up() {
     let service = service((1_000_000, 1), (0, 0));
@@ -82,14 +82,14 @@ fn budget_begins_anew_each_second() {
     let mut spent = |now_ns| (0..50).filter(|_| budget.spend(now_ns, 20)).count();
     assert_eq!(spent(3 * SECOND_NS), 20);
     assert_eq!(spent(4 * SECOND_NS - 1), 0);
-    // What is late by a little does not begin it anew.
+    // A timestamp from the past does not start a new window.
     assert_eq!(spent(2 * SECOND_NS), 0);
     assert_eq!(spent(4 * SECOND_NS), 20);
     assert!(!Budget::default().spend(0, 0));
 }
 
 proptest! {
-    /// With numbers as large as they get, compared with 128 bits.
+    /// Compares the result with 128-bit arithmetic over the full range of inputs.
     #[test]
     fn any_time_and_rate_fill_up_exactly(
         left in 0..=u64::from(u32::MAX) * WHOLE,
@@ -103,7 +103,7 @@ proptest! {
         prop_assert_eq!(u128::from(filled(left, passed_us, per_s, burst)), expected);
     }
 
-    /// Over any time, as many packets pass as the burst and what was earned.
+    /// In any period, the packets that pass do not exceed the burst size plus the refill.
     #[test]
     fn long_run_is_the_rate(
         per_s in 1_u32..100_000,

@@ -10,7 +10,7 @@ fn flows(count: usize) -> Vec<ToldFlow> {
     vec![flow; count]
 }
 
-/// Outboxes for node 2, which knows everything as process 5.
+/// Outboxes for node 2, whose process 5 has completed a full sync.
 fn settled() -> Outboxes {
     let mut outboxes = Outboxes::default();
     outboxes.follow(&BTreeSet::from([2]));
@@ -19,7 +19,7 @@ fn settled() -> Outboxes {
     outboxes
 }
 
-/// What node 2 is told; `walk` is what is left of everything then.
+/// The progress and flow count of the next message to node 2. `walk` is the position of the full sync after it.
 fn next(outboxes: &mut Outboxes, process: u64, walk: Option<FlowCursor>) -> (Progress, usize) {
     let outbox = outboxes.get_mut(2).unwrap();
     let part = match outbox.begin(process, NOW_S) {

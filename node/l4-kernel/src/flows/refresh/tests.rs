@@ -7,7 +7,7 @@ fn flow(flags: u8, seen_s: u32, epoch: u32) -> FlowEvent {
     FlowEvent { protocol: 6, flow, ..FlowEvent::default() }
 }
 
-/// Reads to the end at once.
+/// Starts a scan if one is due, and finishes it immediately.
 fn read(refresh: &mut Refresh, names_version: u64, now_s: u32) -> Option<Round> {
     let round = refresh.round(names_version, now_s);
     refresh.go_on(None);
@@ -45,7 +45,7 @@ fn a_flow_is_told_of_again_while_its_packets_pass_here() {
     assert!(!round.concerns(&closed, EPOCH));
 }
 
-/// A connection in `dr` that is silent when its pool changes would go to another member after a takeover.
+/// Otherwise a `dr` connection that is idle while its pool changes would move to another member after a failover.
 #[test]
 fn flows_that_new_tables_may_not_give_are_told_of_once() {
     let mut refresh = Refresh::default();

@@ -24,7 +24,7 @@ fn shares(ids: &[u64]) -> Vec<PortShare> {
     ids.iter().map(|id| port_share(&config, *id)).collect()
 }
 
-/// Nodes are made by joining, never by an edit; what is stored reads the same.
+/// Nodes are created by joining, never by an edit, so this adds one to the serialized configuration.
 fn joined(config: &Config, edit: Edit) -> Config {
     let ballast_model::EditAction::Put { draft, uid } = edit.action else { unreachable!() };
     let AnyDraft::Node(draft) = &*draft else { unreachable!() };

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_are_read_as_distributions_write_them() {
+    fn distribution_kernel_releases_are_parsed() {
         assert_eq!(version("6.1.0-18-amd64"), Some((6, 1)));
         assert_eq!(version("5.15-rc3"), Some((5, 15)));
         assert_eq!(version("nonsense"), None);

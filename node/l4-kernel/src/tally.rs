@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn open_flows_are_reckoned_between_rounds() {
+    fn open_flows_are_estimated_between_rounds() {
         let counts = |flows, opened| Counts { flows, opened, ..Counts::default() };
         let mut tally = Tally::new(vec![Counts::default(), counts(100, 90)], ByMember::default());
         for state in [flow_state::OPENING, flow_state::OPEN, flow_state::OPEN, flow_state::CLOSED] {

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_narrowest_part_of_a_way_counts() {
+    fn cached_route_has_the_lowest_mtu_and_follows_changes() {
         let links = [Link { index: 3, mtu: 9_000, ..Link::default() }];
         let address = IpAddr::from([192, 0, 2, 1]);
         let route = Route { interface: 3, mtu: Some(1_400), ..Route::default() };

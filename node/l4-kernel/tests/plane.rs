@@ -180,7 +180,7 @@ fn pinned(directory: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_generic_program_comes_with_a_virtual_server_and_goes_with_it() {
+fn generic_program_is_attached_only_while_a_virtual_server_needs_it() {
     let mut site = Site::new();
     let generic = KernelOptions { driver: Driver::Generic, ..options(&["v0"], None, false) };
     let plane = KernelPlane::start(generic, site.runtime.handle());
@@ -211,7 +211,7 @@ fn a_generic_program_comes_with_a_virtual_server_and_goes_with_it() {
 }
 
 #[test]
-fn no_driver_runs_the_program_while_one_device_can_not() {
+fn all_devices_use_generic_xdp_while_one_lacks_native_support() {
     let mut site = Site::new();
     ip("link add bridge0 type bridge");
     site.declare(Mode::Nat);
@@ -242,7 +242,7 @@ fn no_driver_runs_the_program_while_one_device_can_not() {
 }
 
 #[test]
-fn members_behind_a_device_without_ethernet_are_left_to_workers_or_get_nobody() {
+fn members_behind_a_non_ethernet_device_fall_back_to_workers_or_get_no_traffic() {
     let mut site = Site::new();
     ip("tuntap add vpn mode tun");
     ip("link set vpn up");
@@ -279,7 +279,7 @@ fn members_behind_a_device_without_ethernet_are_left_to_workers_or_get_nobody() 
 }
 
 #[test]
-fn what_is_missing_is_known_beforehand() {
+fn preflight_reports_problems_without_attaching() {
     let _site = Site::new();
     let names = Interfaces::Named(vec!["v0".to_owned(), "eth9".to_owned()]);
     let findings = preflight::check(&names, Driver::Auto, None);

@@ -11,7 +11,7 @@ fn lasting(state: u8, flags: u8) -> u32 {
 }
 
 #[test]
-fn a_flow_lasts_as_long_as_its_state_says() {
+fn idle_timeout_depends_on_flow_state() {
     assert_eq!(lasting(flow_state::OPENING, 0), 30);
     assert_eq!(lasting(flow_state::OPEN, 0), 3_600);
     assert_eq!(lasting(flow_state::CLOSING, 0), CLOSING_S);
@@ -19,7 +19,7 @@ fn a_flow_lasts_as_long_as_its_state_says() {
 }
 
 #[test]
-fn a_client_of_nat_that_has_said_all_waits_for_its_answer_as_long_as_any_other() {
+fn nat_flow_half_closed_by_the_client_keeps_the_full_idle_timeout() {
     let closing = |flags| lasting(flow_state::CLOSING, flags | flow_flags::ENDED);
     assert_eq!(closing(flow_flags::TRANSLATED), 3_600);
     // The member has sent its FIN and the client may be gone, or the member's FIN bypasses the node.
@@ -32,13 +32,13 @@ fn a_client_of_nat_that_has_said_all_waits_for_its_answer_as_long_as_any_other()
 }
 
 #[test]
-fn what_another_node_tells_of_or_a_worker_has_lasts_longer() {
+fn peer_and_worker_flows_have_longer_timeouts() {
     assert_eq!(lasting(flow_state::OPEN, flow_flags::HEARD), 3_600 + HEARD_GRACE_S);
     assert_eq!(lasting(flow_state::OPENING, flow_flags::LOCAL), 3_600);
 }
 
 #[test]
-fn many_flows_are_read_less_often_unless_room_is_short_or_somebody_waits() {
+fn large_table_is_scanned_less_often_unless_nearly_full_or_awaited() {
     let pauses = [100, 40_000, 60_000].map(|count| pause(count, 65_536, false));
     assert_eq!(pauses, [PAUSE, LONG_PAUSE, PAUSE]);
     assert_eq!(pause(40_000, 65_536, true), PAUSE);
@@ -56,7 +56,7 @@ fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
 }
 
 #[test]
-fn both_directions_end_together_and_only_when_both_are_over() {
+fn flow_is_removed_only_when_both_directions_have_expired() {
     let flows = table(64);
     let [(key, flow), (answer, answering)] = enter(&flows, 1);
     assert!(flows.enter(TCP, &answer, &Flow { seen_s: 2, ..answering }, false));
@@ -68,7 +68,7 @@ fn both_directions_end_together_and_only_when_both_are_over() {
 }
 
 #[test]
-fn a_client_that_uses_its_port_again_keeps_its_new_flow_at_whichever_moment_it_comes() {
+fn new_flow_survives_port_reuse_at_any_point_during_removal() {
     let flows = table(64);
     for (direction, moment) in
         [0, 1].into_iter().flat_map(|it| (0..5).map(move |moment| (it, moment)))

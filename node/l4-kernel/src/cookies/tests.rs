@@ -6,7 +6,7 @@ fn judge(switch: &mut CookieSwitch, half_open: u64, cookies_per_s: u64, now_ms: 
 }
 
 #[test]
-fn a_flood_switches_cookies_on_until_it_was_calm_for_long() {
+fn syn_flood_enables_cookies_until_the_cooldown_ends() {
     let mut switch = CookieSwitch::default();
     assert!(!judge(&mut switch, 1_000, 0, 0));
     assert!(judge(&mut switch, 1_001, 0, 100));
@@ -17,7 +17,7 @@ fn a_flood_switches_cookies_on_until_it_was_calm_for_long() {
 }
 
 #[test]
-fn calm_begins_anew_after_each_wave() {
+fn cooldown_restarts_after_each_wave() {
     let mut switch = CookieSwitch::default();
     assert!(judge(&mut switch, 2_000, 0, 0));
     assert!(judge(&mut switch, 10, 0, 1_000));
@@ -28,7 +28,7 @@ fn calm_begins_anew_after_each_wave() {
 }
 
 #[test]
-fn who_wants_them_always_or_never_gets_that() {
+fn always_and_never_policies_ignore_the_load() {
     let mut switch = CookieSwitch::default();
     let flood = Unanswered { half_open: 1 << 40, cookies_per_s: u64::MAX };
     assert!(switch.judge(SynCookies::Always, 1_000, Unanswered::default(), 0));

@@ -9,7 +9,7 @@ fn tuple(transport: Transport, source: &str, destination: &str) -> FiveTuple {
 }
 
 #[test]
-fn packets_are_whole() {
+fn generated_packets_have_valid_checksums() {
     let tuples = [
         tuple(Transport::Tcp, "203.0.113.9:4000", "192.0.2.10:443"),
         tuple(Transport::Udp, "203.0.113.9:4000", "192.0.2.10:53"),
@@ -28,7 +28,7 @@ fn packets_are_whole() {
 }
 
 #[test]
-fn what_became_of_a_packet_is_read_from_it() {
+fn translated_tuple_is_parsed_from_the_output_packet() {
     let (before, after) = (
         tuple(Transport::Tcp, "203.0.113.9:4000", "192.0.2.10:443"),
         tuple(Transport::Tcp, "10.0.0.1:1025", "10.0.0.2:8443"),
@@ -39,7 +39,7 @@ fn what_became_of_a_packet_is_read_from_it() {
 }
 
 #[test]
-fn reasons_have_the_names_of_the_model() {
+fn drop_reasons_line_up_with_the_api_model() {
     // The gate counts the rest.
     assert_eq!(DropReason::Banned as usize, ballast_l4_packet::layout::DROP_COUNT);
 }

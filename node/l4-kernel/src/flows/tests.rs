@@ -219,7 +219,7 @@ impl Node {
 }
 
 #[test]
-fn a_flow_is_known_elsewhere_in_both_directions_and_by_other_numbers() {
+fn synced_flow_has_both_directions_and_the_peers_own_indexes() {
     let (one, other) = (node(10), node(500));
     one.tell(1, &other, 2);
     one.table.carry(4_000, flow_state::OPEN);
@@ -237,7 +237,7 @@ fn a_flow_is_known_elsewhere_in_both_directions_and_by_other_numbers() {
 }
 
 #[test]
-fn what_was_heard_is_told_to_newcomers_alone() {
+fn flows_from_peers_are_relayed_only_to_new_processes() {
     let (one, mut other, third) = (node(10), node(500), node(900));
     other.tell(2, &third, 3);
     one.tell(1, &other, 2);
@@ -261,7 +261,7 @@ fn what_was_heard_is_told_to_newcomers_alone() {
 }
 
 #[test]
-fn a_flow_waits_for_the_configuration_that_names_its_member() {
+fn synced_flow_is_queued_until_its_member_is_configured() {
     let (one, other) = (node(10), node(500));
     one.tell(1, &other, 2);
     one.table.learn("u-new", "10.0.0.9:80".parse().unwrap());
@@ -278,7 +278,7 @@ fn a_flow_waits_for_the_configuration_that_names_its_member() {
 }
 
 #[test]
-fn an_end_is_told_and_ends_nothing_that_has_gone_on_here() {
+fn close_event_removes_a_flow_unless_the_peer_has_seen_newer_packets() {
     let (one, other) = (node(10), node(500));
     one.tell(1, &other, 2);
     one.table.carry(4_000, flow_state::OPEN);
@@ -299,7 +299,7 @@ fn an_end_is_told_and_ends_nothing_that_has_gone_on_here() {
 }
 
 #[test]
-fn connections_that_come_and_go_within_a_round_are_not_told_of() {
+fn connections_that_open_and_close_between_syncs_are_not_sent() {
     let (one, other) = (node(10), node(500));
     one.tell(1, &other, 2);
     one.table.pass_time(2);
@@ -317,7 +317,7 @@ fn connections_that_come_and_go_within_a_round_are_not_told_of() {
 }
 
 #[test]
-fn more_flows_than_a_part_holds_come_in_several() {
+fn large_full_sync_is_split_into_several_messages() {
     let (one, other) = (node(10), node(500));
     for client_port in 1..=40_000 {
         let flow = one.table.flow(client_port, flow_state::OPEN);
@@ -330,7 +330,7 @@ fn more_flows_than_a_part_holds_come_in_several() {
 }
 
 #[test]
-fn what_is_not_understood_changes_nothing() {
+fn undecodable_message_is_rejected_without_changes() {
     let node = node(10);
     assert_eq!(node.exchange.take_in(2, node.boot, &[9]), Err(FlowWireError::UnknownVersion(9)));
     assert_eq!(node.exchange.heard().refused_count, 1);
@@ -383,7 +383,7 @@ fn an_end_arrives_although_the_clocks_round_differently() {
 }
 
 #[test]
-fn a_short_connection_that_a_full_transfer_has_caught_ends_on_the_peer() {
+fn short_connection_caught_by_a_full_sync_ends_on_the_peer() {
     let (one, other) = (node(100), node(200));
     // The flow's open event is still in the ring buffer.
     one.table.insert(TCP, &key(4_000), &one.table.flow(4_000, flow_state::OPEN));

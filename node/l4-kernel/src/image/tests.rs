@@ -96,7 +96,7 @@ fn site() -> (Site, Image, Changes) {
 }
 
 #[test]
-fn whatever_is_pointed_at_is_told_too() {
+fn changes_include_every_referenced_entry() {
     let (site, mut image, changes) = site();
     let places: HashSet<u32> = changes.members.iter().map(|(place, _)| *place).collect();
     let (_, pool) = changes.pools[0];
@@ -149,7 +149,7 @@ fn a_member_that_fails_loses_its_flows_if_the_pool_resets() {
 }
 
 #[test]
-fn members_keep_their_places_and_leave_them_once_no_flow_is_there() {
+fn removed_member_keeps_its_index_until_it_has_no_flows() {
     let (mut site, mut image, before) = site();
     let place_of = |changes: &Changes, last: u8| {
         let address = Address::from(IpAddr::from([10, 0, 0, last]));
@@ -171,7 +171,7 @@ fn members_keep_their_places_and_leave_them_once_no_flow_is_there() {
 }
 
 #[test]
-fn a_member_that_moves_takes_its_slots_along() {
+fn slots_follow_a_member_whose_address_changes() {
     let mut site = Site::new();
     let put = |site: &mut Site, last: u8| {
         let names = [("a", 1), ("b", last)];
@@ -196,7 +196,7 @@ fn a_member_that_moves_takes_its_slots_along() {
 }
 
 #[test]
-fn a_virtual_server_that_turns_to_a_proxy_keeps_its_flows_alone() {
+fn virtual_server_switched_to_proxy_mode_keeps_only_existing_flows() {
     let (mut site, mut image, before) = site();
     let (place, _) = before.services[0];
     site.server("shop", |spec| spec.mode = Mode::Proxy);
@@ -225,7 +225,7 @@ fn a_virtual_server_that_is_deleted_ends_its_flows() {
 }
 
 #[test]
-fn both_families_have_places_of_their_own() {
+fn each_address_family_has_its_own_service_and_table() {
     let (mut site, mut image, _) = site();
     let hosts = ["10.0.0.1", "2001:db8::1"].map(|host| (host.parse::<IpAddr>().unwrap(), 80));
     let members = hosts.map(|host| MemberSpec::new(host.into()));
@@ -245,7 +245,7 @@ fn both_families_have_places_of_their_own() {
 }
 
 #[test]
-fn the_next_process_goes_on_with_the_same_places() {
+fn next_process_keeps_the_same_indexes() {
     let (site, _, before) = site();
     let mut found = Before::default();
     let put = |list: &mut Vec<u64>, names: &[(u32, u64)]| {

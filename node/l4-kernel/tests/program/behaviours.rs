@@ -16,7 +16,7 @@ fn send(site: &mut Site, packet: &Packet) -> Outcome {
 }
 
 #[test]
-fn what_is_not_served_is_left_to_the_kernel() {
+fn packets_without_a_listener_are_passed_to_the_network_stack() {
     let mut site = Site::new(mode::DR, SERVER, "10.1.0.", &[]);
     for to in ["192.0.2.10:81", "192.0.2.11:80", "10.1.0.1:22"] {
         for packet in [Packet::tcp(CLIENT, to, SYN), Packet::udp(CLIENT, to)] {
@@ -79,7 +79,7 @@ fn flows_stay_with_their_member_while_it_serves() {
 }
 
 #[test]
-fn nobody_is_let_in_where_no_member_takes_clients() {
+fn new_flows_are_dropped_if_no_member_accepts_clients() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &[]);
     assert_eq!(send(&mut site, &Packet::tcp(CLIENT, SERVER, SYN)), Outcome::Returned);
     site.model.pools[1] = Pool::default();
@@ -92,7 +92,7 @@ fn nobody_is_let_in_where_no_member_takes_clients() {
 }
 
 #[test]
-fn lists_say_who_is_let_in() {
+fn allow_and_deny_lists_filter_sources() {
     let mut site = Site::new(mode::DR, SERVER, "10.1.0.", &[]);
     let packet = Packet::tcp(CLIENT, SERVER, SYN);
     let mut lists = |deny, allow, known, networks: &[(u32, u32, &str)], expected| {
@@ -126,7 +126,7 @@ fn lists_say_who_is_let_in() {
 }
 
 #[test]
-fn sources_have_rates() {
+fn new_flows_are_rate_limited_per_source() {
     let mut site = Site::new(mode::DR, SERVER, "10.1.0.", &[]);
     let service = &mut site.model.services[1];
     service.flags |= service_flags::RATES;
@@ -143,7 +143,7 @@ fn sources_have_rates() {
 }
 
 #[test]
-fn members_see_the_nodes_own_address_where_there_is_one() {
+fn full_nat_rewrites_the_source_until_ports_are_exhausted() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &[]);
     let service = &mut site.model.services[1];
     service.flags |= service_flags::OWN_SOURCE;
@@ -165,7 +165,7 @@ fn members_see_the_nodes_own_address_where_there_is_one() {
 }
 
 #[test]
-fn other_nodes_are_told_of_flows_that_are_open() {
+fn established_nat_flows_and_their_ends_are_synced() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &[]);
     send(&mut site, &Packet::tcp(CLIENT, SERVER, SYN));
     assert!(site.model.take_told().is_empty());
@@ -180,7 +180,7 @@ fn other_nodes_are_told_of_flows_that_are_open() {
 }
 
 #[test]
-fn a_client_whose_answers_have_lost_their_way_is_answered_when_it_asks_again() {
+fn retransmitted_syn_restores_an_evicted_reply_direction() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &[]);
     let question = Packet::tcp(CLIENT, SERVER, SYN);
     send(&mut site, &question);

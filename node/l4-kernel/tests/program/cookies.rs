@@ -91,7 +91,7 @@ fn asking(mode: u8, [server, _, members]: [&str; 3]) -> Site {
 }
 
 #[test]
-fn members_hear_of_clients_who_sent_their_cookie_back() {
+fn valid_syn_cookie_opens_a_spliced_connection_to_the_member() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = asking(mode::NAT, [server, client, members]);
         // MSS 1400, SACK permitted, TSval 1000, window scale 8.
@@ -179,7 +179,7 @@ fn come_again(site: &mut Site, server: &str, client: &str) {
 
 /// With cookies or without, a member that was forced offline gets a reset, and nothing more of its clients.
 #[test]
-fn connections_leave_a_member_that_serves_no_more() {
+fn connections_are_reset_when_their_member_stops_serving() {
     let [server, client, _] = IPV4;
     for asks in [false, true] {
         let mut site = asking(mode::NAT, IPV4);
@@ -242,7 +242,7 @@ fn a_cut_connection_is_reset_at_both_ends_and_on_other_nodes() {
 }
 
 #[test]
-fn clients_come_again_whose_last_connection_needed_no_cookie() {
+fn client_can_reuse_the_port_of_a_connection_that_had_no_cookie() {
     let [server, client, _] = IPV4;
     let mut site = asking(mode::NAT, IPV4);
     site.model.services[1].flags &= !service_flags::COOKIES;
@@ -312,7 +312,7 @@ fn a_pool_that_is_down_sends_a_reset_instead_of_a_cookie() {
 }
 
 #[test]
-fn made_up_cookies_are_dropped() {
+fn forged_cookies_are_dropped() {
     let [server, client, _] = IPV4;
     let mut site = asking(mode::NAT, IPV4);
     for number in 0..20 {
@@ -332,7 +332,7 @@ fn made_up_cookies_are_dropped() {
 }
 
 #[test]
-fn members_that_refuse_are_heard() {
+fn member_reset_during_the_handshake_reaches_the_client() {
     let [server, client, _] = IPV4;
     let mut site = asking(mode::NAT, IPV4);
     let (_, frame) = site.send(&segment(client, server, SYN, [100, 0], None).frame());
@@ -348,7 +348,7 @@ fn members_that_refuse_are_heard() {
 }
 
 #[test]
-fn clients_of_other_modes_say_that_an_answer_was_wrong() {
+fn direct_routing_admits_a_client_that_resets_the_syn_challenge() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = asking(mode::DR, [server, client, members]);
         let syn = segment(client, server, SYN, [0x8765_4321, 0], None);

@@ -29,7 +29,7 @@ fn error(from: &str, to: &str, mtu: u16, about: &[u8]) -> Packet {
 }
 
 #[test]
-fn senders_hear_how_large_packets_may_be() {
+fn packets_above_the_mtu_get_an_icmp_too_big_error() {
     for [server, client, members] in [IPV4, IPV6] {
         for (mode, added) in
             [(mode::NAT, 0), (mode::DR, 0), (mode::IP_TUNNEL, 20), (mode::GUE_TUNNEL, 28)]
@@ -66,7 +66,7 @@ fn senders_hear_how_large_packets_may_be() {
 }
 
 #[test]
-fn members_hear_of_errors_about_their_answers() {
+fn icmp_errors_about_replies_reach_the_member() {
     for [server, client, members] in [IPV4, IPV6] {
         let router = if client.starts_with('1') { "203.0.113.1:0" } else { "[2001:db8:f::1]:0" };
         for mode in [mode::NAT, mode::DR, mode::IP_TUNNEL] {
@@ -110,7 +110,7 @@ fn members_hear_of_errors_about_their_answers() {
 }
 
 #[test]
-fn clients_hear_of_errors_about_their_packets_to_members() {
+fn icmp_errors_about_translated_packets_reach_the_client() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = Site::new(mode::NAT, server, members, &["ballast_error"]);
         let first = Packet::udp(client, server);
@@ -129,7 +129,7 @@ fn clients_hear_of_errors_about_their_packets_to_members() {
 }
 
 #[test]
-fn clients_hear_of_routers_that_can_not_take_the_tunnel() {
+fn tunnel_mtu_errors_are_relayed_to_the_client() {
     for ([server, client, _], members) in [(IPV4, IPV4[2]), (IPV6, IPV4[2]), (IPV4, IPV6[2])] {
         for mode in [mode::IP_TUNNEL, mode::GUE_TUNNEL] {
             let parts = ["ballast_error", "ballast_relay"];
@@ -153,7 +153,7 @@ fn clients_hear_of_routers_that_can_not_take_the_tunnel() {
 }
 
 #[test]
-fn other_messages_are_left_to_the_kernel() {
+fn unrelated_icmp_messages_are_passed_to_the_network_stack() {
     let mut site = Site::new(mode::NAT, IPV4[0], "10.1.0.", &["ballast_error", "ballast_relay"]);
     let about = Packet::udp("192.0.2.10:9999", "198.51.100.7:53").ip();
     let mut ping = Packet::new("198.51.100.7:0", "192.0.2.10:0", Kind::Raw(1));

@@ -14,7 +14,7 @@ const TAG: [u8; 4] = [0x81, 0, 0x20, 10];
 const OUTER_TAG: [u8; 4] = [0x88, 0xa8, 0, 99];
 
 #[test]
-fn vlan_tags_stay_or_become_those_of_the_way() {
+fn vlan_tags_are_kept_or_replaced_with_those_of_the_next_hop() {
     for mode in [mode::NAT, mode::DR] {
         let mut site = Site::new(mode, SERVER, "10.1.0.", &["ballast_fragment"]);
         for tags in [vec![TAG], vec![OUTER_TAG, TAG]] {
@@ -54,7 +54,7 @@ fn vlan_tags_stay_or_become_those_of_the_way() {
 }
 
 #[test]
-fn options_and_extension_headers_are_passed_over() {
+fn ip_options_and_extension_headers_are_skipped() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &["ballast_fragment"]);
     for length in [4, 12, 40] {
         let mut packet = Packet::tcp(CLIENT, SERVER, SYN);
@@ -120,7 +120,7 @@ fn malformed_packets_are_dropped_where_a_virtual_server_has_the_port() {
 }
 
 #[test]
-fn what_is_cut_off_is_never_read() {
+fn truncated_frames_are_never_forwarded_or_modified() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &["ballast_error", "ballast_fragment"]);
     let mut six = Packet::tcp(CLIENT6, SERVER6, SYN);
     six.extensions = vec![(0, vec![0; 8])];
@@ -197,7 +197,7 @@ fn fragments_follow_the_first_one() {
 }
 
 #[test]
-fn fragments_have_a_budget() {
+fn fragments_are_rate_limited() {
     let mut site = Site::new(mode::DR, SERVER, "10.1.0.", &["ballast_fragment"]);
     site.model.settings.budget_per_s = 0;
     site.write();

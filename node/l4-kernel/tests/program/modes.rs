@@ -15,7 +15,7 @@ fn first_packets(server: &str, client: &str) -> [(u8, Packet); 2] {
 }
 
 #[test]
-fn nat_goes_there_and_back() {
+fn nat_translates_both_directions() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = Site::new(mode::NAT, server, members, &[]);
         for (protocol, packet) in first_packets(server, client) {
@@ -41,7 +41,7 @@ fn nat_goes_there_and_back() {
 }
 
 #[test]
-fn direct_routing_changes_the_hardware_addresses_alone() {
+fn direct_routing_changes_only_mac_addresses_and_ttl() {
     for [server, client, members] in [IPV4, IPV6] {
         let mut site = Site::new(mode::DR, server, members, &[]);
         for (protocol, packet) in first_packets(server, client) {
@@ -55,7 +55,7 @@ fn direct_routing_changes_the_hardware_addresses_alone() {
 }
 
 #[test]
-fn tunnels_leave_the_packet_inside_as_it_came() {
+fn tunnels_do_not_modify_the_inner_packet() {
     for mode in [mode::IP_TUNNEL, mode::GUE_TUNNEL] {
         for [server, client, _] in [IPV4, IPV6] {
             for members in [IPV4[2], IPV6[2]] {

@@ -35,14 +35,14 @@ fn pseudo_bytes(source: &Address, destination: &Address, protocol: u8, length: u
 }
 
 #[test]
-fn sum_is_that_of_rfc_1071() {
+fn sum_matches_the_example_in_rfc_1071() {
     let sum = Sum::default().add_bytes(&[0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7]);
     assert_eq!(sum.fold().to_ne_bytes(), [0xdd, 0xf2]);
     assert_eq!(sum.checksum().to_ne_bytes(), [0x22, 0x0d]);
 }
 
 #[test]
-fn change_is_that_of_rfc_1624() {
+fn incremental_update_matches_the_example_in_rfc_1624() {
     let word = |number: u16| number.to_be();
     let change = Sum::default().replace_u16(word(0x5555), word(0x3285));
     assert_eq!(changed(word(0xdd2f), change), 0);
@@ -50,13 +50,13 @@ fn change_is_that_of_rfc_1624() {
 
 /// An echo reply has type 0 instead of 8. An implementation without the end-around carry gets 0x00ff here.
 #[test]
-fn carry_is_added_at_the_end() {
+fn end_around_carry_is_added() {
     let change = Sum::default().replace_u16(0x0800_u16.to_be(), 0);
     assert_eq!(changed(0xf8ff_u16.to_be(), change), 0x0100_u16.to_be());
 }
 
 #[test]
-fn odd_last_byte_is_followed_by_zero() {
+fn odd_last_byte_is_padded_with_zero() {
     let odd = Sum::default().add_bytes(&[0x12, 0x34, 0x56]);
     let even = Sum::default().add_bytes(&[0x12, 0x34, 0x56, 0]);
     assert_eq!(odd.fold(), even.fold());
@@ -64,7 +64,7 @@ fn odd_last_byte_is_followed_by_zero() {
 }
 
 #[test]
-fn udp_without_checksum_stays_so_and_no_other_loses_it() {
+fn zero_udp_checksum_is_preserved_and_never_produced() {
     let change = Sum::default().replace_u32(7, 9);
     assert_eq!(changed_udp(0, change), 0);
     // This change makes a TCP checksum 0.
@@ -75,7 +75,7 @@ fn udp_without_checksum_stays_so_and_no_other_loses_it() {
 }
 
 #[test]
-fn received_packet_is_intact_or_not() {
+fn verification_detects_a_corrupt_header() {
     let bytes = [0x45, 0, 0, 0x73, 0, 0, 0x40, 0, 0x40, 0x11, 0xb8, 0x61];
     let header = Sum::default().add_bytes(&bytes).add_bytes(&[192, 168, 0, 1, 192, 168, 0, 199]);
     assert!(header.is_intact());
@@ -98,21 +98,21 @@ fn pairs() -> impl Strategy<Value = (Address, Address)> {
 
 proptest! {
     #[test]
-    fn whole_checksum_is_right(bytes: [u8; 40], odd: [u8; 13]) {
+    fn checksum_matches_the_reference_implementation(bytes: [u8; 40], odd: [u8; 13]) {
         let sum = Sum::default().add_bytes(&bytes).add_bytes(&odd);
         let all = [&bytes[..], &odd].concat();
         prop_assert_eq!(u16::from_be(sum.checksum()), by_division(&all));
     }
 
     #[test]
-    fn pieces_at_odd_places_count_in_the_other_half(bytes: [u8; 7], more: [u8; 6]) {
+    fn sum_at_an_odd_offset_is_byte_swapped(bytes: [u8; 7], more: [u8; 6]) {
         let sum = Sum::default().add_bytes(&bytes);
         let sum = sum.add_sum(Sum::default().add_bytes(&more).at_odd_place());
         prop_assert_eq!(u16::from_be(sum.checksum()), by_division(&[&bytes[..], &more].concat()));
     }
 
     #[test]
-    fn pseudo_header_is_that_of_the_family(
+    fn pseudo_header_matches_the_layout_of_each_address_family(
         (source, destination) in pairs(),
         protocol in prop::sample::select(&[6_u8, 17, 58]),
         length in 8_u32..0xffff,
@@ -124,7 +124,7 @@ proptest! {
 
     /// After addresses and ports are rewritten, the incremental checksum equals a full recomputation.
     #[test]
-    fn changed_checksum_is_that_of_the_new_packet(
+    fn incremental_update_equals_full_recomputation(
         (source, destination) in pairs(),
         (new_source, new_destination) in pairs(),
         ports: u32,

@@ -89,7 +89,7 @@ fn siphash(rounds: (usize, usize), key: &[u64; 2], bytes: &[u8]) -> u64 {
 
 /// The paper's test vector is for SipHash-2-4. The standard library uses SipHash-1-3 with an all-zero key.
 #[test]
-fn example_of_the_tests_is_siphash() {
+fn reference_siphash_matches_known_test_vectors() {
     let bytes: Vec<u8> = (0..15).collect();
     assert_eq!(siphash((2, 4), &KEY, &bytes), 0xa129_ca61_49be_45e5);
     let mut hasher = DefaultHasher::new();
@@ -109,7 +109,7 @@ fn hash_is_siphash_of_the_bytes_on_the_wire() {
 }
 
 #[test]
-fn cookie_is_good_for_two_steps() {
+fn cookie_is_valid_for_two_time_steps() {
     for flow in [ipv4(), ipv6()] {
         let cookie = make(&KEY, &flow, 1_000, Some(1_460), STEP);
         let is_good = |step| check(&KEY, &flow, 1_001, cookie.wrapping_add(1), step).is_some();
@@ -125,7 +125,7 @@ fn cookie_is_good_for_two_steps() {
 }
 
 #[test]
-fn cookie_is_for_one_client_alone() {
+fn cookie_is_valid_for_only_one_connection() {
     let cookie = make(&KEY, &ipv4(), 1_000, Some(1_460), STEP).wrapping_add(1);
     let is_good =
         |key: &[u64; 2], flow, sequence| check(key, &flow, sequence, cookie, STEP).is_some();
@@ -149,7 +149,7 @@ fn guessed_cookies_are_refused() {
 
 /// If the final ACK was lost, the next segment is a window probe with the sequence number of the SYN.
 #[test]
-fn client_that_asks_for_the_window_is_known() {
+fn cookie_is_accepted_in_a_window_probe() {
     for client_sequence in [0, 1, 1_000, u32::MAX] {
         let cookie = make(&KEY, &ipv4(), client_sequence, None, STEP).wrapping_add(1);
         let answer = check(&KEY, &ipv4(), client_sequence, cookie, STEP);
@@ -176,7 +176,7 @@ fn clients_never_get_more_than_their_mss() {
 }
 
 #[test]
-fn three_of_all_short_answers_are_right() {
+fn exactly_three_16_bit_values_answer_a_challenge() {
     for flow in [ipv4(), ipv6()] {
         let right = (0..=0xffff).filter(|number| is_answered(&KEY, &flow, *number, STEP));
         assert_eq!(right.count(), 3);
@@ -184,7 +184,7 @@ fn three_of_all_short_answers_are_right() {
 }
 
 #[test]
-fn wrong_acknowledgement_is_good_for_two_steps() {
+fn challenge_is_valid_for_two_time_steps() {
     let number = wrong_acknowledgement(&KEY, &ipv6(), 77, STEP);
     let good: Vec<u32> =
         (STEP - 9..STEP + 9).filter(|step| is_answered(&KEY, &ipv6(), number, *step)).collect();
@@ -192,7 +192,7 @@ fn wrong_acknowledgement_is_good_for_two_steps() {
 }
 
 #[test]
-fn timestamp_has_the_bits_of_linux() {
+fn timestamp_encodes_options_like_linux() {
     let client = SynOptions {
         window_scale: Some(9),
         has_sack: true,
@@ -210,7 +210,7 @@ fn timestamp_has_the_bits_of_linux() {
 
 /// Without timestamps only the cookie comes back, so the SYN-ACK must not offer options that the member would not get.
 #[test]
-fn nothing_is_offered_that_would_be_forgotten() {
+fn only_mss_is_offered_without_timestamps() {
     let client =
         SynOptions { mss: Some(1_460), window_scale: Some(7), has_sack: true, timestamps: None };
     let only_mss = SynOptions { mss: Some(1_400), ..SynOptions::default() };
@@ -223,7 +223,7 @@ fn nothing_is_offered_that_would_be_forgotten() {
 
 proptest! {
     #[test]
-    fn any_node_knows_the_client_again(
+    fn any_node_recovers_the_client_isn_from_a_cookie(
         key: [u64; 2],
         flow in flows(),
         client_sequence: u32,
@@ -240,7 +240,7 @@ proptest! {
     /// A client rejects any acknowledgment number up to its ISN, and firewalls drop one that is more than a window
     /// behind.
     #[test]
-    fn clients_refuse_the_wrong_acknowledgement(
+    fn challenge_is_unacceptable_to_the_client_but_within_one_window(
         key: [u64; 2],
         flow in flows(),
         client_sequence: u32,
@@ -254,7 +254,7 @@ proptest! {
 
     /// The SYN to the member has the same options as the client's SYN.
     #[test]
-    fn options_come_back_with_the_timestamp(
+    fn options_round_trip_through_the_timestamp(
         window_scale in prop::option::of(0_u8..=14),
         has_sack: bool,
         has_ecn: bool,
@@ -285,7 +285,7 @@ proptest! {
 }
 
 #[test]
-fn the_last_ack_of_an_echo_is_no_cookie() {
+fn later_ack_of_an_echo_connection_is_not_a_valid_cookie() {
     let (key, flow) = ([1, 2], FlowKey::default());
     let cookie = make(&key, &flow, 100, None, 8);
     for count in 1..10_000 {

@@ -18,7 +18,7 @@ fn sum(bytes: &[u8]) -> Sum {
 
 /// Reports an MTU of 1,400 for a 1,500-byte packet, and quotes its first 28 bytes.
 #[test]
-fn message_of_ipv4_is_that_of_rfc_1191() {
+fn fragmentation_needed_matches_rfc_1191() {
     let quoted = [
         0x45, 0, 0x05, 0xdc, 0x12, 0x34, 0x40, 0, 0x3f, 0x06, 0, 0, 198, 51, 100, 7, 192, 0, 2, 1,
         0xc3, 0xcb, 0x01, 0xbb, 0, 0, 0, 1,
@@ -52,7 +52,7 @@ fn errors_about_connections_go_to_members() {
 }
 
 #[test]
-fn nobody_makes_packets_smaller_than_links_do() {
+fn errors_with_an_mtu_below_the_minimum_are_ignored() {
     let ipv4 = |mtu: u16| {
         let [high, low] = mtu.to_be_bytes();
         concerns_flows(true, &[3, 4, 0, 0, 0, 0, high, low])
@@ -69,7 +69,7 @@ fn nobody_makes_packets_smaller_than_links_do() {
 proptest! {
     /// The receiver sums the pseudo-header of RFC 8200 §8.1, the ICMPv6 header and the quoted packet.
     #[test]
-    fn receivers_find_the_checksum_right(quoted in prop::collection::vec(any::<u8>(), 48..300), mtu: u32) {
+    fn generated_errors_have_valid_checksums(quoted in prop::collection::vec(any::<u8>(), 48..300), mtu: u32) {
         let (node, client) = (address("2001:db8::1"), address("2001:db8:7::9"));
         let length = quoted.len() as u32;
         let header = packet_too_big(&node, &client, mtu, sum(&quoted), length);

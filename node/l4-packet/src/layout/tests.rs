@@ -41,7 +41,7 @@ fn addresses_keep_their_family_and_bytes() {
 }
 
 #[test]
-fn networks_begin_where_they_should() {
+fn network_masks_an_address_to_its_prefix() {
     let network = |text: &str, bits| {
         let address: IpAddr = text.parse().unwrap();
         IpAddr::from(Address::from(address).network(bits)).to_string()
@@ -56,7 +56,7 @@ fn networks_begin_where_they_should() {
 }
 
 #[test]
-fn what_was_entered_is_found() {
+fn address_bitmaps_contain_added_addresses() {
     let mut settings = Settings::EMPTY;
     let served = Address::from("192.0.2.1".parse::<IpAddr>().unwrap());
     let answering = Address::from("2001:db8::7".parse::<IpAddr>().unwrap());
@@ -68,7 +68,7 @@ fn what_was_entered_is_found() {
 }
 
 #[test]
-fn each_tail_has_its_place() {
+fn every_tail_call_index_has_one_program() {
     let places = program::TAIL_PROGRAMS.iter().map(|(place, _)| *place);
     let places: Vec<u32> = places
         .chain([program::tail::RECEIVE])
@@ -78,7 +78,7 @@ fn each_tail_has_its_place() {
 }
 
 #[test]
-fn answers_go_back_to_who_sent() {
+fn reply_swaps_the_mac_addresses() {
     let (one, other) = ([1, 2, 3, 4, 5, 6], [7, 8, 9, 10, 11, 12]);
     assert_eq!(Hop::answer(Hop::link(one, other)), Hop::link(other, one));
 }

@@ -63,7 +63,7 @@ fn translated(bytes: &[u8], length: usize, by: &Shifts) -> Vec<u8> {
 }
 
 #[test]
-fn syns_of_usual_clients_are_read() {
+fn syn_options_of_common_clients_are_parsed() {
     let timestamps = Some(Timestamps { value: 1_000, echo: 0 });
     let linux = SynOptions { mss: Some(1_460), window_scale: Some(7), has_sack: true, timestamps };
     assert_eq!(read_all(&LINUX), linux);
@@ -73,14 +73,14 @@ fn syns_of_usual_clients_are_read() {
 }
 
 #[test]
-fn options_are_found_where_they_begin() {
+fn options_are_parsed_at_the_given_offset() {
     let frame = Bytes([&[2, 4, 9, 9][..], &LINUX, &[3, 3, 9]].concat());
     assert_eq!(read(&frame, 4, LINUX.len()), read_all(&LINUX));
 }
 
 /// An option counts only if it ends within the given length, even if the frame continues.
 #[test]
-fn options_that_are_cut_off_do_not_count() {
+fn truncated_options_are_ignored() {
     for length in 0..=LINUX.len() {
         for frame in [Bytes(LINUX.to_vec()), Bytes(LINUX[..length].to_vec())] {
             let options = read(&frame, 0, length);
@@ -93,21 +93,21 @@ fn options_that_are_cut_off_do_not_count() {
 }
 
 #[test]
-fn greatest_window_scale_is_14() {
+fn window_scale_is_clamped_to_14() {
     assert_eq!(read_all(&[3, 3, 14, 0]).window_scale, Some(14));
     assert_eq!(read_all(&[3, 3, 15, 0]).window_scale, Some(14));
     assert_eq!(read_all(&[3, 3, 255, 0]).window_scale, Some(14));
 }
 
 #[test]
-fn zero_is_a_time_but_no_mss() {
+fn zero_is_a_valid_timestamp_but_not_a_valid_mss() {
     let options = read_all(&[8, 10, 0, 0, 0, 0, 0, 0, 0, 0, 2, 4, 0, 0]);
     assert_eq!(options.timestamps, Some(Timestamps::default()));
     assert_eq!(options.mss, None);
 }
 
 #[test]
-fn what_is_unknown_or_has_a_wrong_length_is_passed_over() {
+fn unknown_options_and_wrong_lengths_are_skipped() {
     // TCP Fast Open, then an MSS option of length 3 and a SACK-permitted option of length 4.
     let bytes = [34, 2, 2, 3, 9, 4, 4, 0, 0, 3, 3, 5];
     let only_scale = SynOptions { window_scale: Some(5), ..SynOptions::default() };
@@ -119,14 +119,14 @@ fn what_is_unknown_or_has_a_wrong_length_is_passed_over() {
 }
 
 #[test]
-fn last_of_many_is_found_behind_padding() {
+fn option_is_found_after_maximum_nop_padding() {
     let mut bytes = [1; MAX_BYTES];
     bytes[37..].copy_from_slice(&[3, 3, 9]);
     assert_eq!(read_all(&bytes).window_scale, Some(9));
 }
 
 #[test]
-fn flow_of_a_cookie_hears_of_its_own_numbers() {
+fn timestamps_and_sack_blocks_are_translated() {
     let times = |value: u32, echo: u32| [value.to_be_bytes(), echo.to_be_bytes()].concat();
     let block = |first: u32, last: u32| [first.to_be_bytes(), last.to_be_bytes()].concat();
     let packet = |times: Vec<u8>, blocks: [Vec<u8>; 3]| {
@@ -154,7 +154,7 @@ fn echo_of_zero_stays_zero() {
 }
 
 #[test]
-fn windows_promise_no_more_than_there_is() {
+fn rescaled_window_rounds_down_and_saturates() {
     assert_eq!(window(500, 0), 500);
     assert_eq!(window(500, 3), 4_000);
     assert_eq!(window(500, 8), 0xffff);
@@ -206,7 +206,7 @@ fn syn_options() -> impl Strategy<Value = SynOptions> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(options in syn_options()) {
+    fn syn_options_round_trip(options in syn_options()) {
         prop_assert_eq!(read_all(&write(&options)), options);
     }
 
@@ -225,7 +225,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_stop_the_reading(bytes: [u8; MAX_BYTES], at in 0..50_usize, length in 0..80_usize) {
+    fn arbitrary_option_bytes_never_panic(bytes: [u8; MAX_BYTES], at in 0..50_usize, length in 0..80_usize) {
         let mut frame = Bytes(bytes.to_vec());
         read(&frame, at, length);
         translate(&mut frame, at, length, &Shifts { value: 1, echo: 2, sack: 3 });

@@ -20,7 +20,7 @@ fn passed(rate: &mut Rate, service: &Service, now_ns: u64, count: usize) -> usiz
 }
 
 #[test]
-fn burst_passes_at_once_and_the_rate_from_then_on() {
+fn bucket_allows_a_burst_and_then_the_sustained_rate() {
     let service = service((100, 20), (0, 0));
     let mut rate = fresh(&service, 5);
     assert_eq!(passed(&mut rate, &service, 5, 1_000), 20);
@@ -69,7 +69,7 @@ fn other_cpu_with_an_earlier_clock_adds_nothing() {
 
 /// With a packet every 300 ns, each interval is shorter than the refill resolution of 1 µs.
 #[test]
-fn short_times_add_up() {
+fn sub_microsecond_intervals_accumulate() {
     let service = service((1_000_000, 1), (0, 0));
     let mut rate = fresh(&service, 0);
     let count = (1..=10_000).filter(|turn| take(&mut rate, &service, turn * 300, false).is_none());
@@ -77,7 +77,7 @@ fn short_times_add_up() {
 }
 
 #[test]
-fn budget_begins_anew_each_second() {
+fn budget_resets_every_second() {
     let mut budget = Budget::default();
     let mut spent = |now_ns| (0..50).filter(|_| budget.spend(now_ns, 20)).count();
     assert_eq!(spent(3 * SECOND_NS), 20);
@@ -91,7 +91,7 @@ fn budget_begins_anew_each_second() {
 proptest! {
     /// Compares the result with 128-bit arithmetic over the full range of inputs.
     #[test]
-    fn any_time_and_rate_fill_up_exactly(
+    fn refill_is_exact_for_any_time_and_rate(
         left in 0..=u64::from(u32::MAX) * WHOLE,
         passed_us in prop_oneof![0..u64::MAX / 1_000, 0_u64..1 << 34],
         per_s: u32,
@@ -105,7 +105,7 @@ proptest! {
 
     /// In any period, the packets that pass do not exceed the burst size plus the refill.
     #[test]
-    fn long_run_is_the_rate(
+    fn passed_packets_never_exceed_burst_plus_refill(
         per_s in 1_u32..100_000,
         burst in 1_u32..100,
         gaps_ns in prop::collection::vec(0_u64..1_000_000, 1..300),
@@ -122,7 +122,7 @@ proptest! {
     }
 
     #[test]
-    fn no_value_of_the_map_stops_it(at_ns: u64, packets: u64, flows: u64, now_ns: u64, limits: [u32; 4]) {
+    fn arbitrary_bucket_state_is_clamped_to_the_burst_size(at_ns: u64, packets: u64, flows: u64, now_ns: u64, limits: [u32; 4]) {
         let [packet_rate, packet_burst, flow_rate, flow_burst] = limits;
         let service = service((packet_rate, packet_burst), (flow_rate, flow_burst));
         let mut rate = Rate { at_ns, packets, flows };

@@ -18,7 +18,7 @@ fn told(attributes: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn a_link_tells_its_kind_and_its_program() {
+fn link_kind_vlan_tag_and_xdp_program_are_parsed() {
     let xdp = [attribute(2, &[1]), attribute(4, &99_u32.to_ne_bytes())].concat();
     let vlan =
         [attribute(VLAN_ID, &258_u16.to_ne_bytes()), attribute(VLAN_PROTOCOL, &[0x88, 0xa8])];
@@ -41,7 +41,7 @@ fn a_link_tells_its_kind_and_its_program() {
 }
 
 #[test]
-fn the_other_end_of_a_veth_is_no_parent() {
+fn veth_peer_is_not_a_parent() {
     let body = told(&[
         attribute(libc::IFLA_IFNAME, b"v0\0"),
         attribute(libc::IFLA_LINK, &3_u32.to_ne_bytes()),

@@ -17,7 +17,7 @@ fn told(family: i32, kind: u8, attributes: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn a_route_by_a_gateway_has_all_its_parts() {
+fn all_attributes_of_a_gateway_route_are_parsed() {
     let body = told(
         libc::AF_INET,
         libc::RTN_UNICAST,
@@ -39,7 +39,7 @@ fn a_route_by_a_gateway_has_all_its_parts() {
 }
 
 #[test]
-fn an_ipv4_route_may_go_by_an_ipv6_neighbour() {
+fn ipv4_route_may_have_an_ipv6_next_hop() {
     let neighbour: std::net::Ipv6Addr = "fe80::1".parse().unwrap();
     let family = u16::try_from(libc::AF_INET6).unwrap().to_ne_bytes();
     let via = [&family[..], &neighbour.octets()[..]].concat();
@@ -48,7 +48,7 @@ fn an_ipv4_route_may_go_by_an_ipv6_neighbour() {
 }
 
 #[test]
-fn every_address_gets_its_own_answer() {
+fn batched_lookup_returns_a_route_for_every_address() {
     let addresses: Vec<IpAddr> = (1..=200).map(|last| IpAddr::from([127, 0, 0, last])).collect();
     let mut netlink = Netlink::open().unwrap();
     let routes = netlink.routes_to(&addresses).unwrap();

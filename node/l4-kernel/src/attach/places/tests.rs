@@ -31,7 +31,7 @@ fn device(index: u32, address: &str, prefix_length: u8) -> Device {
 }
 
 #[test]
-fn the_program_goes_where_addresses_are_and_members_behind() {
+fn program_is_attached_to_interfaces_of_virtual_addresses_and_members() {
     let links = [
         Link { is_loopback: true, ..link(1, "lo", "", None) },
         link(2, "eth0", "", None),
@@ -64,7 +64,7 @@ fn the_program_goes_where_addresses_are_and_members_behind() {
 }
 
 #[test]
-fn frames_of_a_vlan_have_its_tags() {
+fn vlan_links_have_their_tags_and_lower_device() {
     let tagged = |link: Link, id: u8| Link { vlan_tag: Some([0x81, 0, 0, id]), ..link };
     let links = [
         link(2, "eth0", "", None),

@@ -7,7 +7,7 @@ fn flow(number: u32) -> ToldFlow {
 }
 
 #[test]
-fn flows_wait_for_other_names_and_not_forever() {
+fn queued_flows_are_retried_when_names_change_and_then_expire() {
     let mut inbox = Inbox::default();
     inbox.take_waiting(5, 100);
     inbox.wait(2, flow(1), 100);
@@ -21,7 +21,7 @@ fn flows_wait_for_other_names_and_not_forever() {
 }
 
 #[test]
-fn what_has_no_room_to_wait_is_asked_for_when_names_change() {
+fn queue_overflow_requests_a_full_sync_when_names_change() {
     let mut inbox = Inbox::default();
     inbox.take_waiting(5, 0);
     (0..=WAITING_MAX_COUNT as u32).for_each(|number| inbox.wait(2, flow(number), 0));
@@ -38,7 +38,7 @@ fn what_has_no_room_to_wait_is_asked_for_when_names_change() {
 }
 
 #[test]
-fn a_node_has_told_everything_once_it_says_so() {
+fn full_sync_is_complete_when_the_peer_reports_done() {
     let mut inbox = Inbox::default();
     inbox.note(2, Progress::UnderWay);
     inbox.note(2, Progress::None);

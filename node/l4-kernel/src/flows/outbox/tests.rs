@@ -35,7 +35,7 @@ fn next(outboxes: &mut Outboxes, process: u64, walk: Option<FlowCursor>) -> (Pro
 }
 
 #[test]
-fn flows_are_told_once_and_again_only_until_they_are_confirmed() {
+fn flows_are_retransmitted_only_until_confirmed() {
     let mut outboxes = settled();
     let position = outboxes.push(flows(3));
     assert!(!outboxes.has_told(2, position) && outboxes.has_told(2, position - 3));
@@ -54,7 +54,7 @@ fn flows_are_told_once_and_again_only_until_they_are_confirmed() {
 }
 
 #[test]
-fn another_process_is_told_everything_and_nothing_of_what_waited() {
+fn new_peer_process_gets_a_full_sync_instead_of_pending_flows() {
     let mut outboxes = settled();
     outboxes.push(flows(3));
     assert_eq!(next(&mut outboxes, 5, None), (Progress::None, 3));
@@ -69,7 +69,7 @@ fn another_process_is_told_everything_and_nothing_of_what_waited() {
 }
 
 #[test]
-fn of_too_much_nothing_waits_and_everything_is_told() {
+fn queue_overflow_drops_pending_flows_and_starts_a_full_sync() {
     let mut outboxes = settled();
     outboxes.push(flows(PENDING_MAX_COUNT));
     assert_eq!(outboxes.counts(2).pending_count, PENDING_MAX_COUNT as u64);
@@ -79,7 +79,7 @@ fn of_too_much_nothing_waits_and_everything_is_told() {
 }
 
 #[test]
-fn everything_is_told_anew_where_that_is_wanted_meanwhile() {
+fn full_sync_restarts_if_requested_while_a_draft_is_open() {
     let mut outboxes = settled();
     let outbox = outboxes.get_mut(2).unwrap();
     outbox.tell_all();

@@ -15,7 +15,7 @@ fn read(refresh: &mut Refresh, names_version: u64, now_s: u32) -> Option<Round> 
 }
 
 #[test]
-fn flows_are_looked_through_each_minute_and_after_a_loss() {
+fn flows_are_scanned_every_minute_and_after_lost_events() {
     let mut refresh = Refresh::default();
     assert!(read(&mut refresh, 1, 1_000).is_some());
     assert_eq!(read(&mut refresh, 1, 1_000 + REFRESH_S - 1), None);
@@ -31,7 +31,7 @@ fn flows_are_looked_through_each_minute_and_after_a_loss() {
 }
 
 #[test]
-fn a_flow_is_told_of_again_while_its_packets_pass_here() {
+fn flow_is_refreshed_while_this_node_forwards_it() {
     let mut refresh = Refresh::default();
     read(&mut refresh, 1, 1_000);
     let round = read(&mut refresh, 1, 1_060).unwrap();
@@ -47,7 +47,7 @@ fn a_flow_is_told_of_again_while_its_packets_pass_here() {
 
 /// Otherwise a `dr` connection that is idle while its pool changes would move to another member after a failover.
 #[test]
-fn flows_that_new_tables_may_not_give_are_told_of_once() {
+fn idle_flows_are_synced_once_after_a_lookup_table_change() {
     let mut refresh = Refresh::default();
     read(&mut refresh, 1, 1_000);
     let silent = flow(0, 10, EPOCH - 1);

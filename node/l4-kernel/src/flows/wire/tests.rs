@@ -82,7 +82,7 @@ fn flow(client: u32) -> ToldFlow {
 }
 
 #[test]
-fn a_part_is_full_before_it_is_too_large() {
+fn writer_fills_a_message_up_to_the_size_limit() {
     let mut writer = PartWriter::new(NOW_S);
     let mut count = 0;
     while writer.room_count() > 0 {
@@ -96,14 +96,14 @@ fn a_part_is_full_before_it_is_too_large() {
 }
 
 #[test]
-fn names_stand_once_in_a_part() {
+fn names_are_encoded_once_per_message() {
     let one = written(&[flow(1)], Progress::None);
     let two = written(&[flow(1), flow(1)], Progress::None);
     assert!(two.len() < one.len() + 100, "{} and {}", one.len(), two.len());
 }
 
 #[test]
-fn another_version_and_numbers_that_mean_nothing_are_refused() {
+fn unknown_version_and_invalid_values_are_rejected() {
     let mut bytes = written(&[], Progress::Done).to_vec();
     assert!(Part::decode(&bytes, NOW_S).is_ok());
     bytes[1] = 3;
@@ -119,7 +119,7 @@ fn another_version_and_numbers_that_mean_nothing_are_refused() {
 
 proptest! {
     #[test]
-    fn every_part_comes_back_as_it_was_sent(
+    fn messages_round_trip(
         flows in prop::collection::vec(any_flow(), 0..20),
         progress in prop::sample::select(vec![Progress::None, Progress::UnderWay, Progress::Done]),
     ) {
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_from_outside_give_a_part_or_an_error(
+    fn decoding_arbitrary_bytes_never_panics(
         mut bytes in prop::collection::vec(any::<u8>(), 0..300),
     ) {
         let _either = Part::decode(&bytes, NOW_S);
@@ -139,7 +139,7 @@ proptest! {
     }
 
     #[test]
-    fn a_part_that_was_cut_or_changed_gives_no_panic(
+    fn truncated_or_corrupted_message_never_panics(
         flows in prop::collection::vec(any_flow(), 1..5),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),

@@ -9,7 +9,7 @@ fn cell(cells: &[u8], address: [u8; 4]) -> u8 {
 }
 
 #[test]
-fn a_block_names_the_list_that_has_it_alone() {
+fn block_holds_the_id_of_the_only_list_that_covers_it() {
     let lists = [
         (1, networks(&["10.0.0.0/8", "192.0.2.0/24", "198.51.100.7", "10.1.2.0/25"])),
         (2, networks(&["10.9.0.0/16", "2001:db8::/32"])),
@@ -25,7 +25,7 @@ fn a_block_names_the_list_that_has_it_alone() {
 }
 
 #[test]
-fn networks_are_searched_for_while_they_change() {
+fn changing_networks_are_mixed_until_blocks_are_rebuilt() {
     let mut blocks = Blocks::new(false);
     let mut changes = Vec::new();
     let listed = networks(&["192.0.2.0/24"]);
@@ -41,7 +41,7 @@ fn networks_are_searched_for_while_they_change() {
 }
 
 #[test]
-fn what_another_process_left_is_not_believed() {
+fn blocks_left_by_another_process_are_all_rewritten() {
     let (mut blocks, mut changes) = (Blocks::new(true), Vec::new());
     blocks.mix(&networks(&["192.0.2.0/24"]), &mut changes);
     assert_eq!(changes.len(), BLOCK_MAX_COUNT as usize);

@@ -19,7 +19,7 @@ fn key(port: u16) -> FlowKey {
 }
 
 #[test]
-fn a_range_is_a_few_prefixes() {
+fn port_range_is_split_into_prefixes() {
     let entries = entries(&spec(&["1000-1007", "2000-2002"]), |_| true);
     let ranges = entries.iter().filter_map(|entry| match entry {
         Entry::Port(_) => None,
@@ -44,7 +44,7 @@ fn a_port_that_moves_is_never_without_a_virtual_server() {
 }
 
 #[test]
-fn a_port_that_was_left_stays_while_it_has_flows() {
+fn removed_port_drains_until_it_has_no_flows() {
     let (mut listeners, mut changes) = (Listeners::default(), Changes::default());
     let entries = entries(&spec(&["1000-1007"]), |_| true);
     listeners.enter(&entries, 1, &mut changes);
@@ -65,7 +65,7 @@ fn a_port_that_was_left_stays_while_it_has_flows() {
 }
 
 #[test]
-fn what_the_process_before_entered_goes_unless_it_is_entered_again() {
+fn entries_of_the_previous_process_are_removed_unless_added_again() {
     let entries = entries(&spec(&["1000-1007"]), |_| true);
     let mut listeners = Listeners::new(entries.iter().map(|entry| (*entry, 7)));
     let mut changes = Changes::default();

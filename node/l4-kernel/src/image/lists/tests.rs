@@ -35,7 +35,7 @@ fn follow(
 }
 
 #[test]
-fn only_what_differs_is_written() {
+fn only_changed_networks_are_written() {
     let mut lists = Lists::default();
     let config = with(&Config::default(), "a", &["10.0.0.0/8", "192.0.2.0/24"], &[]);
     let (number, changes, _) = follow(&mut lists, &plain(&["a"]), &config, 5);
@@ -49,7 +49,7 @@ fn only_what_differs_is_written() {
 }
 
 #[test]
-fn a_network_of_two_regions_stays_while_one_has_it() {
+fn shared_network_stays_while_any_region_contains_it() {
     let mut lists = Lists::default();
     let config = with(&Config::default(), "a", &["10.0.0.0/8"], &[]);
     let config = with(&config, "b", &["10.0.0.0/8", "192.0.2.0/24"], &[]);
@@ -63,7 +63,7 @@ fn a_network_of_two_regions_stays_while_one_has_it() {
 }
 
 #[test]
-fn temporary_networks_leave_in_time() {
+fn temporary_networks_expire_on_time() {
     let mut lists = Lists::default();
     let config = with(&Config::default(), "a", &[], &[("192.0.2.1", 1_000), ("192.0.2.2", 2_000)]);
     let content = plain(&["a"]);
@@ -75,7 +75,7 @@ fn temporary_networks_leave_in_time() {
 }
 
 #[test]
-fn lists_that_nobody_goes_by_are_removed_whole() {
+fn unused_lists_are_removed_with_all_their_networks() {
     let mut lists = Lists::new(HashSet::from([1]));
     let config = with(&Config::default(), "a", &["10.0.0.0/8", "192.0.2.0/24"], &[]);
     let (number, ..) = follow(&mut lists, &plain(&["a"]), &config, 5);

@@ -5,7 +5,7 @@ fn place(places: &mut Places, name: u64) -> Option<u32> {
 }
 
 #[test]
-fn a_name_keeps_its_place_and_free_ones_come_back_last() {
+fn name_keeps_its_index_and_released_indexes_are_reused_last() {
     let mut places = Places::new(1..4);
     assert_eq!(places.take(10), Some(Taken { place: 1, is_new: true, is_reused: false }));
     assert_eq!(places.take(10), Some(Taken { place: 1, is_new: false, is_reused: false }));
@@ -18,7 +18,7 @@ fn a_name_keeps_its_place_and_free_ones_come_back_last() {
 }
 
 #[test]
-fn the_next_process_finds_the_places_of_the_one_before() {
+fn indexes_are_restored_from_the_previous_process() {
     let names = [(1, 10), (2, 0), (4, 11), (9, 12)];
     let mut places = Places::restored(1..6, names.into_iter());
     assert_eq!(place(&mut places, 11), Some(4));

@@ -3,7 +3,7 @@ use ballast_netlink::Route;
 use super::*;
 
 #[test]
-fn direct_routing_reaches_members_on_the_link_alone() {
+fn direct_routing_reaches_only_on_link_members() {
     let address = std::net::IpAddr::from([192, 0, 2, 1]);
     let mut ways = Ways::default();
     let reaches = |ways: &Ways| {
@@ -24,7 +24,7 @@ fn direct_routing_reaches_members_on_the_link_alone() {
 }
 
 #[test]
-fn slots_are_free_again_once_no_packet_can_be_there() {
+fn retired_slots_are_freed_after_the_grace_period() {
     let mut pools = Pools::new(Found::default());
     let span = pools.chunks.take(CHUNK_MAX_COUNT).unwrap();
     pools.retired.push_back((5_000, span));
@@ -35,7 +35,7 @@ fn slots_are_free_again_once_no_packet_can_be_there() {
 }
 
 #[test]
-fn a_table_without_room_for_a_second_one_is_changed_where_it_is() {
+fn table_is_updated_in_place_if_a_second_copy_does_not_fit() {
     let (mut chunks, mut retired) = (Spans::new(0..4), VecDeque::new());
     let mut table = Table::new(Reach::Anywhere, 1);
     let mut write = |slots: &[u16], changes: &mut Changes| {

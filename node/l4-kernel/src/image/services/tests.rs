@@ -15,7 +15,7 @@ fn made(spec: &VirtualServerSpec) -> Service {
 }
 
 #[test]
-fn only_a_tunnel_has_both_families_in_one_place() {
+fn only_tunnel_mode_serves_both_address_families_from_one_element() {
     let both = vec!["2001:db8::1".parse().unwrap(), "192.0.2.10".parse().unwrap()];
     let of = |mode| {
         Part::all(&VirtualServerSpec { addresses: both.clone(), ..spec(mode, Protocol::Tcp) })
@@ -32,7 +32,7 @@ fn only_a_tunnel_has_both_families_in_one_place() {
 }
 
 #[test]
-fn clients_keep_their_member_where_that_was_asked_for() {
+fn source_hash_and_source_persistence_hash_by_source_address() {
     let is_sticky = |service: Service| service.flags & service_flags::BY_SOURCE != 0;
     let plain = spec(Mode::Nat, Protocol::Tcp);
     assert!(!is_sticky(made(&plain)));
@@ -45,7 +45,7 @@ fn clients_keep_their_member_where_that_was_asked_for() {
 }
 
 #[test]
-fn limits_and_times_are_as_declared() {
+fn rate_limits_and_timeouts_match_the_configuration() {
     let source_limits = SourceLimits { connection_rate_per_s: Some(50), ..SourceLimits::default() };
     let tcp = made(&VirtualServerSpec { source_limits, ..spec(Mode::Nat, Protocol::Tcp) });
     assert_eq!((tcp.flow_rate, tcp.flow_burst, tcp.packet_rate), (50, 50, 0));
@@ -58,7 +58,7 @@ fn limits_and_times_are_as_declared() {
 }
 
 #[test]
-fn a_full_virtual_server_takes_nobody_new() {
+fn virtual_server_at_its_connection_limit_accepts_no_new_clients() {
     let standing = Standing { is_full: true, asks_cookies: true };
     let places = Places { pool: 7, region_list: 9, ..Places::default() };
     let service =

@@ -37,7 +37,7 @@ fn joined(config: &Config, edit: Edit) -> Config {
 }
 
 #[test]
-fn nodes_share_no_port() {
+fn nodes_have_disjoint_port_ranges() {
     for count in 1..9_u64 {
         let shares = shares(&(1..=count).collect::<Vec<_>>());
         let mut spans: Vec<_> =
@@ -50,7 +50,7 @@ fn nodes_share_no_port() {
 }
 
 #[test]
-fn a_node_that_joins_only_takes() {
+fn joining_node_only_shrinks_existing_port_ranges() {
     for count in 1..8_u64 {
         let before = shares(&(1..=count).collect::<Vec<_>>());
         let after = shares(&(1..=count + 1).collect::<Vec<_>>());

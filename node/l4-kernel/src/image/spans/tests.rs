@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn what_was_given_back_becomes_one_again() {
+fn adjacent_free_spans_are_merged() {
     let mut spans = Spans::new(0..10);
     let [a, b, c] = [3, 3, 4].map(|count| spans.take(count).unwrap());
     assert_eq!(spans.take(1), None);
@@ -14,7 +14,7 @@ fn what_was_given_back_becomes_one_again() {
 }
 
 #[test]
-fn a_certain_stretch_is_taken_once() {
+fn specific_span_can_be_claimed_only_once() {
     let mut spans = Spans::new(0..10);
     assert!(spans.claim(Span { at: 4, count: 2 }));
     assert!(!spans.claim(Span { at: 5, count: 1 }) && !spans.claim(Span { at: 9, count: 2 }));
@@ -25,7 +25,7 @@ fn a_certain_stretch_is_taken_once() {
 
 proptest! {
     #[test]
-    fn stretches_never_overlap(steps in prop::collection::vec((1_u32..9, any::<bool>()), 1..60)) {
+    fn allocated_spans_never_overlap(steps in prop::collection::vec((1_u32..9, any::<bool>()), 1..60)) {
         let mut spans = Spans::new(1..64);
         let mut held: Vec<Span> = Vec::new();
         for (count, gives_back) in steps {

@@ -12,7 +12,7 @@ const EXPIRY_WARNING_MS: u64 = 14 * 24 * 60 * 60 * 1_000;
 
 /// How a user signs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Guard {
+pub(crate) enum SignInSecurity {
     /// Two-factor authentication (2FA) is required but not set up. The user can do nothing else until it is.
     Missing,
     /// Password only.
@@ -23,7 +23,7 @@ pub(crate) enum Guard {
     Disabled,
 }
 
-impl Guard {
+impl SignInSecurity {
     /// Reads it from a user's document. 2FA is required for the role `required_from` and all higher roles.
     pub(crate) fn of(user: &Value, required_from: Option<Role>) -> Self {
         let spec = &user["spec"];
@@ -66,7 +66,7 @@ pub(crate) fn scope_of(document: &Value) -> String {
 }
 
 /// The remaining validity of a token.
-pub(crate) fn life(token: &Value, now_ms: u64) -> Cell {
+pub(crate) fn expiration(token: &Value, now_ms: u64) -> Cell {
     let cell = |rank, state, text: String| Cell::State { rank, state, text, reason: String::new() };
     let Some(end_ms) = token["spec"]["expires_at_ms"].as_u64() else {
         return cell(3, State::Good, either("Never expires", "永不过期").to_owned());

@@ -22,7 +22,7 @@ use crate::format;
 use crate::i18n::{self, Language, either, texts};
 use crate::kind;
 use crate::live::{Link, Live};
-use crate::pages::{MustEnrol, Palette, SetUp, SignIn, SignInAgain, SiteForm, Unsettled};
+use crate::pages::{MustEnrol, Palette, SetUp, SignIn, SignInAgain, SiteForm, PendingNotices};
 use crate::parts;
 use crate::route::Page;
 use crate::session::{Session, Stage};
@@ -176,7 +176,7 @@ fn Shell() -> impl IntoView {
             <main id="main" tabindex="-1">
                 <StaleNotice />
                 <NoQuorumNotice />
-                <Unsettled />
+                <PendingNotices />
                 <Page />
             </main>
         </div>

@@ -251,13 +251,13 @@ pub(crate) fn outgoing(forms: &Forms, kind: Kind, document: &Value) -> Value {
     let Some(spec) = sent.get_mut("spec") else { return sent };
     remove_inapplicable(forms, forms.spec(kind), spec);
     if kind == Kind::Pool {
-        forget_states(&mut sent);
+        remove_member_states(&mut sent);
     }
     sent
 }
 
 /// Removes the administrative state of a pool's members, so that saving the pool does not change it.
-pub(crate) fn forget_states(document: &mut Value) {
+pub(crate) fn remove_member_states(document: &mut Value) {
     for list in ["/spec/members", "/spec/dns_members"] {
         let members = document.pointer_mut(list).and_then(Value::as_array_mut);
         for member in members.into_iter().flatten().filter_map(Value::as_object_mut) {

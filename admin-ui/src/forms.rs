@@ -196,7 +196,7 @@ impl Field {
     }
 
     /// Whether the field holds a timestamp, in ms since the Unix epoch.
-    pub(crate) fn is_moment(&self) -> bool {
+    pub(crate) fn is_timestamp(&self) -> bool {
         self.name.ends_with("_at_ms") || self.name.ends_with("_until_ms") || self.name == "until_ms"
     }
 

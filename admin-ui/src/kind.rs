@@ -234,7 +234,7 @@ pub(crate) fn writer(kind: Kind) -> Role {
 }
 
 /// Whether the console can create resources of this kind. Nodes are created by joining the cluster.
-pub(crate) fn can_be_made(kind: Kind) -> bool {
+pub(crate) fn can_be_created(kind: Kind) -> bool {
     kind != Kind::Node
 }
 

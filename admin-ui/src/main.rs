@@ -30,7 +30,7 @@ mod list;
 mod map;
 mod measured;
 mod mesh;
-mod outlook;
+mod impact;
 mod packets;
 mod palette;
 mod past;
@@ -42,7 +42,7 @@ mod site;
 mod snippets;
 mod summary;
 mod tab_message;
-mod troubles;
+mod problem_groups;
 mod typed;
 mod virtual_server;
 
@@ -55,7 +55,7 @@ mod components;
 #[cfg(feature = "app")]
 mod editor;
 #[cfg(feature = "app")]
-mod heed;
+mod subscribe;
 #[cfg(feature = "app")]
 mod live;
 #[cfg(feature = "app")]

@@ -28,12 +28,12 @@ pub(crate) struct Site {
     pub(crate) addresses: String,
     /// Its policies that do not route to any pool.
     pub(crate) policies: Vec<String>,
-    pub(crate) ways: Vec<Way>,
+    pub(crate) ways: Vec<PoolRoute>,
 }
 
 /// A route from a virtual server to a pool.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Way {
+pub(crate) struct PoolRoute {
     /// The policy that routes requests to the pool, or `None` if the virtual server does so directly.
     pub(crate) policy: Option<String>,
     pub(crate) pool: Arc<Pool>,
@@ -136,7 +136,7 @@ pub(crate) fn sites(
         });
     }
     let unused = pools.values().filter(|pool| !reached.contains(&pool.name));
-    let ways: Vec<_> = unused.map(|pool| Way { policy: None, pool: Arc::clone(pool) }).collect();
+    let ways: Vec<_> = unused.map(|pool| PoolRoute { policy: None, pool: Arc::clone(pool) }).collect();
     if !ways.is_empty() {
         sites.push(Site {
             name: String::new(),
@@ -156,7 +156,7 @@ fn ways(
     index: &Index,
     server: &str,
     pools: &BTreeMap<String, Arc<Pool>>,
-) -> (Vec<Way>, Vec<String>) {
+) -> (Vec<PoolRoute>, Vec<String>) {
     let uses = |kind: Kind, name: &str| {
         index.find(kind, name).map(|item| item.uses.clone()).unwrap_or_default()
     };
@@ -170,7 +170,7 @@ fn ways(
         let way = |used: ResourceRef| {
             let pool = pools.get(&used.name).cloned();
             let gone = || Arc::new(Pool { name: used.name.clone(), ..Pool::default() });
-            Way { policy: policy.map(str::to_owned), pool: pool.unwrap_or_else(gone) }
+            PoolRoute { policy: policy.map(str::to_owned), pool: pool.unwrap_or_else(gone) }
         };
         used.map(way).collect::<Vec<_>>()
     };

@@ -110,7 +110,7 @@ pub(crate) fn meaning(code: &str) -> String {
 
 /// The input of the packet test form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AskedPacket {
+pub(crate) struct PacketForm {
     /// The client's address, with an optional port.
     pub(crate) source: String,
     /// The virtual server's address, with an optional port. If empty, its first address is used.
@@ -119,14 +119,14 @@ pub(crate) struct AskedPacket {
 
 /// The validation errors of the packet test form, by field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PacketFaults {
+pub(crate) struct PacketFormErrors {
     pub(crate) source: Option<String>,
     pub(crate) destination: Option<String>,
 }
 
-impl AskedPacket {
+impl PacketForm {
     /// Builds the API request.
-    pub(crate) fn question(&self, virtual_server: &str) -> Result<PacketQuestion, PacketFaults> {
+    pub(crate) fn question(&self, virtual_server: &str) -> Result<PacketQuestion, PacketFormErrors> {
         let wrong = || {
             let text = either(
                 "Enter an IP address with an optional port, such as 203.0.113.9:4000",
@@ -147,7 +147,7 @@ impl AskedPacket {
                     server_name: None,
                 })
             }
-            (source, destination) => Err(PacketFaults {
+            (source, destination) => Err(PacketFormErrors {
                 source: if source.is_none() { wrong() } else { None },
                 destination: if destination.is_none() && !is_left_out { wrong() } else { None },
             }),

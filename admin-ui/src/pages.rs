@@ -43,7 +43,7 @@ use crate::kind;
 pub(crate) use account::{Account, Enrol, MustEnrol};
 pub(crate) use accounts::{Tokens, User, Users};
 pub(crate) use audit::Audit;
-pub(crate) use changes::{Change, Changes, Unsettled};
+pub(crate) use changes::{Change, Changes, PendingNotices};
 pub(crate) use global::GlobalDns;
 pub(crate) use ha::{GroupLines, HighAvailability, grave_concern};
 pub(crate) use import::{Import, ImportLink};
@@ -51,12 +51,12 @@ pub(crate) use map::Map;
 pub(crate) use mesh::Mesh;
 pub(crate) use new_site::{NewSite, NewSiteLink, SiteForm};
 pub(crate) use nodes::Nodes;
-pub(crate) use metrics::{Numbers, last_hour};
+pub(crate) use metrics::{Metrics, last_hour};
 pub(crate) use object::Object;
 use object::problems_where;
 pub(crate) use objects::Objects;
 pub(crate) use overview::Overview;
-pub(crate) use palette::{Finding, Opener, Palette};
+pub(crate) use palette::{PaletteSearch, PaletteState, Palette};
 pub(crate) use pool::Pool;
 pub(crate) use pools::Pools;
 pub(crate) use security::Security;
@@ -94,7 +94,7 @@ fn NewButton(
     let editor = Editor::here();
     let look = if is_second { Look::Plain } else { Look::Primary };
     view! {
-        <Show when=move || kind::can_be_made(kind) && editor.may_write(kind)>
+        <Show when=move || kind::can_be_created(kind) && editor.may_write(kind)>
             <Button
                 look
                 symbol=Symbol::Add
@@ -112,7 +112,7 @@ fn deletions(kind: Kind) -> Vec<BulkAction> {
     let allows = Some(Callback::new(move |name: String| editor.may_change(kind, &name)));
     let (text, symbol) = (texts().delete, Symbol::Remove);
     let delete = BulkAction { text, symbol, look: Look::Danger, run, allows };
-    if kind::can_be_made(kind) && editor.may_write(kind) { vec![delete] } else { Vec::new() }
+    if kind::can_be_created(kind) && editor.may_write(kind) { vec![delete] } else { Vec::new() }
 }
 
 /// The words for an algorithm.

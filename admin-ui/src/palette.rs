@@ -23,7 +23,7 @@ const PROBLEM_MAX_COUNT: usize = 8;
 
 /// The destination of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Goal {
+pub(crate) enum PaletteTarget {
     /// The form for a new resource.
     New(Kind),
     /// The page at this URL path.
@@ -36,7 +36,7 @@ pub(crate) enum Goal {
 /// A searchable entry.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
-    goal: Goal,
+    goal: PaletteTarget,
     title: String,
     /// The title in lowercase.
     name: String,
@@ -50,15 +50,15 @@ pub(crate) struct Entry {
 
 /// A search result.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Shown {
-    pub(crate) goal: Goal,
+pub(crate) struct SearchResult {
+    pub(crate) goal: PaletteTarget,
     pub(crate) title: String,
     /// The text that matched, or else the description.
     pub(crate) note: String,
     pub(crate) is_wrong: bool,
 }
 
-impl Goal {
+impl PaletteTarget {
     /// A short label for the kind of destination.
     pub(crate) fn what(&self) -> &'static str {
         match self {
@@ -85,14 +85,14 @@ impl Goal {
 }
 
 impl Entry {
-    fn new(goal: Goal, title: String, what: &str, others: String) -> Self {
+    fn new(goal: PaletteTarget, title: String, what: &str, others: String) -> Self {
         let (name, others_lower) = (title.to_lowercase(), others.to_lowercase());
         Self { goal, title, name, what: what.to_lowercase(), others, others_lower }
     }
 
     /// The entry for a page, given its URL path and title.
     pub(crate) fn page(path: &str, title: &str) -> Self {
-        Self::new(Goal::Page(path.to_owned()), title.to_owned(), "", format!("\n{}", tasks(path)))
+        Self::new(PaletteTarget::Page(path.to_owned()), title.to_owned(), "", format!("\n{}", tasks(path)))
     }
 
     /// How well the entry matches a word (lower is better), and the matching line of `others` if the match is there.
@@ -126,10 +126,10 @@ impl Entry {
         (5..).zip(tests).find_map(|(rank, test)| Some((rank, Some(line(test)?))))
     }
 
-    fn shown(&self, line: Option<usize>) -> Shown {
+    fn shown(&self, line: Option<usize>) -> SearchResult {
         let note = self.others.lines().nth(line.unwrap_or(0)).unwrap_or_default().to_owned();
         let (goal, title) = (self.goal.clone(), self.title.clone());
-        Shown { goal, title, note, is_wrong: false }
+        SearchResult { goal, title, note, is_wrong: false }
     }
 }
 
@@ -221,11 +221,11 @@ pub(crate) fn entries(
                 others.push('\n');
                 others.push_str(line);
             }
-            entries.push(Entry::new(Goal::Resource(resource), name, &what, others));
+            entries.push(Entry::new(PaletteTarget::Resource(resource), name, &what, others));
         }
         if can_make.contains(&kind) {
             let title = kind::new_text(kind);
-            entries.push(Entry::new(Goal::New(kind), title, &what, String::new()));
+            entries.push(Entry::new(PaletteTarget::New(kind), title, &what, String::new()));
         }
     }
     entries
@@ -240,11 +240,11 @@ pub(crate) fn add_sites(entries: &mut Vec<Entry>, sites: &[Listed]) {
             for pool in &site.pools {
                 by_pool.entry(pool).or_default().push_str(&format!("\n{title}"));
             }
-            entries.push(Entry::new(Goal::Site(domain.clone()), title, "", others));
+            entries.push(Entry::new(PaletteTarget::Site(domain.clone()), title, "", others));
         }
     }
     for entry in entries {
-        if let Goal::Resource(ResourceRef { kind: Kind::Pool, name }) = &entry.goal
+        if let PaletteTarget::Resource(ResourceRef { kind: Kind::Pool, name }) = &entry.goal
             && let Some(domains) = by_pool.get(name.as_str())
         {
             entry.others.push_str(domains);
@@ -282,7 +282,7 @@ fn addresses(declared: &Declared) -> BTreeMap<ResourceRef, Vec<String>> {
 }
 
 /// The entries that match every word of `typed`, best first, and the total number of matches.
-pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
+pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<SearchResult>, usize) {
     let typed = crate::pasted::half_width(typed).to_lowercase();
     let words: Vec<&str> = typed.split_whitespace().map(searched).collect();
     let fit = |(place, entry): (usize, &Entry)| {
@@ -294,9 +294,9 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
         }
         // Rank pages above existing resources, and those above commands that create one.
         let order = match entry.goal {
-            Goal::Page(_) => 0,
-            Goal::Resource(_) | Goal::Site(_) => 1,
-            Goal::New(_) => 2,
+            PaletteTarget::Page(_) => 0,
+            PaletteTarget::Resource(_) | PaletteTarget::Site(_) => 1,
+            PaletteTarget::New(_) => 2,
         };
         Some(((rank, order, entry.title.len(), place), line))
     };
@@ -311,11 +311,11 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
 pub(crate) fn offered(
     entries: &[Entry],
     status: Option<&ClusterStatus>,
-    recent: &[Goal],
-) -> Vec<Shown> {
+    recent: &[PaletteTarget],
+) -> Vec<SearchResult> {
     let mut offered = status.map(wrong).unwrap_or_default();
     let seen = recent.iter().filter_map(|goal| entries.iter().find(|entry| entry.goal == *goal));
-    let pages = entries.iter().filter(|entry| matches!(entry.goal, Goal::Page(_)));
+    let pages = entries.iter().filter(|entry| matches!(entry.goal, PaletteTarget::Page(_)));
     for entry in seen.chain(pages) {
         if offered.iter().all(|known| known.goal != entry.goal) {
             offered.push(entry.shown(None));
@@ -325,7 +325,7 @@ pub(crate) fn offered(
 }
 
 /// Resources with problems, starting with the virtual servers that cannot serve clients.
-fn wrong(status: &ClusterStatus) -> Vec<Shown> {
+fn wrong(status: &ClusterStatus) -> Vec<SearchResult> {
     let refusing = unserved(status).into_iter().map(|(name, diagnostic)| {
         let resource = reference(Kind::VirtualServer, &name);
         (resource, diagnostic)
@@ -336,11 +336,11 @@ fn wrong(status: &ClusterStatus) -> Vec<Shown> {
         let resource = reference(Kind::from_noun(&subject.kind)?, &subject.name);
         Some((resource, diagnostic.clone()))
     });
-    let mut found = Vec::<Shown>::new();
+    let mut found = Vec::<SearchResult>::new();
     for (resource, diagnostic) in refusing.chain(named) {
-        let (title, goal) = (resource.name.clone(), Goal::Resource(resource));
+        let (title, goal) = (resource.name.clone(), PaletteTarget::Resource(resource));
         if found.len() < PROBLEM_MAX_COUNT && found.iter().all(|known| known.goal != goal) {
-            found.push(Shown { goal, title, note: sentence(&diagnostic), is_wrong: true });
+            found.push(SearchResult { goal, title, note: sentence(&diagnostic), is_wrong: true });
         }
     }
     found

@@ -14,8 +14,8 @@ use crate::editor::{Form, FormRequest};
 use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
-    Account, Audit, Change, Changes, Enrol, Finding, GlobalDns, HighAvailability, Import, Map,
-    Mesh, NewSite, Nodes, Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security,
+    Account, Audit, Change, Changes, Enrol, PaletteSearch, GlobalDns, HighAvailability, Import, Map,
+    Mesh, NewSite, Nodes, Metrics, Object, Objects, OfflineDomains, PaletteState, Pool, Pools, Security,
     Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
 };
 
@@ -30,7 +30,7 @@ words! {
 
 /// A view that is rendered by a lazily loaded chunk.
 #[derive(Clone)]
-pub(crate) enum Piece {
+pub(crate) enum LazyView {
     Cluster(ClusterPage),
     Import,
     Mesh,
@@ -51,7 +51,7 @@ pub(crate) enum ClusterPage {
     HighAvailability,
     Map,
     Nodes,
-    Numbers,
+    Metrics,
     Security,
     Settings,
     Tokens,
@@ -62,7 +62,7 @@ pub(crate) enum ClusterPage {
 /// Views that can be opened from any page.
 #[derive(Clone)]
 pub(crate) enum Tool {
-    Finding(Opener),
+    PaletteSearch(PaletteState),
     Form(FormRequest),
     /// The domains that these virtual servers serve.
     OfflineDomains(Vec<String>),
@@ -95,7 +95,7 @@ fn cluster(page: ClusterPage) -> ChunkView {
         ClusterPage::HighAvailability => view! { <HighAvailability /> }.into_any(),
         ClusterPage::Map => view! { <Map /> }.into_any(),
         ClusterPage::Nodes => view! { <Nodes /> }.into_any(),
-        ClusterPage::Numbers => view! { <Numbers /> }.into_any(),
+        ClusterPage::Metrics => view! { <Metrics /> }.into_any(),
         ClusterPage::Security => view! { <Security /> }.into_any(),
         ClusterPage::Settings => view! { <Settings /> }.into_any(),
         ClusterPage::Tokens => view! { <Tokens /> }.into_any(),
@@ -119,7 +119,7 @@ fn mesh() -> ChunkView {
 #[wasm_split(tools, fallible, preload(fetch_tools))]
 fn tools(tool: Tool) -> ChunkView {
     Ok(match tool {
-        Tool::Finding(opener) => view! { <Finding opener /> }.into_any(),
+        Tool::PaletteSearch(opener) => view! { <PaletteSearch opener /> }.into_any(),
         Tool::Form(opened) => view! { <Form opened /> }.into_any(),
         Tool::OfflineDomains(servers) => view! { <OfflineDomains servers /> }.into_any(),
     })
@@ -152,7 +152,7 @@ pub(crate) async fn load_chinese() {
     }
 }
 
-impl Piece {
+impl LazyView {
     /// Fetches its chunk. Completes immediately if the chunk is already loaded.
     async fn fetch(self) -> Result<(), SplitLoaderError> {
         match self {
@@ -179,7 +179,7 @@ impl Piece {
 
 /// Renders a view once its chunk has loaded.
 #[component]
-pub(crate) fn Later(piece: Piece) -> impl IntoView {
+pub(crate) fn Deferred(piece: LazyView) -> impl IntoView {
     // `None` while the chunk is loading.
     let is_there = RwSignal::new(None::<bool>);
     let piece = StoredValue::new_local(piece);

@@ -8,7 +8,7 @@ use ballast_model::{AdminState, Diagnostic, Kind, ResourceRef};
 
 use crate::i18n::{self, Language, either, say, texts};
 use crate::kind;
-use crate::measured::marks::{self, Happening, happenings};
+use crate::measured::marks::{self, TimelineEvent, timeline_events};
 use digest::Digest;
 
 /// The history's action name for a change to the administrative state of members.
@@ -43,8 +43,8 @@ pub(crate) struct Line {
 /// The kind of a line, with its details.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum What {
-    /// A change. `has_way_back` is whether the configuration can be rolled back to before it.
-    Done { action: String, subject: String, has_way_back: bool },
+    /// A change. `can_roll_back` is whether the configuration can be rolled back to before it.
+    Done { action: String, subject: String, can_roll_back: bool },
     /// A sign-in or download that happened `count` times.
     Accessed { action: String, subject: String, count: u64 },
     /// A request that was denied `count` times.
@@ -63,7 +63,7 @@ pub(crate) struct Feed {
 
 /// The subject of a change page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum About {
+pub(crate) enum ChangeSelector {
     Change(u64),
     /// The diff between the configurations after two changes. Without a second index, the current one is used.
     Between(u64, Option<u64>),
@@ -77,7 +77,7 @@ pub(crate) fn is_node(actor: &str) -> bool {
 impl Line {
     /// The line for a change.
     pub(crate) fn of_change(entry: &HistoryEntry) -> Self {
-        let has_way_back = entry.is_restorable && is_declaration(entry);
+        let can_roll_back = entry.is_restorable && is_declaration(entry);
         Self {
             key: entry.index.to_string(),
             index: entry.index,
@@ -91,7 +91,7 @@ impl Line {
             what: What::Done {
                 action: entry.action.clone(),
                 subject: entry.subject.clone(),
-                has_way_back,
+                can_roll_back,
             },
             text: String::new(),
         }
@@ -99,13 +99,13 @@ impl Line {
     }
 
     /// The line for an audit log entry. `position` distinguishes entries with the same index.
-    fn of_trail(entry: AuditEntry, position: usize) -> Self {
+    fn of_audit_log(entry: AuditEntry, position: usize) -> Self {
         let (action, subject) = (entry.action, entry.subject);
         let what = match entry.refusal {
             Some(Refusal { request, code, count, .. }) => What::Refused { request, code, count },
             None => match entry.access {
                 Some(access) => What::Accessed { action, subject, count: access.count },
-                None => What::Done { action, subject, has_way_back: false },
+                None => What::Done { action, subject, can_roll_back: false },
             },
         };
         Self {
@@ -125,8 +125,8 @@ impl Line {
     }
 
     /// The line for an event that nodes reported. `None` for a change, because the history has more detail.
-    fn of_seen(seen: Happening) -> Option<Self> {
-        let Happening { at_ms, what, text, cause, nodes, resource, .. } = seen;
+    fn of_seen(seen: TimelineEvent) -> Option<Self> {
+        let TimelineEvent { at_ms, what, text, cause, nodes, resource, .. } = seen;
         let line = Self {
             key: format!("{at_ms} {text}"),
             index: 0,
@@ -219,12 +219,12 @@ impl Feed {
     }
 
     /// A page of the audit log.
-    pub(crate) fn of_trail(entries: Vec<AuditEntry>, next_cursor: Option<String>) -> Self {
+    pub(crate) fn of_audit_log(entries: Vec<AuditEntry>, next_cursor: Option<String>) -> Self {
         let (mut lines, mut last, mut position) = (Vec::with_capacity(entries.len()), 0, 0);
         for entry in entries {
             position = if entry.index == last { position + 1 } else { 0 };
             last = entry.index;
-            lines.push(Line::of_trail(entry, position));
+            lines.push(Line::of_audit_log(entry, position));
         }
         Self { lines, next_cursor }
     }
@@ -248,7 +248,7 @@ impl Feed {
     }
 }
 
-impl About {
+impl ChangeSelector {
     /// Parses the last segment of a URL path: `141`, `120..141` or `120..now`.
     pub(crate) fn read(text: &str) -> Option<Self> {
         let Some((from, to)) = text.split_once("..") else {
@@ -288,7 +288,7 @@ pub(crate) fn who(actor: &str) -> String {
 
 /// The events that nodes reported, excluding changes, newest first. Matching reports are merged into one line.
 pub(crate) fn seen(marks: &[Mark]) -> Vec<Line> {
-    happenings(marks).into_iter().filter_map(Line::of_seen).collect()
+    timeline_events(marks).into_iter().filter_map(Line::of_seen).collect()
 }
 
 /// Merges changes and events into one list, newest first.

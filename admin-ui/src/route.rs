@@ -10,7 +10,7 @@ use web_sys::{ScrollIntoViewOptions, ScrollLogicalPosition};
 
 use crate::components::{focus_first, is_focus_lost};
 use crate::pages::{NotFound, Overview};
-use crate::parts::{ClusterPage, Later, Piece, TrafficPage};
+use crate::parts::{ClusterPage, Deferred, LazyView, TrafficPage};
 
 /// The page for the current URL. Each path gets a fresh page, with no state left from the previous one.
 #[component]
@@ -91,32 +91,32 @@ fn page_at(path: &str) -> AnyView {
     provide_context(ArcMemo::new(move |_| params.clone()));
     let piece = match parts.as_slice() {
         [] => return view! { <Overview /> }.into_any(),
-        ["account"] => Piece::Cluster(ClusterPage::Account),
-        ["audit"] => Piece::Cluster(ClusterPage::Audit),
-        ["changes"] => Piece::Cluster(ClusterPage::Changes),
-        ["changes", _] => Piece::Cluster(ClusterPage::Change),
-        ["global-dns"] => Piece::Cluster(ClusterPage::GlobalDns),
-        ["ha"] => Piece::Cluster(ClusterPage::HighAvailability),
-        ["import"] => Piece::Import,
-        ["map"] => Piece::Cluster(ClusterPage::Map),
-        ["measurements"] => Piece::Cluster(ClusterPage::Numbers),
-        ["mesh"] => Piece::Mesh,
-        ["new-site"] => Piece::Traffic(TrafficPage::NewSite),
-        ["nodes"] => Piece::Cluster(ClusterPage::Nodes),
-        ["pools"] => Piece::Traffic(TrafficPage::Pools),
-        ["pools", _] => Piece::Traffic(TrafficPage::Pool),
-        ["security"] => Piece::Cluster(ClusterPage::Security),
-        ["settings"] => Piece::Cluster(ClusterPage::Settings),
-        ["sites"] => Piece::Traffic(TrafficPage::Sites),
-        ["tokens"] => Piece::Cluster(ClusterPage::Tokens),
-        ["users"] => Piece::Cluster(ClusterPage::Users),
-        ["users", _] => Piece::Cluster(ClusterPage::User),
-        ["virtual-servers"] => Piece::Traffic(TrafficPage::VirtualServers),
-        ["virtual-servers", _] => Piece::Traffic(TrafficPage::VirtualServer),
+        ["account"] => LazyView::Cluster(ClusterPage::Account),
+        ["audit"] => LazyView::Cluster(ClusterPage::Audit),
+        ["changes"] => LazyView::Cluster(ClusterPage::Changes),
+        ["changes", _] => LazyView::Cluster(ClusterPage::Change),
+        ["global-dns"] => LazyView::Cluster(ClusterPage::GlobalDns),
+        ["ha"] => LazyView::Cluster(ClusterPage::HighAvailability),
+        ["import"] => LazyView::Import,
+        ["map"] => LazyView::Cluster(ClusterPage::Map),
+        ["measurements"] => LazyView::Cluster(ClusterPage::Metrics),
+        ["mesh"] => LazyView::Mesh,
+        ["new-site"] => LazyView::Traffic(TrafficPage::NewSite),
+        ["nodes"] => LazyView::Cluster(ClusterPage::Nodes),
+        ["pools"] => LazyView::Traffic(TrafficPage::Pools),
+        ["pools", _] => LazyView::Traffic(TrafficPage::Pool),
+        ["security"] => LazyView::Cluster(ClusterPage::Security),
+        ["settings"] => LazyView::Cluster(ClusterPage::Settings),
+        ["sites"] => LazyView::Traffic(TrafficPage::Sites),
+        ["tokens"] => LazyView::Cluster(ClusterPage::Tokens),
+        ["users"] => LazyView::Cluster(ClusterPage::Users),
+        ["users", _] => LazyView::Cluster(ClusterPage::User),
+        ["virtual-servers"] => LazyView::Traffic(TrafficPage::VirtualServers),
+        ["virtual-servers", _] => LazyView::Traffic(TrafficPage::VirtualServer),
         // Kinds without a dedicated page use the generic ones.
-        [_] => Piece::Traffic(TrafficPage::Objects),
-        [_, _] => Piece::Traffic(TrafficPage::Object),
+        [_] => LazyView::Traffic(TrafficPage::Objects),
+        [_, _] => LazyView::Traffic(TrafficPage::Object),
         _ => return view! { <NotFound /> }.into_any(),
     };
-    view! { <Later piece /> }.into_any()
+    view! { <Deferred piece /> }.into_any()
 }

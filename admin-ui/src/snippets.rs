@@ -3,7 +3,7 @@
 use ballast_model::{Kind, yaml};
 use serde_json::{Map, Value, json};
 
-use crate::document::{SET_BY_SERVER, forget_states};
+use crate::document::{SET_BY_SERVER, remove_member_states};
 
 /// The format of a snippet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ fn draft(document: &Value) -> Value {
     if let Some(fields) = draft.as_object_mut() {
         fields.retain(|name, _| !SET_BY_SERVER.contains(&name.as_str()));
     }
-    forget_states(&mut draft);
+    remove_member_states(&mut draft);
     draft
 }
 

@@ -23,11 +23,11 @@ use crate::i18n::{either, say};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::session::{Session, explain, explain_write, may_be_done};
 
 pub(crate) use members::{Refused, Step};
-pub(crate) use bulk::{Preview, Wanted};
+pub(crate) use bulk::{Preview, BulkChange};
 
 /// Applies changes and reports their outcome in toasts.
 #[derive(Clone, Copy)]
@@ -44,17 +44,17 @@ impl Writer {
     }
 
     /// Does a dry run of saving `document`. Returns the impact, or all errors with pointers into the document.
-    pub(crate) async fn plan(self, kind: Kind, document: &Value) -> Result<Outlook, Problem> {
+    pub(crate) async fn plan(self, kind: Kind, document: &Value) -> Result<Impact, Problem> {
         let client = self.session.client();
         if !kind.is_declarable() {
             let name = document.get("name").and_then(Value::as_str).unwrap_or_default();
             let options = WriteOptions::new().dry_run();
             let tried = client.put_value(kind, name, document, &options).await;
-            return tried.map(|_| Outlook::default()).map_err(|error| explain(&error));
+            return tried.map(|_| Impact::default()).map_err(|error| explain(&error));
         }
         let declaration = json!({ kind.field(): [document] });
         match client.plan(&declaration, &PlanOptions::default()).await {
-            Ok(plan) => Ok(Outlook::new(&plan)),
+            Ok(plan) => Ok(Impact::new(&plan)),
             Err(error) => {
                 let mut problem = explain(&error);
                 let before = format!("/{}/0", kind.field());

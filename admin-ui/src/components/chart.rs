@@ -15,8 +15,8 @@ use crate::i18n::texts;
 use crate::summary::{BAR_WIDTH, Counts, bar};
 
 pub(crate) use frame::{Frame, clock_to_s};
-pub(crate) use event_list::Happened;
-pub(crate) use history::Past;
+pub(crate) use event_list::EventList;
+pub(crate) use history::MetricsHistory;
 pub(crate) use plot::Chart;
 
 /// The line takes the whole width from this many rates on.

@@ -11,8 +11,8 @@ use crate::format;
 use crate::i18n::{self, Language, Told, either, say, texts};
 use crate::kind;
 use crate::live::Live;
-use crate::outlook::{Outlook, reworded};
-use crate::troubles::monitor_of;
+use crate::impact::{Impact, reworded};
+use crate::problem_groups::monitor_of;
 
 /// Data is on its way.
 #[component]
@@ -138,7 +138,7 @@ pub(super) fn monitor_link(name: &str) -> AnyView {
 
 /// What a change would lead to, while there is something to say.
 #[component]
-pub(crate) fn Concerns(#[prop(into)] outlook: Signal<Outlook>) -> impl IntoView {
+pub(crate) fn Concerns(#[prop(into)] impact: Signal<Impact>) -> impl IntoView {
     let line = |diagnostic: Diagnostic| {
         let class = if diagnostic.severity == Severity::Critical { "bad" } else { "" };
         let text = match reworded(&diagnostic) {
@@ -148,8 +148,8 @@ pub(crate) fn Concerns(#[prop(into)] outlook: Signal<Outlook>) -> impl IntoView 
         view! { <li class=class>{text}</li> }
     };
     move || {
-        let Outlook { concerns } = outlook.get();
-        let class = if outlook.with(Outlook::is_grave) { "notice bad" } else { "notice warning" };
+        let Impact { concerns } = impact.get();
+        let class = if impact.with(Impact::is_grave) { "notice bad" } else { "notice warning" };
         (!concerns.is_empty()).then(|| {
             view! {
                 <div class=class role="status">

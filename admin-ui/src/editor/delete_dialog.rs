@@ -10,7 +10,7 @@ use crate::components::{Button, Dialog, Failure, Icon, Look, ObjectLink, Symbol}
 use crate::i18n::{either, say, texts, words};
 use crate::index::reference;
 use crate::kind;
-use crate::parts::{Later, Piece, Tool};
+use crate::parts::{Deferred, LazyView, Tool};
 use crate::session::may_be_done;
 use crate::writing::Writer;
 
@@ -138,8 +138,8 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
         }
     });
     let offline = (kind == Kind::VirtualServer).then(|| {
-        let piece = Piece::Tool(Tool::OfflineDomains(names.to_vec()));
-        view! { <Later piece /> }
+        let piece = LazyView::Tool(Tool::OfflineDomains(names.to_vec()));
+        view! { <Deferred piece /> }
     });
     let is_told = in_use.is_none()
         || matches!(kind, Kind::IdentityProvider | Kind::TrafficGroup | Kind::User);

@@ -15,7 +15,7 @@ use super::{Content, Editor, FormRequest, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
 use crate::forms::ENVELOPE;
 use crate::i18n::{say, texts, words};
-use crate::parts::{Later, Piece, Tool};
+use crate::parts::{Deferred, LazyView, Tool};
 use crate::session::may_be_done;
 
 words! {
@@ -57,7 +57,7 @@ fn FormDialog(editor: Editor) -> impl IntoView {
     let dismiss = Callback::new(move |()| editor.leave());
     let content = move || {
         let opened = editor.opened.get()?;
-        Some(view! { <Later piece=Piece::Tool(Tool::Form(opened)) /> })
+        Some(view! { <Deferred piece=LazyView::Tool(Tool::Form(opened)) /> })
     };
     view! {
         <Dialog title open dismiss wide=true>
@@ -156,7 +156,7 @@ pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
         <div class="editor-foot">
             {move || merged(state)}
             {move || elsewhere(state)}
-            <Concerns outlook=state.outlook />
+            <Concerns impact=state.impact />
             {move || refusal(state)}
             <div class="dialog-foot">{cancel} {draft} {button}</div>
         </div>

@@ -107,7 +107,7 @@ pub(super) fn control(place: Place) -> AnyView {
     let manner = InputFormat::of_field(state.forms, field);
     match (shape, field.refers) {
         (Shape::List(_), Some(kind)) => return names(place, kind),
-        (Shape::Number { .. }, _) if field.is_moment() => return moment(place),
+        (Shape::Number { .. }, _) if field.is_timestamp() => return moment(place),
         _ => {}
     }
     match shape {

@@ -363,7 +363,7 @@ pub(super) fn framed(
     let field = place.field;
     let (label, unit) = (field.label.chosen(), field.unit.chosen());
     // A date picker has no unit, although the API counts milliseconds.
-    let has_unit = !unit.is_empty() && !field.is_moment();
+    let has_unit = !unit.is_empty() && !field.is_timestamp();
     let label = if has_unit { format!("{label} ({unit})") } else { label.to_owned() };
     // The container of a bare input already shows the help text.
     let hint = if bare { String::new() } else { field.help.chosen().replace('`', "") };

@@ -16,10 +16,10 @@ use crate::components::{Button, focus_first, is_focus_lost};
 use crate::facts::listed;
 use crate::forms::rules;
 use crate::forms::rules::changes::{Changes, origins};
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{say, words};
 use crate::index::reference;
-use crate::parts::{Later, Piece, Tool};
+use crate::parts::{Deferred, LazyView, Tool};
 
 words! {
     /// Labels around the table.
@@ -49,7 +49,7 @@ pub(crate) fn PolicyRules(#[prop(into)] name: String) -> impl IntoView {
         <Show when=move || is_shown.get()>
             <section class="card policy-rules" aria-labelledby="policy-rules">
                 <h2 id="policy-rules" tabindex="-1">{Words::chosen().rules}</h2>
-                <Later piece=Piece::Tool(Tool::Form(opened.get_value())) />
+                <Deferred piece=LazyView::Tool(Tool::Form(opened.get_value())) />
             </section>
         </Show>
     }
@@ -151,7 +151,7 @@ fn follow(state: FormState, name: String) {
     });
     let latest = StoredValue::new(0_u64);
     Effect::new(move |_| {
-        heed(version);
+        subscribe(version);
         let request = latest.get_value() + 1;
         latest.set_value(request);
         // The form has only just been read, or is in use.

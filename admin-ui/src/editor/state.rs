@@ -26,7 +26,7 @@ use crate::forms::{Forms, rules};
 use crate::i18n::{self, either, say};
 use crate::index::reference;
 use crate::kind;
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::session::Session;
 use crate::writing::Writer;
 
@@ -65,8 +65,8 @@ pub(super) struct FormState {
     touched: RwSignal<BTreeSet<String>>,
     /// Whether the user has tried to save. From then on, all errors are shown.
     pub(super) is_tried: RwSignal<bool>,
-    pub(super) outlook: RwSignal<Outlook>,
-    /// The document that `outlook` was computed for.
+    pub(super) impact: RwSignal<Impact>,
+    /// The document that `impact` was computed for.
     planned: RwSignal<Option<Value>>,
     pub(super) problem: RwSignal<Option<Problem>>,
     pub(super) merged: RwSignal<Option<Merged>>,
@@ -106,7 +106,7 @@ impl FormState {
             api_errors: RwSignal::new(Vec::new()),
             touched: RwSignal::new(BTreeSet::new()),
             is_tried: RwSignal::new(false),
-            outlook: RwSignal::new(Outlook::default()),
+            impact: RwSignal::new(Impact::default()),
             planned: RwSignal::new(None),
             problem: RwSignal::new(None),
             merged: RwSignal::new(None),
@@ -140,7 +140,7 @@ impl FormState {
         self.api_errors.set(Vec::new());
         self.touched.set(BTreeSet::new());
         self.is_tried.set(false);
-        self.outlook.set(Outlook::default());
+        self.impact.set(Impact::default());
         self.planned.set(None);
         self.problem.set(None);
         self.merged.set(None);
@@ -283,13 +283,13 @@ impl FormState {
     }
 
     /// The impact of saving. `None` if it cannot be determined, for example because some fields have errors.
-    async fn plan(self) -> Option<Outlook> {
+    async fn plan(self) -> Option<Impact> {
         let document = self.document.try_get_untracked()?;
         if self.faults.try_with_untracked(|faults| !faults.is_empty())? {
             return None;
         }
         if self.planned.with_untracked(|planned| planned.as_ref() == Some(&document)) {
-            return Some(self.outlook.get_untracked());
+            return Some(self.impact.get_untracked());
         }
         let sent = document::outgoing(self.forms, self.kind, &document);
         let planned = self.writer.plan(self.kind, &sent).await;
@@ -298,15 +298,15 @@ impl FormState {
             return None;
         }
         match planned {
-            Ok(outlook) => {
+            Ok(impact) => {
                 self.api_errors.set(Vec::new());
-                self.outlook.set(outlook.clone());
+                self.impact.set(impact.clone());
                 self.planned.set(Some(document));
-                Some(outlook)
+                Some(impact)
             }
             Err(mut problem) => {
                 problem.errors.retain(|fault| !self.is_drafted(fault, &document));
-                self.outlook.set(Outlook::default());
+                self.impact.set(Impact::default());
                 self.api_errors.set(problem.errors);
                 None
             }
@@ -377,7 +377,7 @@ impl FormState {
         let is_planned = self
             .planned
             .with(|planned| self.document.with(|document| planned.as_ref() == Some(document)));
-        is_planned && self.outlook.with(Outlook::is_grave)
+        is_planned && self.impact.with(Impact::is_grave)
     }
 
     /// Saves the document, unless that would cause an outage and the user has not been warned yet.
@@ -395,7 +395,7 @@ impl FormState {
         self.busy.set(true);
         spawn_local(async move {
             if !is_warned && self.kind.is_declarable() {
-                let is_grave = self.plan().await.is_some_and(|outlook| outlook.is_grave());
+                let is_grave = self.plan().await.is_some_and(|impact| impact.is_grave());
                 let is_faulty = self.api_errors.try_with_untracked(|api_errors| !api_errors.is_empty());
                 if is_grave {
                     TimeoutFuture::new(WARNED_MIN_MS).await;
@@ -415,11 +415,11 @@ impl FormState {
         let draft = self.draft.get_value();
         let sent = document::outgoing(self.forms, self.kind, &document);
         let is_planned = self.planned.with_untracked(|it| it.as_ref() == Some(&document));
-        let outlook = is_planned.then(|| self.outlook.get_untracked());
+        let impact = is_planned.then(|| self.impact.get_untracked());
         match self.writer.put(self.kind, &sent, self.revision.get_untracked()).await {
             // The dialog may be showing another form by now.
             Ok(written) => {
-                self.repeat_warnings(outlook.as_ref(), &written);
+                self.repeat_warnings(impact.as_ref(), &written);
                 if let Some(draft) = draft {
                     self.editor.drafts.remove(&draft);
                 }
@@ -455,11 +455,11 @@ impl FormState {
     }
 
     /// Shows the warnings about rules until they are dismissed: those of the plan, or else those of the response.
-    fn repeat_warnings(self, outlook: Option<&Outlook>, written: &Value) {
-        let warnings: Vec<String> = match outlook {
-            Some(outlook) => {
+    fn repeat_warnings(self, impact: Option<&Impact>, written: &Value) {
+        let warnings: Vec<String> = match impact {
+            Some(impact) => {
                 let about =
-                    |code: &'static str| outlook.concerns.iter().filter(move |it| it.code == code);
+                    |code: &'static str| impact.concerns.iter().filter(move |it| it.code == code);
                 RULE_WARNINGS.into_iter().flat_map(about).map(i18n::sentence).collect()
             }
             None if !matches!(self.kind, Kind::Policy | Kind::VirtualServer) => return,

@@ -67,7 +67,7 @@ fn a_site_lists_every_route_to_a_pool_with_its_policy() {
     let names: Vec<_> = sites.iter().map(|site| site.name.as_str()).collect();
     assert_eq!(names, ["shop", "blog", ""], "what is wrong comes first, what nobody uses last");
     let ways = |site: &Site| {
-        let way = |way: &Way| (way.policy.clone().unwrap_or_default(), way.pool.name.clone());
+        let way = |way: &PoolRoute| (way.policy.clone().unwrap_or_default(), way.pool.name.clone());
         site.ways.iter().map(way).collect::<Vec<_>>()
     };
     let way = |policy: &str, pool: &str| (policy.to_owned(), pool.to_owned());

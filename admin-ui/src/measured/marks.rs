@@ -8,7 +8,7 @@ use crate::format::{f64_of, spaced};
 use crate::i18n::{Language, language, say};
 use crate::index::reference;
 use crate::kind;
-use crate::past::{About, is_node};
+use crate::past::{ChangeSelector, is_node};
 
 /// Matching reports from different nodes within this interval count as one event, in ms.
 const SAME_WITHIN_MS: u64 = 60_000;
@@ -23,7 +23,7 @@ const TOOLTIP_MAX_COUNT: usize = 5;
 
 /// A configuration change, a failover or a change in a member's health.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Happening {
+pub(crate) struct TimelineEvent {
     pub(crate) at_ms: u64,
     pub(crate) what: What,
     pub(crate) text: String,
@@ -87,10 +87,10 @@ impl What {
 }
 
 /// Converts marks to events, newest first.
-pub(crate) fn happenings(marks: &[Mark]) -> Vec<Happening> {
-    let mut found = Vec::<Happening>::new();
+pub(crate) fn timeline_events(marks: &[Mark]) -> Vec<TimelineEvent> {
+    let mut found = Vec::<TimelineEvent>::new();
     for mark in marks {
-        let next = happening(mark);
+        let next = timeline_event(mark);
         let lately = found
             .iter_mut()
             .rev()
@@ -107,7 +107,7 @@ pub(crate) fn happenings(marks: &[Mark]) -> Vec<Happening> {
 }
 
 /// The ticks for `events`, which are newest first, on an axis from `since_ms` to `until_ms`.
-pub(crate) fn ticks(events: &[Happening], since_ms: u64, until_ms: u64) -> Vec<Tick> {
+pub(crate) fn ticks(events: &[TimelineEvent], since_ms: u64, until_ms: u64) -> Vec<Tick> {
     let mut ticks = Vec::<Tick>::new();
     for event in events.iter().rev().filter(|it| (since_ms..until_ms).contains(&it.at_ms)) {
         let left = f64_of(event.at_ms - since_ms) * 100.0 / f64_of(until_ms - since_ms);
@@ -122,7 +122,7 @@ pub(crate) fn ticks(events: &[Happening], since_ms: u64, until_ms: u64) -> Vec<T
     ticks
 }
 
-fn happening(mark: &Mark) -> Happening {
+fn timeline_event(mark: &Mark) -> TimelineEvent {
     let (what, text, why, seen, path) = match &mark.body {
         MarkBody::Config { index, actor, note, changed } => {
             let names = changed.iter().take(NAMED_MAX_COUNT);
@@ -142,7 +142,7 @@ fn happening(mark: &Mark) -> Happening {
             // A node's own comment is in English; the change's page has it translated.
             let is_readable = !is_node(actor) || language() == Language::English;
             let note = note.clone().filter(|_| is_readable).unwrap_or_default();
-            (What::Changed, spaced(&text), note, None, About::Change(*index).path())
+            (What::Changed, spaced(&text), note, None, ChangeSelector::Change(*index).path())
         }
         MarkBody::Ha { node, group, .. } => {
             let text = say!("{node} took over {group}", "{node} 接管了 {group}");
@@ -168,7 +168,7 @@ fn happening(mark: &Mark) -> Happening {
         Some((node, resource)) => (vec![node.clone()], Some(resource)),
         None => (Vec::new(), None),
     };
-    Happening { at_ms: mark.at_ms, what, text, why, cause: cause(mark), nodes, resource, path }
+    TimelineEvent { at_ms: mark.at_ms, what, text, why, cause: cause(mark), nodes, resource, path }
 }
 
 fn cause(mark: &Mark) -> Option<Diagnostic> {

@@ -14,7 +14,7 @@ use crate::format;
 use crate::i18n::{either, say, texts};
 use crate::plot::Scale;
 use crate::rates::Subject;
-use crate::virtual_server::answers::{NO_ANSWER, percent};
+use crate::virtual_server::answers::{NO_RESPONSE, percent};
 
 /// Maximum number of failure reasons that get their own line. The most frequent ones are chosen.
 const REASON_MAX_COUNT: usize = 4;
@@ -165,7 +165,7 @@ pub(crate) fn panels(
 }
 
 /// The charts for a quick look at health: requests, errors and response time.
-pub(crate) fn vital_panels(measured: &Measurements) -> Vec<Panel> {
+pub(crate) fn health_panels(measured: &Measurements) -> Vec<Panel> {
     let drawing = PanelBuilder { steps: steps(measured) };
     let mut panels = vec![drawing.requests()];
     panels.extend(drawing.errors());
@@ -336,7 +336,7 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
 
 /// The share of recent requests that got a 5xx response, if it is significant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ErrorsLately {
+pub(crate) struct RecentErrors {
     /// In percent, as text.
     pub(crate) share: String,
     /// Whether the share is high enough to count as an outage.
@@ -344,7 +344,7 @@ pub(crate) struct ErrorsLately {
 }
 
 /// Whether clients are currently getting errors. Members that respond with 503 may still pass their health checks.
-pub(crate) fn errors_lately(measured: &Measurements) -> Option<ErrorsLately> {
+pub(crate) fn recent_errors(measured: &Measurements) -> Option<RecentErrors> {
     let since_ms = measured.points.last()?.at_ms.saturating_sub(RECENT_MS);
     let lately = measured.points.iter().rev().take_while(|point| point.at_ms >= since_ms);
     let (errors, requests) = lately.fold((0, 0), |(errors, requests), point| {
@@ -353,7 +353,7 @@ pub(crate) fn errors_lately(measured: &Measurements) -> Option<ErrorsLately> {
     });
     let is_told = errors >= ERROR_MIN_COUNT && errors * 100 >= requests * BAD_MIN_PERCENT;
     let is_grave = errors * 100 >= requests * CRITICAL_MIN_PERCENT;
-    is_told.then(|| ErrorsLately { share: percent(errors, requests), is_grave })
+    is_told.then(|| RecentErrors { share: percent(errors, requests), is_grave })
 }
 
 /// The number of 5xx responses, or of failures if the traffic has no HTTP status.
@@ -366,7 +366,7 @@ fn error_count(point: &MeasuredPoint) -> u64 {
 
 /// Whether any of the traffic was HTTP. TCP connections have no status.
 fn has_status(point: &MeasuredPoint) -> bool {
-    point.responses.keys().any(|class| class != NO_ANSWER)
+    point.responses.keys().any(|class| class != NO_RESPONSE)
 }
 
 /// Exports the charts as CSV, with one row per step. `starts` has the start time of each step.

@@ -7,8 +7,8 @@ use ballast_model::status::Health;
 use ballast_model::{Kind, ResourceRef};
 use serde_json::{Value, json};
 
-use super::marks::{Happening, What, happenings, ticks};
-use super::panels::{Panel, Unit, csv, errors_lately, facts, panels};
+use super::marks::{TimelineEvent, What, timeline_events, ticks};
+use super::panels::{Panel, Unit, csv, recent_errors, facts, panels};
 use super::parts::{Part, parts, settled, shortlist};
 use super::view::{HOUR_MS, Period, View};
 use crate::index::Index;
@@ -155,17 +155,17 @@ fn successful_tcp_connections_are_not_errors() {
     assert!(panels.iter().all(|panel| panel.title != "Errors per second"));
     let facts = facts(&tcp.points[0]);
     assert_eq!((facts[1].name, facts[1].value.as_str()), ("Failures", "2.0 %"));
-    assert_eq!(errors_lately(&tcp), None);
+    assert_eq!(recent_errors(&tcp), None);
 }
 
 #[test]
 fn recent_5xx_responses_are_reported_above_a_threshold() {
     let good = || point(0, &[("2xx", 900)], &[]);
-    assert_eq!(errors_lately(&measured(vec![])), None);
-    assert_eq!(errors_lately(&measured(vec![good(), point(1, &[("5xx", 4)], &[])])), None);
-    let some = errors_lately(&measured(vec![good(), point(1, &[("5xx", 20)], &[])])).unwrap();
+    assert_eq!(recent_errors(&measured(vec![])), None);
+    assert_eq!(recent_errors(&measured(vec![good(), point(1, &[("5xx", 4)], &[])])), None);
+    let some = recent_errors(&measured(vec![good(), point(1, &[("5xx", 20)], &[])])).unwrap();
     assert_eq!((some.share.as_str(), some.is_grave), ("2.1 %", false));
-    let dead = errors_lately(&measured(vec![good(), point(90, &[("5xx", 20)], &[])])).unwrap();
+    let dead = recent_errors(&measured(vec![good(), point(90, &[("5xx", 20)], &[])])).unwrap();
     assert_eq!((dead.share.as_str(), dead.is_grave), ("100 %", true), "what was is over");
 }
 
@@ -194,7 +194,7 @@ fn matching_reports_from_several_nodes_are_merged() {
     let body = MarkBody::Config { index: 141, actor: "ada".to_owned(), note: None, changed };
     let change = Mark { at_ms: 2_500, diagnostic: None, body };
     let marks = [down(1_000, "lb1"), change, down(3_000, "lb2"), down(4_000, "lb1")];
-    let found = happenings(&marks);
+    let found = timeline_events(&marks);
     let told: Vec<_> = found.iter().map(|it| (it.what, it.nodes.join(" "))).collect();
     let expected = [(What::Down, "lb1"), (What::Changed, ""), (What::Down, "lb1 lb2")];
     assert_eq!(told, expected.map(|(what, nodes)| (what, nodes.to_owned())));
@@ -263,7 +263,7 @@ fn a_busy_virtual_server_gets_a_shortcut_among_hundreds() {
 
 #[test]
 fn close_events_share_a_tick_with_the_colour_of_the_worst() {
-    let event = |at_ms, what| Happening {
+    let event = |at_ms, what| TimelineEvent {
         cause: None,
         at_ms,
         what,

@@ -39,7 +39,7 @@ fn every_drop_reason_has_an_explanation() {
 #[test]
 fn packet_addresses_accept_an_optional_port() {
     let ask = |source: &str, destination: &str| {
-        let asked = AskedPacket { source: source.to_owned(), destination: destination.to_owned() };
+        let asked = PacketForm { source: source.to_owned(), destination: destination.to_owned() };
         asked.question("dns")
     };
     let question = ask("203.0.113.9", "").unwrap();

@@ -12,7 +12,7 @@ use leptos::task::spawn_local;
 use serde_json::Value;
 
 use super::{NewButton, deletions, name_page};
-use crate::accounts::{Guard, last_use, life, role_of, scope_of};
+use crate::accounts::{SignInSecurity, last_use, expiration, role_of, scope_of};
 use crate::components::{
     BulkAction, Column, Empty, Failure, List, Loading, Look, Symbol, symbol_of,
 };
@@ -33,7 +33,7 @@ words! {
         guard: "Sign-in method", "登录方式";
         labels: "Scope", "权限范围";
         last_use: "Last used", "最近使用";
-        life: "Expiration", "有效期";
+        expiration: "Expiration", "有效期";
         role: "Role", "角色";
     }
 }
@@ -97,7 +97,7 @@ pub(crate) fn Users() -> impl IntoView {
     let (read, required_from) = (read_all(Kind::User, false), required_from());
     let asking = RwSignal::new(None::<Reset>);
     let row = move |user: &Value| {
-        let guard = Guard::of(user, required_from.get());
+        let guard = SignInSecurity::of(user, required_from.get());
         vec![
             guard.cell(),
             Cell::Text(role_text(role_of(user)).to_owned()),
@@ -147,14 +147,14 @@ pub(crate) fn Tokens() -> impl IntoView {
         // Untracked: these times are mostly in days, so the rows need not re-render on every clock tick.
         let now_ms = live.now_ms.get_untracked();
         vec![
-            life(&token, now_ms),
+            expiration(&token, now_ms),
             Cell::Text(role_text(role_of(&token)).to_owned()),
             last_use(&token, now_ms),
             Cell::Text(scope_of(&token)),
         ]
     };
     let columns = vec![
-        Column { title: words.life, class: "" },
+        Column { title: words.expiration, class: "" },
         Column { title: words.role, class: "" },
         Column { title: words.last_use, class: "" },
         Column { title: words.labels, class: "spare" },

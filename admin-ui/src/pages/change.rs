@@ -14,9 +14,9 @@ use serde_json::Value;
 
 use crate::certificate::upload::explained;
 use crate::components::{Button, Concerns, Dialog, Failure, Look};
-use crate::document::forget_states;
+use crate::document::remove_member_states;
 use crate::i18n::{either, texts};
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::pasted::server_at;
 use crate::session::{Session, explain, may_be_done};
 use crate::writing::Writer;
@@ -42,8 +42,8 @@ struct EditState {
     base: RwSignal<Option<Value>>,
     /// The validation errors, as display text.
     faults: RwSignal<Vec<String>>,
-    outlook: RwSignal<Outlook>,
-    /// The document that `outlook` was computed for.
+    impact: RwSignal<Impact>,
+    /// The document that `impact` was computed for.
     planned: RwSignal<Option<Value>>,
     problem: RwSignal<Option<Problem>>,
     busy: RwSignal<bool>,
@@ -81,7 +81,7 @@ impl EditState {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
             pause.set_value(None);
-            self.outlook.set(Outlook::default());
+            self.impact.set(Impact::default());
             self.faults.set(Vec::new());
             let Some(mut document) = self.base.get() else { return };
             if self.edit.get_value()(&mut document) {
@@ -96,7 +96,7 @@ impl EditState {
         let read = self.session.client().get_value(self.kind, &name).await;
         let mut document = read.map_err(|error| explain(&error))?;
         // The members' admin states are not part of the edit.
-        forget_states(&mut document);
+        remove_member_states(&mut document);
         Ok(document)
     }
 
@@ -114,8 +114,8 @@ impl EditState {
             return;
         }
         match planned {
-            Ok(outlook) => {
-                self.outlook.set(outlook);
+            Ok(impact) => {
+                self.impact.set(impact);
                 self.planned.set(Some(document));
             }
             Err(problem) => self.refused(&document, problem),
@@ -167,7 +167,7 @@ impl EditState {
             return true;
         }
         self.plan(document).await;
-        let is_grave = self.outlook.try_with_untracked(Outlook::is_grave);
+        let is_grave = self.impact.try_with_untracked(Impact::is_grave);
         if is_grave == Some(true) {
             TimeoutFuture::new(WARNING_DELAY_MS).await;
         }
@@ -227,7 +227,7 @@ pub(crate) fn ChangeDialog(
         open,
         base: RwSignal::new(None),
         faults: RwSignal::new(Vec::new()),
-        outlook: RwSignal::new(Outlook::default()),
+        impact: RwSignal::new(Impact::default()),
         planned: RwSignal::new(None),
         problem: RwSignal::new(None),
         busy: RwSignal::new(false),
@@ -242,7 +242,7 @@ pub(crate) fn ChangeDialog(
         event.prevent_default();
         change.save();
     };
-    let is_grave = Memo::new(move |_| change.outlook.with(Outlook::is_grave));
+    let is_grave = Memo::new(move |_| change.impact.with(Impact::is_grave));
     let button = move || {
         let look = if is_grave.get() { Look::Danger } else { Look::Primary };
         let text = text.unwrap_or(texts().save);
@@ -254,7 +254,7 @@ pub(crate) fn ChangeDialog(
             <form class="stack" novalidate=true on:submit=submit>
                 {children.read_value()()}
                 {move || faults(&change.faults.read())}
-                <Concerns outlook=change.outlook />
+                <Concerns impact=change.impact />
                 {move || refusal(change)}
                 <div class="dialog-foot">
                     <Button text=texts().cancel press=dismiss />

@@ -17,14 +17,14 @@ use super::name_page;
 use crate::i18n::words;
 use crate::past::history_path;
 use crate::session::Session;
-use crate::writing::Wanted;
+use crate::writing::BulkChange;
 use drafts::DraftsCard;
 
 pub(crate) use lines::HistoryList;
 pub(crate) use detail::Change;
 pub(crate) use reader::{HistoryReader, Source};
 pub(crate) use review::ReviewDialog;
-pub(crate) use pending::Unsettled;
+pub(crate) use pending::PendingNotices;
 
 words! {
     /// UI strings of the page.
@@ -42,7 +42,7 @@ pub(crate) fn Changes() -> impl IntoView {
     let words = Words::chosen();
     name_page(words.title);
     let reader = HistoryReader::new(Source::Changes);
-    let wanted = RwSignal::new(None::<Wanted>);
+    let wanted = RwSignal::new(None::<BulkChange>);
     let undo = undo(wanted);
     view! {
         <header class="page-head">
@@ -67,7 +67,7 @@ pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
     // On a resource's page, the URL's filter belongs to the list on the first tab.
     let search = RwSignal::new(String::new());
     let reader = HistoryReader::of(Source::Changes, Memo::new(move |_| resource.clone()), search);
-    let wanted = RwSignal::new(None::<Wanted>);
+    let wanted = RwSignal::new(None::<BulkChange>);
     let (undo, path) = (undo(wanted), history_path(kind, name));
     view! {
         <section class="card" aria-labelledby="past-head">
@@ -83,7 +83,7 @@ pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
 }
 
 /// Opens the review of an undo; `None` if the user's role does not allow one.
-fn undo(wanted: RwSignal<Option<Wanted>>) -> Option<Callback<u64>> {
-    let open = move |change: u64| wanted.set(Some(Wanted::Undo { change }));
+fn undo(wanted: RwSignal<Option<BulkChange>>) -> Option<Callback<u64>> {
+    let open = move |change: u64| wanted.set(Some(BulkChange::Undo { change }));
     Session::here().may(Role::Editor).then(|| Callback::new(open))
 }

@@ -21,7 +21,7 @@ use crate::components::{Button, Empty, Failure, Loading, Look, SelectField, Symb
 use crate::editor::Editor;
 use crate::i18n::{either, language, words};
 use crate::session::{Session, explain};
-use crate::writing::Wanted;
+use crate::writing::BulkChange;
 use report::{Report, ReportCard};
 use sources::{Source, Sources};
 
@@ -166,7 +166,7 @@ pub(crate) fn Import() -> impl IntoView {
         form.product.track();
         form.convert();
     });
-    let wanted = RwSignal::new(None::<Wanted>);
+    let wanted = RwSignal::new(None::<BulkChange>);
     let outcome = move || match form.outcome.get() {
         None => form.busy.get().then(|| view! { <Loading /> }).into_any(),
         Some(Err(problem)) => view! { <Failure title=words.failed problem /> }.into_any(),
@@ -231,12 +231,12 @@ fn options(form: Form) -> AnyView {
     .into_any()
 }
 
-fn result(imported: Imported, form: Form, wanted: RwSignal<Option<Wanted>>) -> AnyView {
+fn result(imported: Imported, form: Form, wanted: RwSignal<Option<BulkChange>>) -> AnyView {
     let words = Words::chosen();
     let Imported { configuration, report, yaml } = imported;
     let is_complete = configuration.is_some();
     let configuration = configuration.map(Arc::new);
-    let review = move || wanted.set(configuration.clone().map(Wanted::Declaration));
+    let review = move || wanted.set(configuration.clone().map(BulkChange::Declaration));
     let file = yaml.clone();
     let download = move || save_as("ballast.yaml", file.as_bytes());
     let disabled = Signal::derive(move || !is_complete || form.busy.get());

@@ -18,7 +18,7 @@ use crate::i18n::{say, texts, words};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
-use crate::map::{self, Pool, Site, Way};
+use crate::map::{self, Pool, Site, PoolRoute};
 use crate::summary::{Condition, ServerState};
 
 /// Number of sites shown initially, and added by each "Show more".
@@ -52,7 +52,7 @@ struct View {
 /// Identifies a route within a site: its policy, if any, and its pool.
 type RouteKey = (Option<String>, String);
 
-fn route_key(way: &Way) -> RouteKey {
+fn route_key(way: &PoolRoute) -> RouteKey {
     (way.policy.clone(), way.pool.name.clone())
 }
 

@@ -18,7 +18,7 @@ use leptos_router::hooks::use_query_map;
 use super::{NewButton, name_page, problems_where};
 use crate::components::{Button, Empty, Failure, Loading, Symbol, Table};
 use crate::editor::Editor;
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts};
 use crate::kind;
 use crate::live::{Live, within};
@@ -80,7 +80,7 @@ impl Page {
             (live.now_ms.get() / REFRESH_MS, live.status.with(|it| it.as_ref().map(|it| it.index)))
         });
         Effect::new(move |_| {
-            heed(tick);
+            subscribe(tick);
             if is_reading.get_value() || document().hidden() || self.session.has_expired() {
                 return;
             }

@@ -16,7 +16,7 @@ use leptos_router::hooks::use_query_map;
 use super::name_page;
 use super::virtual_server::reasons;
 use crate::components::{
-    Button, Chart, Empty, Failure, Foreign, Frame, Happened, Icon, Loading, Look, ObjectLink, Past,
+    Button, Chart, Empty, Failure, Foreign, Frame, EventList, Icon, Loading, Look, ObjectLink, MetricsHistory,
     Symbol, clock_to_s, fresh_id,
 };
 use crate::format;
@@ -48,11 +48,11 @@ words! {
 
 /// The Metrics page.
 #[component]
-pub(crate) fn Numbers() -> impl IntoView {
+pub(crate) fn Metrics() -> impl IntoView {
     let query = use_query_map();
     let view = Memo::new(move |_| query.with(|query| View::read(&|name| query.get(name))));
     let of = Memo::new(move |_| view.with(|view| view.of.clone()));
-    let frame = Frame::new(Past::follow(view.into()));
+    let frame = Frame::new(MetricsHistory::follow(view.into()));
     view! {
         {move || of.with(head)}
         {choices::draw(frame, view)}
@@ -73,7 +73,7 @@ pub(super) fn subject_of(kind: Kind, name: &str) -> Option<Subject> {
 pub(super) fn resource_metrics(of: Subject) -> AnyView {
     let view = View::new(of.clone());
     let path = view.path();
-    let frame = Frame::new(Past::follow(Signal::stored(view)));
+    let frame = Frame::new(MetricsHistory::follow(Signal::stored(view)));
     view! {
         <div class="page-head">
             <h2>{either("Last hour", "最近一小时")}</h2>
@@ -84,7 +84,7 @@ pub(super) fn resource_metrics(of: Subject) -> AnyView {
     .into_any()
 }
 
-fn panels_of(past: Past, of: Memo<Subject>) -> Memo<Vec<Panel>> {
+fn panels_of(past: MetricsHistory, of: Memo<Subject>) -> Memo<Vec<Panel>> {
     let reasons = reasons();
     Memo::new(move |_| {
         let panels = reasons.with(|reasons| {
@@ -162,7 +162,7 @@ fn content(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
 }
 
 /// Warns about nodes whose data is missing from the charts, which would otherwise look like a drop in traffic.
-fn missing(past: Past) -> AnyView {
+fn missing(past: MetricsHistory) -> AnyView {
     let parts = Memo::new(move |_| past.with(|it| it.missing.clone()).unwrap_or_default());
     let notice = move || {
         let parts = parts.get();
@@ -203,7 +203,7 @@ fn charts(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
             <div class="charts" class:late=move || past.is_late()>
                 <For each=move || titles.get() key=|title| *title children=chart />
             </div>
-            <Happened frame max_count=HAPPENED_MAX_COUNT />
+            <EventList frame max_count=HAPPENED_MAX_COUNT />
             {table::draw(frame, panels)}
         </section>
     }

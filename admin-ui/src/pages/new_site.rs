@@ -20,11 +20,11 @@ use crate::certificate::upload;
 use crate::components::{Button, Concerns, Failure, Icon, Look, Symbol, focus_first_fault};
 use crate::declared::ServerView;
 use crate::editor::Editor;
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts, words};
 use crate::kind;
 use crate::live::Live;
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::pasted::{Pasted, half_width};
 use crate::session::{Session, may_be_done};
 use crate::site::hosts::{self, Hosts};
@@ -232,7 +232,7 @@ struct Checks {
     missing: Memo<Vec<Part>>,
     /// The configuration last sent to the API, and the validation errors that it returned.
     told: RwSignal<(Value, Vec<FieldError>)>,
-    outlook: RwSignal<Outlook>,
+    impact: RwSignal<Impact>,
     /// Whether the user has tried to submit. From then on, all missing fields are flagged.
     is_tried: RwSignal<bool>,
     problem: RwSignal<Option<Problem>>,
@@ -295,7 +295,7 @@ impl Checks {
             site,
             missing,
             told: RwSignal::new((Value::Null, Vec::new())),
-            outlook: RwSignal::new(Outlook::default()),
+            impact: RwSignal::new(Impact::default()),
             is_tried: RwSignal::new(false),
             problem: RwSignal::new(None),
             busy: RwSignal::new(false),
@@ -317,13 +317,13 @@ impl Checks {
     fn plan_when_idle(self) {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
-            heed(self.site);
-            heed(self.shared);
+            subscribe(self.site);
+            subscribe(self.shared);
             self.conflict.set(None);
             pause.set_value(None);
             if self.missing.with(|missing| !missing.is_empty()) {
                 // Clear the last plan, which was for different input.
-                return self.take(Value::Null, Ok(Outlook::default()));
+                return self.take(Value::Null, Ok(Impact::default()));
             }
             let ask = move || {
                 let Some(site) = self.site.try_get_untracked() else { return };
@@ -340,7 +340,7 @@ impl Checks {
                     match planned {
                         Ok((planned, declaration)) => self.take(declaration, planned),
                         Err(Refusal::Conflict(part, why)) => {
-                            self.take(Value::Null, Ok(Outlook::default()));
+                            self.take(Value::Null, Ok(Impact::default()));
                             self.conflict.set(Some((part, why)));
                         }
                         // Reported if it happens again when the site is created.
@@ -352,12 +352,12 @@ impl Checks {
         });
     }
 
-    fn take(self, declaration: Value, planned: Result<Outlook, Problem>) {
-        let (outlook, errors) = match planned {
-            Ok(outlook) => (outlook, Vec::new()),
-            Err(problem) => (Outlook::default(), problem.errors),
+    fn take(self, declaration: Value, planned: Result<Impact, Problem>) {
+        let (impact, errors) = match planned {
+            Ok(impact) => (impact, Vec::new()),
+            Err(problem) => (Impact::default(), problem.errors),
         };
-        self.outlook.set(outlook);
+        self.impact.set(impact);
         self.told.set((declaration, errors));
     }
 
@@ -496,17 +496,17 @@ impl Checks {
             return Err(Refusal::Conflict(Part::Takeover, takeover_text().to_owned()));
         }
         if !updated.is_empty() {
-            let outlook = self.writer.plan_all(&declaration).await?;
+            let impact = self.writer.plan_all(&declaration).await?;
             let is_risky =
-                outlook.is_grave() || outlook.concerns.iter().any(|it| it.code == "guard_bypassed");
-            let is_shown = |shown: &Outlook| {
-                outlook
+                impact.is_grave() || impact.concerns.iter().any(|it| it.code == "guard_bypassed");
+            let is_shown = |shown: &Impact| {
+                impact
                     .concerns
                     .iter()
                     .all(|it| shown.concerns.iter().any(|old| old.code == it.code))
             };
-            if is_risky && self.outlook.try_with_untracked(is_shown) != Some(true) {
-                self.outlook.try_set(outlook);
+            if is_risky && self.impact.try_with_untracked(is_shown) != Some(true) {
+                self.impact.try_set(impact);
                 return Ok(());
             }
         }
@@ -553,7 +553,7 @@ fn Form(form: SiteForm) -> impl IntoView {
                 <CertificatePart form checks />
             </Show>
             <ServersPart form checks />
-            <Concerns outlook=checks.outlook />
+            <Concerns impact=checks.impact />
             {refusal}
             <div class="button-row start">
                 <Button

@@ -24,7 +24,7 @@ use crate::components::{
 use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
 use crate::forms::{Field, Forms};
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts, words};
 use crate::kind;
 use crate::list::address;
@@ -192,7 +192,7 @@ fn document_of(kind: Kind, name: &str) -> RwSignal<Option<Read>> {
         live.index.with(|index| index.find(kind, &wanted).map(|item| item.revision))
     });
     Effect::new(move |_| {
-        heed(revision);
+        subscribe(revision);
         let (client, name) = (session.client(), name.clone());
         spawn_local(async move {
             let found = match client.get_value(kind, &name).await {
@@ -274,7 +274,7 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
                             press=move || editor.edit(kind, &name.read_value())
                         />
                     </Show>
-                    {kind::can_be_made(kind)
+                    {kind::can_be_created(kind)
                         .then(|| {
                             view! {
                                 <Button
@@ -340,9 +340,9 @@ pub(super) fn pair(name: &'static str, value: AnyView) -> AnyView {
 
 /// A field's value as short display text.
 pub(super) fn fact(forms: &Forms, field: &Field, value: Option<&Value>) -> String {
-    match value.and_then(Value::as_u64).filter(|_| field.is_moment()) {
+    match value.and_then(Value::as_u64).filter(|_| field.is_timestamp()) {
         Some(at_ms) => clock(at_ms),
-        None if field.is_moment() => either("never", "永不").to_owned(),
+        None if field.is_timestamp() => either("never", "永不").to_owned(),
         None => facts::text(forms, field, value),
     }
 }

@@ -16,7 +16,7 @@ use crate::components::{Column, Empty, Failure, List, Loading, symbol_of};
 use crate::editor::forms;
 use crate::facts;
 use crate::forms::{Field, Forms};
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{say, texts};
 use crate::index::Index;
 use crate::kind;
@@ -60,7 +60,7 @@ fn OfKind(kind: Kind) -> impl IntoView {
     Effect::new(move |_| {
         // The index changes whenever any resource does.
         live.index.track();
-        heed(log_index);
+        subscribe(log_index);
         let client = session.client();
         spawn_local(async move {
             match read_all(&client, kind).await {

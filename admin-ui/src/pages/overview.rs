@@ -10,7 +10,7 @@ use leptos_router::components::A;
 
 use super::{GroupLines, last_hour, name_page, role_text};
 use crate::components::{
-    Badge, Empty, Failure, Foreign, Frame, HealthBar, Loading, Past, Symbol, Tone,
+    Badge, Empty, Failure, Foreign, Frame, HealthBar, Loading, MetricsHistory, Symbol, Tone,
 };
 use crate::format;
 use crate::i18n::texts;
@@ -50,7 +50,7 @@ pub(crate) fn Overview() -> impl IntoView {
 #[component]
 fn Loaded() -> impl IntoView {
     let t = texts();
-    let past = Past::follow(Signal::stored(View::new(Subject::All)));
+    let past = MetricsHistory::follow(Signal::stored(View::new(Subject::All)));
     let frame = Frame::new(past);
     view! {
         {verdict::draw(past)}

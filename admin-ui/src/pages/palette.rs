@@ -17,8 +17,8 @@ use crate::i18n::{either, say, words};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
-use crate::palette::{self, Entry, Goal, SHOWN_MAX_COUNT, Shown};
-use crate::parts::{Later, Piece, Tool};
+use crate::palette::{self, Entry, PaletteTarget, SHOWN_MAX_COUNT, SearchResult};
+use crate::parts::{Deferred, LazyView, Tool};
 use crate::site::{hosts, listing};
 
 /// Number of recently visited resources to remember.
@@ -38,9 +38,9 @@ words! {
 
 /// The state that the app shell keeps while the palette is closed. Cheap to copy.
 #[derive(Clone, Copy)]
-pub(crate) struct Opener {
+pub(crate) struct PaletteState {
     is_open: RwSignal<bool>,
-    recent: RwSignal<Vec<Goal>>,
+    recent: RwSignal<Vec<PaletteTarget>>,
 }
 
 /// The query and its results. Cheap to copy.
@@ -50,7 +50,7 @@ struct Search {
     is_open: RwSignal<bool>,
     typed: RwSignal<String>,
     /// The results that are shown, and the total number of matches.
-    found: Memo<(Vec<Shown>, usize)>,
+    found: Memo<(Vec<SearchResult>, usize)>,
     /// The index of the entry that Enter opens.
     chosen: RwSignal<usize>,
 }
@@ -59,7 +59,7 @@ struct Search {
 #[component]
 pub(crate) fn Palette() -> impl IntoView {
     let words = Words::chosen();
-    let opener = Opener { is_open: RwSignal::new(false), recent: recent() };
+    let opener = PaletteState { is_open: RwSignal::new(false), recent: recent() };
     let listening = window_event_listener(leptos::ev::keydown, move |event| {
         let is_wanted = (event.ctrl_key() || event.meta_key())
             && !event.alt_key()
@@ -92,7 +92,7 @@ pub(crate) fn Palette() -> impl IntoView {
     }
 }
 
-impl Opener {
+impl PaletteState {
     /// Opens or closes the palette. It does not open while another dialog is open.
     fn toggle(self) {
         let other = document().query_selector("dialog[open]").ok().flatten();
@@ -102,13 +102,13 @@ impl Opener {
 
 impl Search {
     /// Starts an empty search. The entries exist only while the palette is open, as there may be 100,000 members.
-    fn new(opener: Opener) -> Self {
-        let Opener { is_open, recent } = opener;
+    fn new(opener: PaletteState) -> Self {
+        let PaletteState { is_open, recent } = opener;
         let (live, editor) = (Live::here(), Editor::here());
         let typed = RwSignal::new(String::new());
         let hosts = hosts::watch();
         let entries = Memo::new(move |_| {
-            let is_possible = |kind: &Kind| kind::can_be_made(*kind) && editor.may_write(*kind);
+            let is_possible = |kind: &Kind| kind::can_be_created(*kind) && editor.may_write(*kind);
             let can_make: Vec<Kind> = Kind::ALL.iter().copied().filter(is_possible).collect();
             let pages = pages(editor.may_write(Kind::VirtualServer));
             live.declared.with(|declared| {
@@ -152,13 +152,13 @@ impl Search {
 }
 
 /// The recently visited resources, most recent first.
-fn recent() -> RwSignal<Vec<Goal>> {
-    let (here, recent) = (use_location().pathname, RwSignal::new(Vec::<Goal>::new()));
+fn recent() -> RwSignal<Vec<PaletteTarget>> {
+    let (here, recent) = (use_location().pathname, RwSignal::new(Vec::<PaletteTarget>::new()));
     Effect::new(move |_| {
         let path = here.get();
         let Some((plural, name)) = path.trim_start_matches('/').split_once('/') else { return };
         let Some(kind) = named(plural) else { return };
-        let goal = Goal::Resource(reference(kind, name));
+        let goal = PaletteTarget::Resource(reference(kind, name));
         recent.update(|recent| {
             recent.retain(|known| *known != goal);
             recent.insert(0, goal);
@@ -187,7 +187,7 @@ fn pages(can_make_sites: bool) -> Vec<Entry> {
 }
 
 #[component]
-fn PaletteDialog(opener: Opener) -> impl IntoView {
+fn PaletteDialog(opener: PaletteState) -> impl IntoView {
     let words = Words::chosen();
     let node = NodeRef::<html::Dialog>::new();
     show_while(node, opener.is_open.into());
@@ -206,7 +206,7 @@ fn PaletteDialog(opener: Opener) -> impl IntoView {
             on:click=pressed
         >
             <Show when=move || opener.is_open.get()>
-                <Later piece=Piece::Tool(Tool::Finding(opener)) />
+                <Deferred piece=LazyView::Tool(Tool::PaletteSearch(opener)) />
             </Show>
         </dialog>
     }
@@ -214,7 +214,7 @@ fn PaletteDialog(opener: Opener) -> impl IntoView {
 
 /// The search input and its results.
 #[component]
-pub(crate) fn Finding(opener: Opener) -> impl IntoView {
+pub(crate) fn PaletteSearch(opener: PaletteState) -> impl IntoView {
     let (words, search) = (Words::chosen(), Search::new(opener));
     let list = StoredValue::new(fresh_id());
     let id_of = move |place: usize| format!("{}-{place}", *list.read_value());
@@ -223,8 +223,8 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
         let goal = search.found.with_untracked(|(shown, _)| Some(shown.get(place)?.goal.clone()));
         let Some(goal) = goal else { return };
         match (&goal, goal.path()) {
-            (Goal::New(kind), _) => search.editor.create(*kind),
-            (Goal::Resource(it), _)
+            (PaletteTarget::New(kind), _) => search.editor.create(*kind),
+            (PaletteTarget::Resource(it), _)
                 if is_edited && untrack(|| search.editor.may_change(it.kind, &it.name)) =>
             {
                 search.editor.edit(it.kind, &it.name);
@@ -268,7 +268,7 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
     };
     let entries = move || {
         search.found.with(|(shown, _)| {
-            let line = |(place, shown): (usize, &Shown)| {
+            let line = |(place, shown): (usize, &SearchResult)| {
                 let press = move |event: MouseEvent| open(place, event.shift_key());
                 entry(search, place, shown, id_of(place), press)
             };
@@ -329,17 +329,17 @@ fn status_text(search: Search) -> String {
 fn entry(
     search: Search,
     place: usize,
-    shown: &Shown,
+    shown: &SearchResult,
     id: String,
     press: impl FnMut(MouseEvent) + 'static,
 ) -> AnyView {
-    let Shown { goal, title, note, is_wrong } = shown.clone();
+    let SearchResult { goal, title, note, is_wrong } = shown.clone();
     let symbol = match &goal {
         _ if is_wrong => Symbol::Warning,
-        Goal::New(_) => Symbol::Add,
-        Goal::Page(_) => Symbol::Move,
-        Goal::Resource(resource) => symbol_of(resource.kind),
-        Goal::Site(_) => Symbol::Language,
+        PaletteTarget::New(_) => Symbol::Add,
+        PaletteTarget::Page(_) => Symbol::Move,
+        PaletteTarget::Resource(resource) => symbol_of(resource.kind),
+        PaletteTarget::Site(_) => Symbol::Language,
     };
     let is_chosen = move || search.chosen.get() == place;
     view! {

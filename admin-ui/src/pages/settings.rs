@@ -17,7 +17,7 @@ use super::name_page;
 use crate::components::{Button, Empty, Failure, Symbol};
 use crate::i18n::{say, translated, words};
 use crate::session::{Session, explain};
-use crate::writing::Wanted;
+use crate::writing::BulkChange;
 use backup::BackupCard;
 pub(super) use files::save_as;
 use files::{FileField, FileInput, content_of};
@@ -89,7 +89,7 @@ pub(crate) fn Settings() -> impl IntoView {
     let (words, session) = (Words::chosen(), Session::here());
     name_page(words.title);
     let is_admin = Memo::new(move |_| session.may(Role::Admin));
-    let wanted = RwSignal::new(None::<Wanted>);
+    let wanted = RwSignal::new(None::<BulkChange>);
     let content = move || match is_admin.get() {
         true => view! {
             <BackupCard />
@@ -126,7 +126,7 @@ fn card(id: &'static str, title: &'static str, content: AnyView) -> AnyView {
 
 /// Exports the configuration as a file, and imports one after a preview of its changes.
 #[component]
-fn ImportExportCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+fn ImportExportCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
     let (words, download) = (Words::chosen(), Download::new());
     let export = move || {
         let client = download.session.client();
@@ -143,7 +143,7 @@ fn ImportExportCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
         spawn_local(async move {
             match content_of(input).await.and_then(|content| read(&content)) {
                 Ok(declaration) => {
-                    wanted.try_set(Some(Wanted::Declaration(Arc::new(declaration))));
+                    wanted.try_set(Some(BulkChange::Declaration(Arc::new(declaration))));
                 }
                 Err(why) => {
                     fault.try_set(Some(why));

@@ -26,7 +26,7 @@ use web_sys::HtmlElement;
 
 use super::name_page;
 use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
-use crate::components::{Empty, Loading, Past, Symbol, Uses};
+use crate::components::{Empty, Loading, MetricsHistory, Symbol, Uses};
 use crate::declared::{PoolView, ServerView};
 use crate::i18n::{either, say, texts};
 use crate::kind;
@@ -66,7 +66,7 @@ struct Site {
     problem: RwSignal<Option<Problem>>,
     seen: Memo<ReportedStatus>,
     /// Its metrics for the last hour.
-    past: Past,
+    past: MetricsHistory,
     reasons: RwSignal<Reasons>,
     watch: Watch,
     tester: Tester,
@@ -100,7 +100,7 @@ impl Site {
             has_cache: RwSignal::new(false),
             problem,
             seen: Memo::new(move |_| seen(live, server, branches)),
-            past: Past::follow(Signal::stored(View::new(Subject::VirtualServer(name.to_owned())))),
+            past: MetricsHistory::follow(Signal::stored(View::new(Subject::VirtualServer(name.to_owned())))),
             reasons: reasons(),
             watch: Watch::new(name),
             tester: Tester::new(name),

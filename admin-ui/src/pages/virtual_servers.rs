@@ -18,7 +18,7 @@ use crate::live::Live;
 use crate::rates::{Meter, Subject};
 use crate::site::hosts::{is_host_specific, shown_all};
 use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
-use crate::troubles::troubles;
+use crate::problem_groups::problem_groups;
 
 /// The page.
 #[component]
@@ -128,7 +128,7 @@ struct Told<'a> {
 
 fn wholly_unserved(status: &ClusterStatus) -> impl Iterator<Item = String> {
     let general = status.diagnostics.iter().filter(|it| !is_host_specific(it)).cloned();
-    troubles(general.collect()).into_iter().flat_map(|trouble| trouble.unserved)
+    problem_groups(general.collect()).into_iter().flat_map(|trouble| trouble.unserved)
 }
 
 impl Told<'_> {

@@ -40,17 +40,17 @@ fn a_change_is_found_by_actor_resource_and_comment() {
 
 #[test]
 fn only_declarative_changes_can_be_rolled_back() {
-    let has_way_back = |entry: &HistoryEntry| match Line::of_change(entry).what {
-        What::Done { has_way_back, .. } => has_way_back,
+    let can_roll_back = |entry: &HistoryEntry| match Line::of_change(entry).what {
+        What::Done { can_roll_back, .. } => can_roll_back,
         other => panic!("{other:?}"),
     };
     let pool = [(Kind::Pool, "web")];
-    assert!(has_way_back(&change(1, "edit", &pool)));
-    assert!(has_way_back(&change(1, "undo", &pool)));
-    assert!(!has_way_back(&change(1, "set_member_state", &pool)));
-    assert!(!has_way_back(&change(1, "renew_certificate", &[(Kind::Certificate, "shop")])));
-    assert!(!has_way_back(&change(1, "edit", &[(Kind::User, "ada")])));
-    assert!(!has_way_back(&HistoryEntry { is_restorable: false, ..change(1, "edit", &pool) }));
+    assert!(can_roll_back(&change(1, "edit", &pool)));
+    assert!(can_roll_back(&change(1, "undo", &pool)));
+    assert!(!can_roll_back(&change(1, "set_member_state", &pool)));
+    assert!(!can_roll_back(&change(1, "renew_certificate", &[(Kind::Certificate, "shop")])));
+    assert!(!can_roll_back(&change(1, "edit", &[(Kind::User, "ada")])));
+    assert!(!can_roll_back(&HistoryEntry { is_restorable: false, ..change(1, "edit", &pool) }));
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn denied_requests_with_the_same_index_get_distinct_keys() {
         ..AuditEntry::default()
     };
     let change = AuditEntry { index: 8, action: "edit".to_owned(), ..AuditEntry::default() };
-    let feed = Feed::of_trail(vec![refused("forbidden"), refused("new_code"), change], None);
+    let feed = Feed::of_audit_log(vec![refused("forbidden"), refused("new_code"), change], None);
     let keys: Vec<_> = feed.lines.iter().map(|line| line.key.as_str()).collect();
     assert_eq!(keys, ["9/0", "9/1", "8/0"]);
     assert_eq!(feed.lines[0].title(), "Denied: insufficient role (3 times)");
@@ -137,19 +137,19 @@ fn later_changes_that_a_rollback_would_overwrite_are_found() {
 #[test]
 fn change_urls_round_trip() {
     for (text, about) in [
-        ("141", Some(About::Change(141))),
-        ("120..141", Some(About::Between(120, Some(141)))),
-        ("120..now", Some(About::Between(120, None))),
+        ("141", Some(ChangeSelector::Change(141))),
+        ("120..141", Some(ChangeSelector::Between(120, Some(141)))),
+        ("120..now", Some(ChangeSelector::Between(120, None))),
         ("x", None),
         ("1..x", None),
         ("..", None),
     ] {
-        assert_eq!(About::read(text), about, "{text}");
+        assert_eq!(ChangeSelector::read(text), about, "{text}");
         if let Some(about) = about {
             assert_eq!(about.path(), format!("/changes/{text}"));
         }
     }
-    assert_eq!(About::Between(141, Some(120)).path(), "/changes/120..141");
+    assert_eq!(ChangeSelector::Between(141, Some(120)).path(), "/changes/120..141");
     assert_eq!(history_path(Kind::VirtualServer, "shop"), "/changes?resource=virtual-servers/shop");
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ballast_model::measurements::{Mark, MeasuredPoint, Measurements, MissingPart};
 
 /// The status class that metrics use for requests without a response.
-pub(crate) const NO_ANSWER: &str = "none";
+pub(crate) const NO_RESPONSE: &str = "none";
 /// The failure rate at which a step counts as bad, in percent.
 const BAD_MIN_PERCENT: u64 = 10;
 /// How long before the errors began an event may have happened to count as a possible cause, in ms.
@@ -14,7 +14,7 @@ const BEFORE_MAX_MS: u64 = 60_000;
 
 /// The totals of all responses to clients.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Answers {
+pub(crate) struct ResponseStats {
     pub(crate) requests: u64,
     pub(crate) failed: u64,
     /// Counts by status class, such as `2xx`.
@@ -22,14 +22,14 @@ pub(crate) struct Answers {
     /// Failure counts by reason, most frequent first.
     pub(crate) reasons: Vec<(String, u64)>,
     /// When the current errors began, if a healthy period preceded them, in ms since the Unix epoch.
-    pub(crate) wrong_since_ms: Option<u64>,
+    pub(crate) failing_since_ms: Option<u64>,
     /// The events shortly before the errors began.
     pub(crate) causes: Vec<Mark>,
     /// The nodes whose data is missing from these totals.
     pub(crate) missing: Vec<MissingPart>,
 }
 
-impl Answers {
+impl ResponseStats {
     pub(crate) fn new(measured: &Measurements) -> Self {
         let (mut classes, mut reasons) = (BTreeMap::new(), BTreeMap::new());
         for point in &measured.points {
@@ -38,9 +38,9 @@ impl Answers {
         }
         let mut reasons: Vec<_> = reasons.into_iter().collect();
         reasons.sort_by_key(|(_, count)| Reverse(*count));
-        let wrong_since_ms = wrong_since_ms(&measured.points);
+        let failing_since_ms = failing_since_ms(&measured.points);
         let may_explain = |mark: &&Mark| {
-            wrong_since_ms.is_some_and(|since_ms| {
+            failing_since_ms.is_some_and(|since_ms| {
                 let first_ms = since_ms.saturating_sub(BEFORE_MAX_MS);
                 (first_ms..since_ms + measured.step_ms).contains(&mark.at_ms)
             })
@@ -50,7 +50,7 @@ impl Answers {
             failed: measured.points.iter().map(|point| point.failed).sum(),
             classes: classes.into_iter().collect(),
             reasons,
-            wrong_since_ms,
+            failing_since_ms,
             causes: measured.marks.iter().filter(may_explain).cloned().collect(),
             missing: measured.missing.clone(),
         }
@@ -69,7 +69,7 @@ fn add(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
 }
 
 /// The start of the current run of bad steps. `None` if the newest step is good, or if no step was.
-fn wrong_since_ms(points: &[MeasuredPoint]) -> Option<u64> {
+fn failing_since_ms(points: &[MeasuredPoint]) -> Option<u64> {
     let mut since_ms = None;
     for point in points.iter().rev().filter(|point| point.requests > 0) {
         if !is_bad(point) {

@@ -27,7 +27,7 @@ pub(crate) struct Asked {
 
 /// The validation errors of the form, by field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Faults {
+pub(crate) struct RequestFormErrors {
     pub(crate) headers: Option<String>,
     pub(crate) source: Option<String>,
     pub(crate) port: Option<String>,
@@ -35,10 +35,10 @@ pub(crate) struct Faults {
 
 impl Asked {
     /// Builds the API request.
-    pub(crate) fn request(&self, virtual_server: &str) -> Result<ExplainRequest, Faults> {
+    pub(crate) fn request(&self, virtual_server: &str) -> Result<ExplainRequest, RequestFormErrors> {
         let (host, path) = host_and_path(&self.address);
         let mut request = ExplainRequest::new(virtual_server, host, &path);
-        let mut faults = Faults::default();
+        let mut faults = RequestFormErrors::default();
         match headers(&self.headers) {
             Ok(headers) => request.headers = headers,
             Err(line) => {
@@ -72,7 +72,7 @@ impl Asked {
         }
         request.sni = typed(&self.sni);
         request.client_certificate_pem = typed(&self.certificate);
-        if faults == Faults::default() { Ok(request) } else { Err(faults) }
+        if faults == RequestFormErrors::default() { Ok(request) } else { Err(faults) }
     }
 }
 

@@ -20,7 +20,7 @@ const CONDITION_MAX_CHARS: usize = 90;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum Destination {
     /// A member of the branch's pool.
     Pool,
     /// Requests are mirrored to the branch's pool, and its responses are discarded.
@@ -50,7 +50,7 @@ pub(crate) enum End {
 /// A destination, and the rules that send requests there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Branch {
-    pub(crate) end: End,
+    pub(crate) end: Destination,
     /// Empty if the destination is not a pool.
     pub(crate) pool: String,
     /// The first few rules that send requests there.
@@ -82,48 +82,48 @@ pub(crate) fn branches(server: &Value, policies: &[Value]) -> Vec<Branch> {
     let mut found = BranchBuilder::default();
     if let Some(force) = spec.pointer("/http/force_https").filter(|force| force.is_object()) {
         let status = force["status"].as_u64().unwrap_or(308);
-        found.add(End::Answer(status), "", false, || setting("http.force_https", ""));
+        found.add(Destination::Answer(status), "", false, || setting("http.force_https", ""));
     }
     let passthrough = &spec["tls_passthrough"];
     for route in entries(&passthrough["routes"]) {
         let names = || setting("tls_passthrough", &list(&route["server_names"]));
-        found.add(End::Pool, text(&route["pool"]), false, names);
+        found.add(Destination::Pool, text(&route["pool"]), false, names);
     }
     for route in entries(&passthrough["non_tls_routes"]) {
         let prefix = route["prefix"].as_str().unwrap_or_else(|| text(&route["prefix_hex"]));
         let rule = || setting("tls_passthrough.non_tls_routes", prefix);
-        found.add(End::Pool, text(&route["pool"]), false, rule);
+        found.add(Destination::Pool, text(&route["pool"]), false, rule);
     }
     if let Some(pool) = passthrough["silent_pool"].as_str() {
-        found.add(End::Pool, pool, false, || setting("tls_passthrough.silent_pool", ""));
+        found.add(Destination::Pool, pool, false, || setting("tls_passthrough.silent_pool", ""));
     }
     for item in entries(&spec["packets"]["region_pools"]) {
         let region = || setting("packets.region_pools", text(&item["region"]));
-        found.add(End::Pool, text(&item["pool"]), false, region);
+        found.add(Destination::Pool, text(&item["pool"]), false, region);
     }
     let is_refused = passthrough["unmatched"] == "refuse";
     if is_refused {
-        found.branch(End::Closed, "", false).is_rest = true;
+        found.branch(Destination::Closed, "", false).is_rest = true;
     }
     let is_decided = found.add_policies(policies) || is_refused;
     let pool = text(&spec["pool"]);
-    let is_used = |it: &Branch| it.end == End::Pool && it.pool == pool && !it.is_unreachable;
+    let is_used = |it: &Branch| it.end == Destination::Pool && it.pool == pool && !it.is_unreachable;
     if pool.is_empty() && spec["protocol"].as_str().is_some_and(|it| it.starts_with("http")) {
         let http = &spec["http"];
         let end = match http["filters"]["static_files"].is_object() {
-            true => End::Files,
-            false => End::Answer(http["no_route_status"].as_u64().unwrap_or(404)),
+            true => Destination::Files,
+            false => Destination::Answer(http["no_route_status"].as_u64().unwrap_or(404)),
         };
         if !is_decided {
             found.branch(end, "", false).is_rest = true;
         }
-    } else if !is_decided && files(&spec["http"]["filters"]) == Some(End::Files) {
-        found.branch(End::Files, "", false).is_rest = true;
+    } else if !is_decided && files(&spec["http"]["filters"]) == Some(Destination::Files) {
+        found.branch(Destination::Files, "", false).is_rest = true;
     } else if !is_decided || !found.0.iter().any(is_used) {
         if let Some(end) = files(&spec["http"]["filters"]).filter(|_| !is_decided) {
             found.branch(end, "", false).is_rest = true;
         }
-        found.branch(End::Pool, pool, false).is_rest = !is_decided;
+        found.branch(Destination::Pool, pool, false).is_rest = !is_decided;
     }
     found.0
 }
@@ -133,7 +133,7 @@ struct BranchBuilder(Vec<Branch>);
 
 impl BranchBuilder {
     /// The last branch if it is the same, or else a new one.
-    fn branch(&mut self, end: End, pool: &str, is_unreachable: bool) -> &mut Branch {
+    fn branch(&mut self, end: Destination, pool: &str, is_unreachable: bool) -> &mut Branch {
         if !self.ends_with(end, pool, is_unreachable) {
             let (pool, rules) = (pool.to_owned(), Vec::new());
             self.0.push(Branch { end, pool, rules, more_count: 0, is_rest: false, is_unreachable });
@@ -142,20 +142,20 @@ impl BranchBuilder {
         &mut self.0[last]
     }
 
-    fn ends_with(&self, end: End, pool: &str, is_unreachable: bool) -> bool {
+    fn ends_with(&self, end: Destination, pool: &str, is_unreachable: bool) -> bool {
         let last = self.0.last();
         last.is_some_and(|it| (it.end, &*it.pool, it.is_unreachable) == (end, pool, is_unreachable))
     }
 
     /// A policy may have thousands of rules, so `rule` is called only for those that are shown.
-    fn add(&mut self, end: End, pool: &str, is_unreachable: bool, rule: impl FnOnce() -> Rule) {
+    fn add(&mut self, end: Destination, pool: &str, is_unreachable: bool, rule: impl FnOnce() -> Rule) {
         let max_count =
             if is_unreachable { UNREACHABLE_BRANCH_MAX_COUNT } else { BRANCH_MAX_COUNT };
         let is_shown = self.0.len() < max_count
             || self.ends_with(end, pool, is_unreachable)
             || !(is_unreachable || pool.is_empty() || self.0.iter().any(|it| it.pool == pool));
         if !is_shown {
-            self.branch(End::Omitted, "", false).more_count += 1;
+            self.branch(Destination::Omitted, "", false).more_count += 1;
             return;
         }
         let branch = self.branch(end, pool, is_unreachable);
@@ -199,19 +199,19 @@ impl BranchBuilder {
         let reaches_default = rules.iter().enumerate().any(|(at, (_, rule))| {
             rule["action"] == "stop"
                 && !unreachable.contains_key(&at)
-                && ends(rule).iter().all(|(end, ..)| *end != End::Files)
+                && ends(rule).iter().all(|(end, ..)| *end != Destination::Files)
         });
         unreachable.contains_key(&rules.len()) && !reaches_default
     }
 }
 
 /// The checks of a rule that reject some of its requests, in the order in which they run.
-fn checks(rule: &Value) -> Vec<End> {
-    let address = (!entries(&rule["allow_sources"]).is_empty()).then_some(End::DeniedAddress);
-    let region = (!entries(&rule["deny_regions"]).is_empty()).then_some(End::DeniedRegion);
-    let token = rule["require_jwt"].is_object().then_some(End::NoToken);
-    let login = authenticates(rule).then_some(End::NotAuthenticated);
-    let limits = entries(&rule["rate_limits"]).iter().map(|limit| End::AboveRate {
+fn checks(rule: &Value) -> Vec<Destination> {
+    let address = (!entries(&rule["allow_sources"]).is_empty()).then_some(Destination::DeniedAddress);
+    let region = (!entries(&rule["deny_regions"]).is_empty()).then_some(Destination::DeniedRegion);
+    let token = rule["require_jwt"].is_object().then_some(Destination::NoToken);
+    let login = authenticates(rule).then_some(Destination::NotAuthenticated);
+    let limits = entries(&rule["rate_limits"]).iter().map(|limit| Destination::AboveRate {
         requests: limit["requests"].as_u64().unwrap_or_default(),
         interval_s: limit["interval_s"].as_u64().unwrap_or(1),
     });
@@ -219,34 +219,34 @@ fn checks(rule: &Value) -> Vec<End> {
 }
 
 /// Where a rule sends requests: the destination, its pool, and the share in percent.
-fn ends(rule: &Value) -> Vec<(End, &str, Option<u64>)> {
+fn ends(rule: &Value) -> Vec<(Destination, &str, Option<u64>)> {
     let mut ends: Vec<_> = checks(rule).into_iter().map(|check| (check, "", None)).collect();
     let (mirror, action) = (&rule["mirror"], &rule["action"]);
     if mirror.is_object() {
-        ends.push((End::Copies, text(&mirror["pool"]), mirror["percent"].as_u64()));
+        ends.push((Destination::Copies, text(&mirror["pool"]), mirror["percent"].as_u64()));
     }
     for (name, usual) in [("redirect", 302), ("respond", 200)] {
         if action[name].is_object() {
-            ends.push((End::Answer(action[name]["status"].as_u64().unwrap_or(usual)), "", None));
+            ends.push((Destination::Answer(action[name]["status"].as_u64().unwrap_or(usual)), "", None));
         }
     }
     let files = files(&rule["filters"]);
     ends.extend(files.map(|end| (end, "", None)));
-    ends.extend((action == "close").then_some((End::Closed, "", None)));
-    if files == Some(End::Files) {
+    ends.extend((action == "close").then_some((Destination::Closed, "", None)));
+    if files == Some(Destination::Files) {
         return ends;
     }
-    ends.extend(action["pool"].as_str().map(|pool| (End::Pool, pool, None)));
+    ends.extend(action["pool"].as_str().map(|pool| (Destination::Pool, pool, None)));
     for share in entries(&action["split"]["pools"]) {
-        ends.push((End::Pool, text(&share["pool"]), share["percent"].as_u64()));
+        ends.push((Destination::Pool, text(&share["pool"]), share["percent"].as_u64()));
     }
     ends
 }
 
 /// What `static_files` in `filters` does with requests, if it serves any.
-fn files(filters: &Value) -> Option<End> {
+fn files(filters: &Value) -> Option<Destination> {
     let settings = &filters["static_files"];
-    let end = if settings["fallback"] == "pool" { End::ExistingFiles } else { End::Files };
+    let end = if settings["fallback"] == "pool" { Destination::ExistingFiles } else { Destination::Files };
     settings["root"].is_string().then_some(end)
 }
 

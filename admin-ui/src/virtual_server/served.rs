@@ -63,7 +63,7 @@ pub(crate) enum By {
 }
 
 /// The input for each filter attribute.
-pub(crate) type Typed = BTreeMap<By, String>;
+pub(crate) type FilterInput = BTreeMap<By, String>;
 
 impl By {
     pub(crate) const ALL: [Self; 6] =
@@ -93,9 +93,9 @@ impl By {
 }
 
 /// Parses the filter, or returns an error message for each invalid attribute.
-pub(crate) fn filter(virtual_server: &str, typed: &Typed) -> Result<TailFilter, Typed> {
+pub(crate) fn filter(virtual_server: &str, typed: &FilterInput) -> Result<TailFilter, FilterInput> {
     let text = |by| typed.get(&by).map(|text| text.trim()).filter(|text| !text.is_empty());
-    let mut faults = Typed::new();
+    let mut faults = FilterInput::new();
     let status = text(By::Status).map(str::parse::<StatusFilter>).transpose();
     if status.is_err() {
         let fault = either(
@@ -255,7 +255,7 @@ impl Log {
 
     /// The number of failed requests, and the attribute values that most of them share, each with its count. Values
     /// that are already in the filter are left out.
-    pub(crate) fn in_common(&self, typed: &Typed) -> (usize, Vec<(By, String, usize)>) {
+    pub(crate) fn in_common(&self, typed: &FilterInput) -> (usize, Vec<(By, String, usize)>) {
         let failed: Vec<_> = self.served.iter().filter(|served| served.has_failed()).collect();
         if failed.len() < COMMON_MIN_COUNT {
             return (failed.len(), Vec::new());

@@ -6,12 +6,12 @@ use ballast_model::explain::ExplainReport;
 use ballast_model::measurements::{Mark, MarkBody, MeasuredPoint, Measurements};
 use serde_json::{Value, json};
 
-use super::answers::{Answers, percent};
+use super::answers::{ResponseStats, percent};
 use super::asked::{Asked, outcome};
 use super::branches::{Branch, branches};
 use super::problems::about;
 use super::reasons::Reasons;
-use super::served::{By, KEPT_MAX_COUNT, Log, Typed, filter};
+use super::served::{By, KEPT_MAX_COUNT, Log, FilterInput, filter};
 use crate::index::Index;
 
 fn told(branch: &Branch) -> String {
@@ -159,16 +159,16 @@ fn events_shortly_before_errors_began_are_possible_causes() {
         marks: vec![mark(20_000, 1), mark(119_000, 2), mark(135_000, 3)],
         ..Measurements::default()
     };
-    let answers = Answers::new(&measured);
+    let answers = ResponseStats::new(&measured);
     assert_eq!((answers.requests, answers.failed, answers.of_class("5xx")), (27, 17, 17));
     assert_eq!(answers.reasons, [("no_member".to_owned(), 17)]);
-    assert_eq!(answers.wrong_since_ms, Some(120_000));
+    assert_eq!(answers.failing_since_ms, Some(120_000));
     assert_eq!(answers.causes, [mark(119_000, 2)]);
 
     measured.points.push(point(140_000, 50, 1));
-    assert_eq!(Answers::new(&measured).wrong_since_ms, None, "it is well again");
+    assert_eq!(ResponseStats::new(&measured).failing_since_ms, None, "it is well again");
     measured.points = vec![point(100_000, 0, 9)];
-    assert_eq!(Answers::new(&measured).wrong_since_ms, None, "it never was well");
+    assert_eq!(ResponseStats::new(&measured).failing_since_ms, None, "it never was well");
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn common_attributes_of_failures_are_reported() {
     let failed = |i: usize| json!({ "uri": format!("/{i}?q"), "status": 502, "member": "web-2", "client": "[::ffff:192.0.2.9]:5" });
     let well = |_| json!({ "uri": "/", "status": 200, "member": "web-1", "client": "192.0.2.1:5" });
     let log = log((0..6).map(failed).chain((0..20).map(well)));
-    let (failed_count, common) = log.in_common(&Typed::from([(By::Status, "502".to_owned())]));
+    let (failed_count, common) = log.in_common(&FilterInput::from([(By::Status, "502".to_owned())]));
     assert_eq!(failed_count, 6);
     assert_eq!(
         common,
@@ -283,7 +283,7 @@ fn the_last_requests_are_kept_and_the_rest_is_counted() {
 
 #[test]
 fn invalid_filter_fields_are_reported() {
-    let typed = |pairs: &[(By, &str)]| -> Typed {
+    let typed = |pairs: &[(By, &str)]| -> FilterInput {
         pairs.iter().map(|(by, text)| (*by, (*text).to_owned())).collect()
     };
     let good = typed(&[

@@ -10,7 +10,7 @@ use super::Writer;
 use super::bulk::changed;
 use crate::i18n::say;
 use crate::kind;
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::session::{explain, explain_write};
 
 /// Maximum number of attempts if the configuration is changed concurrently.
@@ -18,9 +18,9 @@ const TRY_MAX_COUNT: usize = 5;
 
 impl Writer {
     /// Does a dry run of applying `declaration`. Returns the impact, or all errors.
-    pub(crate) async fn plan_all(self, declaration: &Value) -> Result<Outlook, Problem> {
+    pub(crate) async fn plan_all(self, declaration: &Value) -> Result<Impact, Problem> {
         let plan = self.session.client().plan(declaration, &PlanOptions::default()).await;
-        plan.map(|plan| Outlook::new(&plan)).map_err(|error| explain(&error))
+        plan.map(|plan| Impact::new(&plan)).map_err(|error| explain(&error))
     }
 
     /// Creates all resources in `declaration`, or fails if any already exists. `title` is the success message. The only
@@ -52,7 +52,7 @@ impl Writer {
         self,
         declaration: &Value,
         intended: &[ResourceRef],
-    ) -> Result<Outlook, Problem> {
+    ) -> Result<Impact, Problem> {
         let mut options = pruning(None);
         options.write = WriteOptions::new().dry_run();
         let tried = self.session.client().apply_with(declaration, &options).await;
@@ -65,12 +65,12 @@ impl Writer {
             );
             return Err(Problem::new(0, "changed_since", &title, title.as_str()));
         }
-        let mut outlook = Outlook::new(&plan);
+        let mut impact = Impact::new(&plan);
         // These two are about configuration files.
-        outlook
+        impact
             .concerns
             .retain(|it| !matches!(&*it.code, "kind_not_pruned" | "private_keys_deleted"));
-        Ok(outlook)
+        Ok(impact)
     }
 
     /// Applies `declaration` with pruning, unless the configuration has changed since `index`. This is the only way to

@@ -29,7 +29,7 @@ const LATER_MAX_COUNT: u32 = 500;
 
 /// A requested change to many resources.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Wanted {
+pub(crate) enum BulkChange {
     /// Roll `resources` back to their state after the change `to`. An empty list rolls back everything.
     Back { to: u64, resources: Vec<ResourceRef> },
     /// Restore a backup.
@@ -63,7 +63,7 @@ enum PreparedRequest {
     Rollback(RollbackRequest),
 }
 
-impl Wanted {
+impl BulkChange {
     /// Whether the change can be narrowed down to one of its resources.
     pub(crate) fn has_parts(&self) -> bool {
         matches!(self, Self::Backup { options, .. } if options.only.is_empty())
@@ -81,27 +81,27 @@ impl Wanted {
 
 impl Preview {
     /// Whether it can be applied as a confirmed commit, which rolls back automatically unless it is confirmed.
-    pub(crate) fn can_wait(&self) -> bool {
+    pub(crate) fn supports_confirmation(&self) -> bool {
         !matches!(self.sent, PreparedRequest::Backup(..))
     }
 }
 
 impl Writer {
     /// Previews `wanted`. Nothing is written.
-    pub(crate) async fn preview(self, wanted: &Wanted, drafts: Drafts) -> Result<Preview, Problem> {
+    pub(crate) async fn preview(self, wanted: &BulkChange, drafts: Drafts) -> Result<Preview, Problem> {
         let client = self.session.client();
         let found = match wanted {
-            Wanted::Back { to, resources } => {
+            BulkChange::Back { to, resources } => {
                 rollback(&client, back_to(*to, resources.clone()), Vec::new()).await
             }
-            Wanted::Backup { file, options } => backup(&client, file, options).await,
-            Wanted::Declaration(declaration) => {
+            BulkChange::Backup { file, options } => backup(&client, file, options).await,
+            BulkChange::Declaration(declaration) => {
                 let sent = PreparedRequest::Declaration(Arc::clone(declaration));
                 let plan = client.plan(&**declaration, &PlanOptions::default()).await;
                 plan.map(|plan| Preview { plan, sent, ..Preview::default() })
             }
-            Wanted::Drafts => return of_drafts(&client, drafts).await,
-            Wanted::Undo { change } => match touched(&client, *change).await {
+            BulkChange::Drafts => return of_drafts(&client, drafts).await,
+            BulkChange::Undo { change } => match touched(&client, *change).await {
                 Ok((resources, _)) if resources.is_empty() => Ok(Preview::default()),
                 Ok((resources, later)) => {
                     rollback(&client, undoing(*change, resources), later).await

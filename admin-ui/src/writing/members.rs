@@ -11,7 +11,7 @@ use super::Writer;
 use crate::components::Undo;
 use crate::document::member_name;
 use crate::i18n::{say, texts};
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::session::{explain_write, may_be_done};
 
 /// An action on a member, and the action that undoes it.
@@ -48,9 +48,9 @@ impl Step {
 
 impl Writer {
     /// The impact of these steps, as far as it can be determined. Nothing is changed.
-    pub(crate) async fn plan_members(self, pool: &str, steps: &[Step]) -> Outlook {
+    pub(crate) async fn plan_members(self, pool: &str, steps: &[Step]) -> Impact {
         let Ok(mut document) = self.session.client().get_value(Kind::Pool, pool).await else {
-            return Outlook::default();
+            return Impact::default();
         };
         let members = document.pointer_mut("/spec/members").and_then(Value::as_array_mut);
         for entry in members.into_iter().flatten() {

@@ -6,7 +6,7 @@ use leptos_router::components::A;
 use super::frame::{Frame, clock_to_s};
 use crate::components::{Icon, Said, Symbol};
 use crate::i18n::{say, texts, words};
-use crate::measured::marks::{Happening, What, happenings};
+use crate::measured::marks::{TimelineEvent, What, timeline_events};
 
 words! {
     /// Labels of the event list.
@@ -19,9 +19,9 @@ words! {
 
 /// Lists the newest `max_count` events in the charts' time range. A button shows the rest.
 #[component]
-pub(crate) fn Happened(frame: Frame, max_count: usize) -> impl IntoView {
+pub(crate) fn EventList(frame: Frame, max_count: usize) -> impl IntoView {
     let words = Words::chosen();
-    let all = Memo::new(move |_| frame.past.with(|it| happenings(&it.marks)).unwrap_or_default());
+    let all = Memo::new(move |_| frame.past.with(|it| timeline_events(&it.marks)).unwrap_or_default());
     let is_whole = RwSignal::new(false);
     let count = move || if is_whole.get() { usize::MAX } else { max_count };
     let lines = move || {
@@ -56,8 +56,8 @@ pub(crate) fn Happened(frame: Frame, max_count: usize) -> impl IntoView {
     }
 }
 
-fn line(frame: Frame, happening: &Happening) -> AnyView {
-    let Happening { at_ms, what, text, why, cause, nodes, path, .. } = happening.clone();
+fn line(frame: Frame, timeline_event: &TimelineEvent) -> AnyView {
+    let TimelineEvent { at_ms, what, text, why, cause, nodes, path, .. } = timeline_event.clone();
     let (symbol, class) = match what {
         What::Changed => (Symbol::Edit, "accent"),
         What::Down => (Symbol::Down, "bad"),

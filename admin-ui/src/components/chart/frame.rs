@@ -5,10 +5,10 @@ use leptos_router::NavigateOptions;
 use leptos_router::hooks::use_navigate;
 use web_sys::js_sys::Date;
 
-use super::history::Past;
+use super::history::MetricsHistory;
 use crate::format::f64_of;
 use crate::live::clock;
-use crate::measured::marks::{Tick, happenings, ticks};
+use crate::measured::marks::{Tick, timeline_events, ticks};
 use crate::measured::panels::steps;
 use crate::measured::view::{Period, View};
 use crate::plot::{gaps, time_ticks};
@@ -19,7 +19,7 @@ const TIME_TICK_MAX_COUNT: i64 = 7;
 /// The state that all charts on a page share.
 #[derive(Clone, Copy)]
 pub(crate) struct Frame {
-    pub(crate) past: Past,
+    pub(crate) past: MetricsHistory,
     pub(crate) axis: Memo<Axis>,
     /// The step under the pointer.
     pub(super) hovered: RwSignal<Option<usize>>,
@@ -61,7 +61,7 @@ impl Axis {
 
 impl Frame {
     /// Creates the shared state for charts of these metrics.
-    pub(crate) fn new(past: Past) -> Self {
+    pub(crate) fn new(past: MetricsHistory) -> Self {
         let navigate = use_navigate();
         let go = Callback::new(move |path: String| {
             navigate(&path, NavigateOptions { scroll: false, ..NavigateOptions::default() });
@@ -115,7 +115,7 @@ impl Frame {
     }
 }
 
-fn axis(past: Past) -> Option<Axis> {
+fn axis(past: MetricsHistory) -> Option<Axis> {
     past.with(|measured| {
         let known: Vec<_> = steps(measured).iter().map(Option::is_some).collect();
         let count = known.len();
@@ -131,7 +131,7 @@ fn axis(past: Past) -> Option<Axis> {
             step_ms,
             count,
             gaps: gaps(&known),
-            marks: ticks(&happenings(&measured.marks), since_ms, until_ms),
+            marks: ticks(&timeline_events(&measured.marks), since_ms, until_ms),
             times: times.collect(),
         }
     })

@@ -6,7 +6,7 @@ use ballast_model::measurements::{Measurements, POINT_DEFAULT_COUNT, plain_step_
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::live::Live;
 use crate::measured::view::{Period, View};
 use crate::rates::Subject;
@@ -19,7 +19,7 @@ const REFRESH_MAX_MS: u64 = 5 * 60 * 1_000;
 
 /// The metrics history for the current view.
 #[derive(Clone, Copy)]
-pub(crate) struct Past {
+pub(crate) struct MetricsHistory {
     pub(crate) view: Signal<View>,
     /// The last response, and the view that it was requested for.
     read: RwSignal<Option<(View, Measurements)>>,
@@ -29,7 +29,7 @@ pub(crate) struct Past {
     session: Session,
 }
 
-impl Past {
+impl MetricsHistory {
     /// Loads the metrics for `view` and keeps them up to date.
     pub(crate) fn follow(view: Signal<View>) -> Self {
         let past = Self {
@@ -54,7 +54,7 @@ impl Past {
             }
         });
         Effect::new(move |_| {
-            heed(round);
+            subscribe(round);
             past.load(view.get());
         });
         past

@@ -11,7 +11,7 @@ use crate::forms::rules;
 use crate::forms::rules::changes::Changes;
 use crate::forms::rules::merge::{Choices, Merge};
 use crate::index::reference;
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::past::who;
 use crate::session::explain;
 
@@ -105,7 +105,7 @@ impl FormState {
         }
         self.forget_positions();
         self.conflicting.set(None);
-        self.outlook.set(Outlook::default());
+        self.impact.set(Impact::default());
         self.planned.set(None);
         self.revision.set(newest.get("revision").and_then(Value::as_u64));
         self.initial.set(newest.clone());

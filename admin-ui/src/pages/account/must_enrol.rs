@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use crate::components::{Button, Dialog, Look, Symbol, Toasts};
 use crate::i18n::{either, texts};
 use crate::live::Live;
-use crate::parts::{ClusterPage, Later, Piece};
+use crate::parts::{ClusterPage, Deferred, LazyView};
 use crate::session::Session;
 
 /// The problem code that the API returns for such users.
@@ -41,7 +41,7 @@ pub(crate) fn MustEnrol() -> impl IntoView {
         <Dialog title open>
             <div class="stack">
                 <p>{hint()}</p>
-                <Later piece=Piece::Cluster(ClusterPage::Enrol(done)) />
+                <Deferred piece=LazyView::Cluster(ClusterPage::Enrol(done)) />
                 <Button
                     look=Look::Quiet
                     symbol=Symbol::SignOut

@@ -6,7 +6,7 @@ use leptos::task::spawn_local;
 use serde_json::Value;
 
 use super::{Read, role_text};
-use crate::accounts::Guard;
+use crate::accounts::SignInSecurity;
 use crate::components::{Button, Failure, Look, SelectField};
 use crate::i18n::{either, say, texts, words};
 use crate::session::Session;
@@ -52,7 +52,7 @@ pub(super) fn RulesCard(
     let concerned = Memo::new(move |_| {
         read.with(|read| {
             let all = read.iter().flatten().flat_map(|all| all.iter());
-            let is_missing = |user: &&Value| Guard::of(user, chosen.get()) == Guard::Missing;
+            let is_missing = |user: &&Value| SignInSecurity::of(user, chosen.get()) == SignInSecurity::Missing;
             let names = all.filter(is_missing).filter_map(|user| user["name"].as_str());
             names.map(str::to_owned).collect::<Vec<_>>()
         })

@@ -7,7 +7,7 @@ use leptos_router::hooks::use_params_map;
 use serde_json::Value;
 
 use super::{Words, read_all, required_from, role_text};
-use crate::accounts::{Guard, role_of, scope_of};
+use crate::accounts::{SignInSecurity, role_of, scope_of};
 use crate::components::{Button, Dialog, Empty, Failure, Look, Symbol};
 use crate::i18n::{either, say, texts};
 use crate::kind;
@@ -75,7 +75,7 @@ fn Named(name: String) -> impl IntoView {
 
 fn facts(user: &Value, required_from: Option<Role>) -> AnyView {
     let words = Words::chosen();
-    let guard = match Guard::of(user, required_from).cell() {
+    let guard = match SignInSecurity::of(user, required_from).cell() {
         Cell::State { text, .. } => text,
         _ => String::new(),
     };

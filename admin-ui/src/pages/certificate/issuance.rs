@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{Button, Foreign, ObjectLink, Symbol, clock_to_s};
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{either, say, words};
 use crate::index::reference;
 use crate::live::Live;
@@ -39,7 +39,7 @@ pub(crate) fn Issuance(
     let index =
         Memo::new(move |_| live.status.with(|status| status.as_ref().map(|status| status.index)));
     Effect::new(move |_| {
-        heed(index);
+        subscribe(index);
         let (client, name) = (session.client(), name.clone());
         spawn_local(async move {
             match client.issuance(&name).await {

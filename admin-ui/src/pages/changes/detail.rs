@@ -16,9 +16,9 @@ use crate::components::{Button, Failure, Icon, Loading, SelectField, Symbol};
 use crate::i18n::{say, texts, words};
 use crate::live::clock;
 use crate::pages::{NotFound, name_page};
-use crate::past::{About, Line, What, who};
+use crate::past::{ChangeSelector, Line, What, who};
 use crate::session::{Session, explain};
-use crate::writing::Wanted;
+use crate::writing::BulkChange;
 
 /// Number of recent changes offered for comparison.
 const CHOICE_COUNT: u32 = 100;
@@ -46,7 +46,7 @@ words! {
 /// The data that the page shows.
 #[derive(Clone)]
 struct ChangeData {
-    about: About,
+    about: ChangeSelector,
     /// The history entry, if the page shows a single change.
     entry: Option<HistoryEntry>,
     items: Vec<PlanItem>,
@@ -59,7 +59,7 @@ struct ChangeData {
 pub(crate) fn Change() -> impl IntoView {
     let params = use_params_map();
     let about = Memo::new(move |_| {
-        params.with(|params| About::read(&params.get("name").unwrap_or_default()))
+        params.with(|params| ChangeSelector::read(&params.get("name").unwrap_or_default()))
     });
     move || match about.get() {
         Some(about) => view! { <Named about /> }.into_any(),
@@ -68,18 +68,18 @@ pub(crate) fn Change() -> impl IntoView {
 }
 
 #[component]
-fn Named(about: About) -> impl IntoView {
+fn Named(about: ChangeSelector) -> impl IntoView {
     let title = match about {
-        About::Change(index) => say!("Change {index}", "更改 {index}"),
-        About::Between(from, Some(to)) => {
+        ChangeSelector::Change(index) => say!("Change {index}", "更改 {index}"),
+        ChangeSelector::Between(from, Some(to)) => {
             say!("From change {from} to {to}", "从更改 {from} 到 {to}")
         }
-        About::Between(from, None) => say!("From change {from} until now", "从更改 {from} 至今"),
+        ChangeSelector::Between(from, None) => say!("From change {from} until now", "从更改 {from} 至今"),
     };
     name_page(&title);
     let session = Session::here();
     let found = RwSignal::new(None::<Result<ChangeData, Problem>>);
-    let wanted = RwSignal::new(None::<Wanted>);
+    let wanted = RwSignal::new(None::<BulkChange>);
     spawn_local(async move {
         match read(&session.client(), about).await {
             Err(error) if error.status() == Some(401) => session.expired(),
@@ -95,10 +95,10 @@ fn Named(about: About) -> impl IntoView {
         }
         Some(Ok(found)) => view! { <Details found wanted /> }.into_any(),
     };
-    let has_way_back = move || {
+    let can_roll_back = move || {
         found.with(|found| match found {
             Some(Ok(ChangeData { entry: Some(entry), .. })) => {
-                matches!(Line::of_change(entry).what, What::Done { has_way_back: true, .. })
+                matches!(Line::of_change(entry).what, What::Done { can_roll_back: true, .. })
             }
             _ => false,
         })
@@ -106,7 +106,7 @@ fn Named(about: About) -> impl IntoView {
     let buttons = move || {
         let is_there = found.with(|found| matches!(found, Some(Ok(_))));
         (is_there && session.may(Role::Editor))
-            .then(|| view! { <RollbackButtons about wanted undo=has_way_back() /> })
+            .then(|| view! { <RollbackButtons about wanted undo=can_roll_back() /> })
     };
     view! {
         <p class="back">
@@ -124,30 +124,30 @@ fn Named(about: About) -> impl IntoView {
     }
 }
 
-async fn read(client: &Client, about: About) -> Result<ChangeData, ClientError> {
+async fn read(client: &Client, about: ChangeSelector) -> Result<ChangeData, ClientError> {
     let mut query = HistoryQuery::default();
     query.limit = Some(CHOICE_COUNT);
     let others = client.history(&query).await?.items;
     let (entry, items) = match about {
-        About::Change(index) => {
+        ChangeSelector::Change(index) => {
             let detail = client.change(index).await?;
             (Some(detail.entry), detail.items)
         }
-        About::Between(from, to) => (None, client.diff(from, to).await?.items),
+        ChangeSelector::Between(from, to) => (None, client.diff(from, to).await?.items),
     };
     Ok(ChangeData { about, entry, items, others })
 }
 
 /// The Undo and Roll back buttons.
 #[component]
-fn RollbackButtons(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl IntoView {
+fn RollbackButtons(about: ChangeSelector, wanted: RwSignal<Option<BulkChange>>, undo: bool) -> impl IntoView {
     let words = Words::chosen();
-    let (About::Change(to) | About::Between(to, _)) = about;
+    let (ChangeSelector::Change(to) | ChangeSelector::Between(to, _)) = about;
     let undo = undo.then(|| {
-        let press = move || wanted.set(Some(Wanted::Undo { change: to }));
+        let press = move || wanted.set(Some(BulkChange::Undo { change: to }));
         view! { <Button symbol=Symbol::Undo text=words.undo press /> }
     });
-    let back = move || wanted.set(Some(Wanted::Back { to, resources: Vec::new() }));
+    let back = move || wanted.set(Some(BulkChange::Back { to, resources: Vec::new() }));
     let text = words.back;
     let label = say!("{text} (to the state after change {to})", "{text}（更改 {to} 之后的配置）");
     view! {
@@ -159,17 +159,17 @@ fn RollbackButtons(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -
 }
 
 #[component]
-fn Details(found: ChangeData, wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+fn Details(found: ChangeData, wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
     let words = Words::chosen();
     let ChangeData { about, entry, items, others } = found;
     // The state before a change is the state after the preceding index.
     let to = match about {
-        About::Change(index) => index.saturating_sub(1),
-        About::Between(from, _) => from,
+        ChangeSelector::Change(index) => index.saturating_sub(1),
+        ChangeSelector::Between(from, _) => from,
     };
     let back = Session::here().may(Role::Editor).then(|| {
         Callback::new(move |resource: ResourceRef| {
-            wanted.set(Some(Wanted::Back { to, resources: vec![resource] }));
+            wanted.set(Some(BulkChange::Back { to, resources: vec![resource] }));
         })
     });
     view! {
@@ -213,14 +213,14 @@ fn facts(entry: &HistoryEntry) -> AnyView {
 
 /// Opens the diff between this change and a selected one.
 #[component]
-fn Compare(about: About, others: Vec<HistoryEntry>) -> impl IntoView {
+fn Compare(about: ChangeSelector, others: Vec<HistoryEntry>) -> impl IntoView {
     let words = Words::chosen();
-    let (About::Change(from) | About::Between(from, _)) = about;
-    let now = About::Between(from, None);
-    let value = RwSignal::new(if about == About::Change(from) { now } else { about });
+    let (ChangeSelector::Change(from) | ChangeSelector::Between(from, _)) = about;
+    let now = ChangeSelector::Between(from, None);
+    let value = RwSignal::new(if about == ChangeSelector::Change(from) { now } else { about });
     let others = others.into_iter().filter(|other| other.index != from).map(|other| {
         let (index, actor, at) = (other.index, who(&other.origin.actor), clock(other.at_ms));
-        (About::Between(from, Some(index)), format!("{index} · {actor} · {at}"))
+        (ChangeSelector::Between(from, Some(index)), format!("{index} · {actor} · {at}"))
     });
     let choices: Vec<_> = once((now, words.now.to_owned())).chain(others).collect();
     let navigate = StoredValue::new_local(use_navigate());

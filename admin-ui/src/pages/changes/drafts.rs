@@ -11,7 +11,7 @@ use crate::editor::Editor;
 use crate::i18n::{say, texts, words};
 use crate::kind;
 use crate::live::Live;
-use crate::writing::Wanted;
+use crate::writing::BulkChange;
 
 words! {
     /// UI strings of the card.
@@ -28,7 +28,7 @@ words! {
 
 /// The card that lists the drafts. Hidden if there are none.
 #[component]
-pub(super) fn DraftsCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+pub(super) fn DraftsCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
     let (words, drafts) = (Words::chosen(), Drafts::here());
     let count = Memo::new(move |_| drafts.count());
     let rows = move || {
@@ -47,7 +47,7 @@ pub(super) fn DraftsCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
                     <Button
                         look=Look::Primary
                         text=words.make
-                        press=move || wanted.set(Some(Wanted::Drafts))
+                        press=move || wanted.set(Some(BulkChange::Drafts))
                     />
                 </div>
                 <p class="quiet small">{words.hint}</p>

@@ -13,7 +13,7 @@ use crate::i18n::{either, say, words};
 use crate::live::clock;
 use crate::measured::marks;
 use crate::past::digest::Digest;
-use crate::past::{About, Line, What, who};
+use crate::past::{ChangeSelector, Line, What, who};
 
 /// Maximum number of resources listed in one entry.
 const NAMED_MAX_COUNT: usize = 6;
@@ -121,7 +121,7 @@ fn PastLine(reader: HistoryReader, dated: DatedLine, undo: Option<Callback<u64>>
         let text = move || digest.with(|it| it.as_ref().map(|it| it.summary.clone()));
         view! { <span class="past-summary" title=text>{text}</span> }
     });
-    let undo = undo.filter(|_| matches!(line.what, What::Done { has_way_back: true, .. }));
+    let undo = undo.filter(|_| matches!(line.what, What::Done { can_roll_back: true, .. }));
     let undo = undo.map(|undo| {
         let label = say!("Undo change {index}", "撤销更改 {index}");
         let press = move || undo.run(index);
@@ -171,7 +171,7 @@ fn title(line: &Line, digest: Memo<Option<Digest>>) -> AnyView {
                 let verb = digest.with(|it| it.as_ref()?.verb).filter(|_| is_plain);
                 verb.map_or_else(|| text.clone(), str::to_owned)
             };
-            let (href, index) = (About::Change(line.index).path(), line.index);
+            let (href, index) = (ChangeSelector::Change(line.index).path(), line.index);
             return view! {
                 <A href>
                     {text}

@@ -14,7 +14,7 @@ use crate::drafts::Drafts;
 use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::live::Live;
-use crate::past::{About, who};
+use crate::past::{ChangeSelector, who};
 use crate::session::Session;
 use crate::writing::Writer;
 
@@ -45,7 +45,7 @@ struct PendingChange {
 
 /// The notices. Empty if there are no unconfirmed changes or drafts.
 #[component]
-pub(crate) fn Unsettled() -> impl IntoView {
+pub(crate) fn PendingNotices() -> impl IntoView {
     let waiting = waiting();
     let now_ms = seconds();
     let notice = move |waiting: PendingChange| view! { <Countdown waiting now_ms /> };
@@ -167,7 +167,7 @@ fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
                             press=move || decide(false)
                         />
                     </Show>
-                    <A href=About::Change(index).path()>{words.details}</A>
+                    <A href=ChangeSelector::Change(index).path()>{words.details}</A>
                 </div>
             </div>
         </div>

@@ -11,7 +11,7 @@ use leptos_router::hooks::use_query_map;
 use super::times::{Days, Span};
 use crate::components::recalled;
 use crate::editor::forms;
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{Language, language};
 use crate::live::Live;
 use crate::past::digest::Digest;
@@ -195,7 +195,7 @@ impl HistoryReader {
             self.live.status.with(|status| status.as_ref().map(|status| status.index))
         });
         Effect::new(move |before: Option<HistoryFilter>| {
-            heed(index);
+            subscribe(index);
             let asked = self.asked();
             if before.as_ref() == Some(&asked) {
                 self.read(&asked, PageRequest::Latest);
@@ -316,7 +316,7 @@ impl HistoryReader {
             if !self.is_special.get() {
                 return;
             }
-            heed(turn);
+            subscribe(turn);
             let (asked, oldest_ms) = (self.asked(), oldest_ms.get());
             let now_ms = self.live.now_ms.get_untracked();
             let (since_ms, until_ms) = asked.span.bounds(now_ms);
@@ -349,7 +349,7 @@ async fn page(client: &Client, source: Source, query: &HistoryQuery) -> Result<F
         }
         Source::Trail => {
             let page = client.audit(query).await?;
-            Feed::of_trail(page.items, page.next_cursor)
+            Feed::of_audit_log(page.items, page.next_cursor)
         }
     })
 }

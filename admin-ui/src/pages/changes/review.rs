@@ -11,10 +11,10 @@ use crate::components::{
 };
 use crate::drafts::Drafts;
 use crate::i18n::{either, say, texts, words};
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::past::{Line, who};
 use crate::session::{Session, may_be_done};
-use crate::writing::{Preview, Wanted, Writer};
+use crate::writing::{Preview, BulkChange, Writer};
 
 /// The choices for the confirmation timeout, in minutes.
 const WITHIN_MIN: [u64; 4] = [1, 5, 15, 60];
@@ -43,7 +43,7 @@ words! {
 /// The change under review and the state of the dialog. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Review {
-    wanted: RwSignal<Option<Wanted>>,
+    wanted: RwSignal<Option<BulkChange>>,
     writer: Writer,
     drafts: Drafts,
     session: Session,
@@ -59,7 +59,7 @@ struct Review {
 
 /// The review dialog. Shown while `wanted` is set.
 #[component]
-pub(crate) fn ReviewDialog(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+pub(crate) fn ReviewDialog(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
     let review = Review {
         wanted,
         writer: Writer::here(),
@@ -133,7 +133,7 @@ impl Review {
         self.busy.set(true);
         self.problem.set(None);
         let (note, within_ms) = (self.note.get_untracked(), self.within_ms.get_untracked());
-        let is_of_drafts = self.wanted.with_untracked(|it| *it == Some(Wanted::Drafts));
+        let is_of_drafts = self.wanted.with_untracked(|it| *it == Some(BulkChange::Drafts));
         spawn_local(async move {
             let made = self.writer.make(&preview, &note, within_ms).await;
             if made.is_ok() && is_of_drafts {
@@ -153,26 +153,26 @@ impl Review {
     }
 }
 
-fn title(wanted: &Wanted) -> String {
+fn title(wanted: &BulkChange) -> String {
     match wanted {
-        Wanted::Back { to, resources } if resources.is_empty() => {
+        BulkChange::Back { to, resources } if resources.is_empty() => {
             say!("Roll back to change {to}", "回滚到更改 {to} 之后的配置")
         }
-        Wanted::Back { to, resources } => {
+        BulkChange::Back { to, resources } => {
             let names: Vec<_> = resources.iter().map(|it| it.name.as_str()).collect();
             let names = names.join(", ");
             say!("Roll back {names} to change {to}", "将 {names} 回滚到更改 {to} 之后的状态")
         }
-        Wanted::Backup { options, .. } => match options.only.as_slice() {
+        BulkChange::Backup { options, .. } => match options.only.as_slice() {
             [resource] => {
                 let name = &resource.name;
                 say!("Restore {name} from the backup", "从备份恢复 {name}")
             }
             _ => either("Restore backup", "恢复备份").to_owned(),
         },
-        Wanted::Declaration(_) => either("Import configuration", "导入配置").to_owned(),
-        Wanted::Drafts => either("Review and apply", "应用草稿").to_owned(),
-        Wanted::Undo { change } => say!("Undo change {change}", "撤销更改 {change}"),
+        BulkChange::Declaration(_) => either("Import configuration", "导入配置").to_owned(),
+        BulkChange::Drafts => either("Review and apply", "应用草稿").to_owned(),
+        BulkChange::Undo { change } => say!("Undo change {change}", "撤销更改 {change}"),
     }
 }
 
@@ -189,8 +189,8 @@ fn Outcome(review: Review, preview: Preview) -> impl IntoView {
         }
         .into_any();
     }
-    let outlook = Outlook::new(&preview.plan);
-    let (look, text) = match outlook.is_grave() {
+    let impact = Impact::new(&preview.plan);
+    let (look, text) = match impact.is_grave() {
         true => (Look::Danger, words.anyway),
         false => (Look::Primary, words.do_it),
     };
@@ -211,10 +211,10 @@ fn Outcome(review: Review, preview: Preview) -> impl IntoView {
     });
     let within = std::iter::once((None, words.always.to_owned())).chain(within).collect::<Vec<_>>();
     let items = preview.plan.items.clone();
-    let can_wait = preview.can_wait();
+    let supports_confirmation = preview.supports_confirmation();
     let wanted = review.wanted;
     // Users restore a single lost resource from a backup more often than the whole backup.
-    let has_parts = wanted.with_untracked(|it| it.as_ref().is_some_and(Wanted::has_parts));
+    let has_parts = wanted.with_untracked(|it| it.as_ref().is_some_and(BulkChange::has_parts));
     let back = has_parts.then(|| {
         let narrow = move |resource| {
             wanted.update(|it| *it = it.take().map(|wanted| wanted.only(resource)));
@@ -224,13 +224,13 @@ fn Outcome(review: Review, preview: Preview) -> impl IntoView {
     let preview = StoredValue::new(preview);
     view! {
         {renewed}
-        <Concerns outlook />
+        <Concerns impact />
         {(!later.is_empty()).then(|| notice("notice warning", Some(words.also_lost), later))}
         {(!news.is_empty()).then(|| notice("notice warning", Some(words.meanwhile), news))}
         <Items items back />
         <div class="grid">
             <TextField label=words.note value=review.note hint=words.note_hint />
-            {can_wait
+            {supports_confirmation
                 .then(|| {
                     view! {
                         <SelectField label=words.within value=review.within_ms choices=within />

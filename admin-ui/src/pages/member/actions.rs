@@ -10,7 +10,7 @@ use leptos::task::spawn_local;
 
 use crate::components::{Button, Concerns, Dialog, Look, Said, SelectField, Symbol};
 use crate::i18n::{either, say, texts};
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::writing::{Refused, Step, Writer};
 
 /// The actions on a pool's members, and those in progress.
@@ -20,7 +20,7 @@ pub(crate) struct Actions {
     pub(crate) pending: RwSignal<BTreeMap<String, MemberAction>>,
     /// The steps that await confirmation in a dialog.
     asked: RwSignal<Vec<Step>>,
-    outlook: RwSignal<Outlook>,
+    impact: RwSignal<Impact>,
     /// What the API refused because too few healthy members would remain.
     refused: RwSignal<Option<Refused>>,
     writer: Writer,
@@ -33,7 +33,7 @@ impl Actions {
             pool: StoredValue::new(pool),
             pending: RwSignal::new(BTreeMap::new()),
             asked: RwSignal::new(Vec::new()),
-            outlook: RwSignal::new(Outlook::default()),
+            impact: RwSignal::new(Impact::default()),
             refused: RwSignal::new(None),
             writer: Writer::here(),
         }
@@ -44,7 +44,7 @@ impl Actions {
     pub(crate) fn press(self, members: Vec<(String, AdminState)>, action: MemberAction) {
         let step = |(member, state)| Step::new(member, action, state);
         let steps: Vec<_> = members.into_iter().map(step).collect();
-        self.outlook.set(Outlook::default());
+        self.impact.set(Impact::default());
         match action {
             MemberAction::Enable => self.run(steps, false),
             MemberAction::Disable => self.disable(steps),
@@ -52,10 +52,10 @@ impl Actions {
                 self.asked.set(steps.clone());
                 let pool = self.pool.get_value();
                 spawn_local(async move {
-                    let outlook = self.writer.plan_members(&pool, &steps).await;
+                    let impact = self.writer.plan_members(&pool, &steps).await;
                     // The dialog may be about other members by now.
                     if self.asked.try_with_untracked(|asked| *asked == steps) == Some(true) {
-                        self.outlook.set(outlook);
+                        self.impact.set(impact);
                     }
                 });
             }
@@ -66,12 +66,12 @@ impl Actions {
         let pool = self.pool.get_value();
         self.wait_for(&steps);
         spawn_local(async move {
-            let outlook = self.writer.plan_members(&pool, &steps).await;
-            if !outlook.is_grave() {
+            let impact = self.writer.plan_members(&pool, &steps).await;
+            if !impact.is_grave() {
                 return self.change(pool, steps, false).await;
             }
             self.forget(&steps);
-            self.outlook.try_set(outlook);
+            self.impact.try_set(impact);
             self.asked.try_set(steps);
         });
     }
@@ -157,7 +157,7 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
             <form class="stack" on:submit=submit>
                 <p>{t.drain_hint}</p>
                 {preview}
-                <Concerns outlook=actions.outlook />
+                <Concerns impact=actions.impact />
                 <SelectField label=t.drain_deadline value=deadline choices />
                 <div class="dialog-foot">
                     <Button text=t.cancel press=dismiss />
@@ -198,7 +198,7 @@ pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
         view! {
             <div class="stack">
                 {is_offline.get().then(|| view! { <p>{t.offline_hint}</p> })}
-                <Concerns outlook=actions.outlook />
+                <Concerns impact=actions.impact />
                 <div class="dialog-foot">
                     <Button text=t.cancel press=dismiss />
                     <Button look=Look::Danger symbol=Symbol::Offline text press=confirm />

@@ -12,7 +12,7 @@ use crate::components::{
     Button, Copyable, Dialog, Failure, Look, SelectField, Symbol, TextField, focus_first,
     focus_first_fault,
 };
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts};
 use crate::mesh;
 use crate::session::explain;
@@ -24,7 +24,7 @@ pub(super) fn section(page: Page, services: Memo<Vec<String>>) -> AnyView {
     let index = Memo::new(move |_| page.live.status.with(|it| it.as_ref().map(|it| it.index)));
     let turn = StoredValue::new(0_u64);
     Effect::new(move |_| {
-        heed(index);
+        subscribe(index);
         turn.update_value(|turn| *turn += 1);
         let (name, own_turn, client) = (service.get(), turn.get_value(), page.session.client());
         if name.is_empty() {

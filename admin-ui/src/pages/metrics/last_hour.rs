@@ -3,9 +3,9 @@
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use crate::components::{Chart, Failure, Frame, Happened};
+use crate::components::{Chart, Failure, Frame, EventList};
 use crate::i18n::{texts, words};
-use crate::measured::panels::vital_panels;
+use crate::measured::panels::health_panels;
 use crate::measured::view::View;
 
 /// Maximum number of events listed initially.
@@ -24,7 +24,7 @@ words! {
 pub(crate) fn last_hour(frame: Frame) -> AnyView {
     let words = Words::chosen();
     let past = frame.past;
-    let panels = Memo::new(move |_| past.with(vital_panels).unwrap_or_default());
+    let panels = Memo::new(move |_| past.with(health_panels).unwrap_or_default());
     let titles = Memo::new(move |_| {
         panels.with(|panels| panels.iter().map(|panel| panel.title).collect::<Vec<_>>())
     });
@@ -51,7 +51,7 @@ pub(crate) fn last_hour(frame: Frame) -> AnyView {
                 <div class="charts">
                     <For each=move || titles.get() key=|title| *title children=chart />
                 </div>
-                <Happened frame max_count=HAPPENED_MAX_COUNT />
+                <EventList frame max_count=HAPPENED_MAX_COUNT />
             </section>
         </Show>
     }

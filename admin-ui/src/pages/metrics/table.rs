@@ -5,7 +5,7 @@ use web_sys::js_sys::{Date, encode_uri_component};
 
 use crate::components::{Frame, clock_to_s};
 use crate::format::f64_of;
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::words;
 use crate::measured::panels::{Panel, csv};
 
@@ -24,7 +24,7 @@ pub(super) fn draw(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
     let is_late = Memo::new(move |_| frame.past.is_late());
     let content = move || {
         // Rebuild when the selection changes, but not for every new sample, which would disturb the reader.
-        heed(is_late);
+        subscribe(is_late);
         is_open.get().then(|| panels.with_untracked(|panels| table(frame, panels)))
     };
     view! {

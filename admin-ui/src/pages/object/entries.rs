@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::components::{Column, List};
 use crate::format::{self, f64_of};
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::i18n::{texts, words};
 use crate::kind;
 use crate::list::{Cell, Row, State};
@@ -67,7 +67,7 @@ pub(super) fn credentials(document: Memo<Value>) -> AnyView {
     let (words, live) = (Words::chosen(), Live::here());
     let now_minute = Memo::new(move |_| live.now_ms.get() / 60_000);
     let rows = Memo::new(move |_| {
-        heed(now_minute);
+        subscribe(now_minute);
         let (document, now_ms) = (document.read(), live.now_ms.get_untracked());
         let (mut rows, mut names) = (Vec::new(), BTreeSet::new());
         for (field, kind) in [("users", words.user), ("api_keys", words.api_key)] {

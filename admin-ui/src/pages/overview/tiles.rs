@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 
 use super::pool_counts;
-use crate::components::{Past, Sparkline};
+use crate::components::{MetricsHistory, Sparkline};
 use crate::format;
 use crate::i18n::{texts, words};
 use crate::live::Live;
@@ -22,7 +22,7 @@ words! {
 }
 
 /// Renders the tiles.
-pub(super) fn draw(past: Past) -> AnyView {
+pub(super) fn draw(past: MetricsHistory) -> AnyView {
     let t = texts();
     let live = Live::here();
     let rates = move || live.meter.with(|m| m.rates(&Subject::All));

@@ -6,15 +6,15 @@ use ballast_model::{Diagnostic, Kind};
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use crate::components::{Badge, Icon, ObjectLink, Past, Said, Symbol, Tone};
+use crate::components::{Badge, Icon, ObjectLink, MetricsHistory, Said, Symbol, Tone};
 use crate::format;
 use crate::i18n::{either, say, texts};
 use crate::index::reference;
 use crate::live::Live;
-use crate::measured::panels::{ErrorsLately, errors_lately};
+use crate::measured::panels::{RecentErrors, recent_errors};
 use crate::pages::{ImportLink, NewSiteLink, grave_concern};
 use crate::summary;
-use crate::troubles::{Trouble, troubles};
+use crate::problem_groups::{ProblemGroup, problem_groups};
 
 /// Maximum number of problem groups shown initially.
 const TROUBLE_MAX_COUNT: usize = 8;
@@ -26,22 +26,22 @@ const SERVER_MAX_COUNT: usize = 6;
 /// The inputs of the health summary.
 #[derive(Clone, Debug, PartialEq)]
 struct Findings {
-    troubles: Vec<Trouble>,
+    problem_groups: Vec<ProblemGroup>,
     /// Number of virtual servers that are unavailable.
     unserved_count: usize,
-    errors: Option<ErrorsLately>,
+    errors: Option<RecentErrors>,
     /// Whether clients are being rejected, or the cluster is read-only.
     is_grave: bool,
     is_writable: bool,
 }
 
 impl Findings {
-    fn new(status: &ClusterStatus, errors: Option<ErrorsLately>, has_grave_concern: bool) -> Self {
+    fn new(status: &ClusterStatus, errors: Option<RecentErrors>, has_grave_concern: bool) -> Self {
         let problems = summary::problems(status);
         let is_critical = problems.iter().any(|it| it.severity == Severity::Critical);
         let has_grave_errors = errors.as_ref().is_some_and(|errors| errors.is_grave);
         Self {
-            troubles: troubles(problems),
+            problem_groups: problem_groups(problems),
             unserved_count: summary::unserved(status).len(),
             errors,
             is_grave: is_critical || has_grave_concern || has_grave_errors || !status.writable,
@@ -51,7 +51,7 @@ impl Findings {
 
     /// The number of problems above `Info` severity.
     fn actionable_count(&self) -> usize {
-        let problems = self.troubles.iter().flat_map(|trouble| &trouble.problems);
+        let problems = self.problem_groups.iter().flat_map(|trouble| &trouble.problems);
         problems.filter(|problem| problem.severity != Severity::Info).count()
     }
 
@@ -86,11 +86,11 @@ impl Findings {
 }
 
 /// Renders the health summary.
-pub(super) fn draw(past: Past) -> AnyView {
+pub(super) fn draw(past: MetricsHistory) -> AnyView {
     let live = Live::here();
     // A traffic group with no owner, or with two, cuts off clients, so it is more than a warning.
     let has_grave_concern = grave_concern(live);
-    let errors = Memo::new(move |_| past.with(errors_lately).flatten());
+    let errors = Memo::new(move |_| past.with(recent_errors).flatten());
     let findings = Memo::new(move |_| {
         live.status.with(|status| {
             status.as_ref().map(|it| Findings::new(it, errors.get(), has_grave_concern.get()))
@@ -121,7 +121,7 @@ pub(super) fn draw(past: Past) -> AnyView {
     section.into_any()
 }
 
-fn errors_text(errors: &ErrorsLately) -> String {
+fn errors_text(errors: &RecentErrors) -> String {
     let share = &errors.share;
     say!("{share} of all requests are returning errors", "{share} 的请求返回错误")
 }
@@ -138,7 +138,7 @@ fn errors_link(findings: &Findings) -> Option<AnyView> {
 }
 
 fn list(findings: &Findings, is_whole: RwSignal<bool>) -> AnyView {
-    let all = &findings.troubles;
+    let all = &findings.problem_groups;
     let shown = if is_whole.get() { all.len() } else { all.len().min(TROUBLE_MAX_COUNT) };
     let more = all.len() - shown;
     let button = (more > 0).then(|| {
@@ -156,8 +156,8 @@ fn list(findings: &Findings, is_whole: RwSignal<bool>) -> AnyView {
 }
 
 /// A problem group: the faulty resource, the virtual servers that it makes unavailable, and its problems.
-fn trouble(trouble: &Trouble) -> AnyView {
-    let Trouble { about, unserved, problems } = trouble;
+fn trouble(trouble: &ProblemGroup) -> AnyView {
+    let ProblemGroup { about, unserved, problems } = trouble;
     let class = match trouble.severity() {
         Severity::Critical => "bad",
         Severity::Warning => "warning",

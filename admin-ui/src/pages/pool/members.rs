@@ -20,7 +20,7 @@ use crate::pages::object::mesh_link;
 use crate::rates::{Meter, Subject};
 use crate::session::Session;
 use crate::summary::{Condition, MemberRow};
-use crate::troubles::monitor_of;
+use crate::problem_groups::monitor_of;
 
 /// A list of up to this many members needs no summary of the unhealthy ones.
 const FEW_COUNT: usize = 10;

@@ -13,7 +13,7 @@ use super::card;
 use super::files::{FileField, FileInput, content_of};
 use crate::components::{Button, TextField, focus_first_fault};
 use crate::i18n::words;
-use crate::writing::Wanted;
+use crate::writing::BulkChange;
 
 words! {
     /// UI strings of the card.
@@ -30,7 +30,7 @@ words! {
 
 /// The Restore card.
 #[component]
-pub(super) fn RestoreCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+pub(super) fn RestoreCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
     let words = Words::chosen();
     let (input, fault) = (FileInput::new(), RwSignal::new(None::<String>));
     let passphrase = RwSignal::new(String::new());
@@ -46,7 +46,7 @@ pub(super) fn RestoreCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
                 Ok(content) => {
                     let file = text_of(&content).into_owned();
                     let file = Arc::new(BackupFile { file, passphrase });
-                    wanted.try_set(Some(Wanted::Backup { file, options }));
+                    wanted.try_set(Some(BulkChange::Backup { file, options }));
                 }
                 Err(why) => {
                     fault.try_set(Some(why));

@@ -14,7 +14,7 @@ use crate::format::sentence;
 use crate::i18n::{either, say, texts};
 use crate::kind;
 use crate::live::Live;
-use crate::outlook::Outlook;
+use crate::impact::Impact;
 use crate::session::{Session, explain, may_be_done, unreachable};
 use crate::site::hosts::{self, shown, shown_all};
 use crate::site::listing::Listed;
@@ -25,7 +25,7 @@ use crate::writing::Writer;
 #[derive(Clone)]
 struct Preview {
     removal: Removal,
-    outlook: Outlook,
+    impact: Impact,
     /// The index of the configuration that it was planned against.
     index: u64,
     basis: Basis,
@@ -69,8 +69,8 @@ impl Deletion {
         })?;
         let intended: Vec<_> =
             removal.deleted.iter().chain(removal.written.keys()).cloned().collect();
-        let outlook = self.writer.plan_pruning(&removal.declaration, &intended).await?;
-        Ok(Preview { removal, outlook, index: declared.index, basis })
+        let impact = self.writer.plan_pruning(&removal.declaration, &intended).await?;
+        Ok(Preview { removal, impact, index: declared.index, basis })
     }
 
     fn fail(self, problem: Problem) {
@@ -166,8 +166,8 @@ pub(super) fn DeleteSite(site: Listed, deleting: RwSignal<Option<Listed>>) -> im
 fn content(it: Deletion) -> AnyView {
     let removal =
         Memo::new(move |_| it.preview.with(|it| it.as_ref().map(|it| it.removal.clone())));
-    let outlook = Signal::derive(move || {
-        it.preview.with(|it| it.as_ref().map(|it| it.outlook.clone()).unwrap_or_default())
+    let impact = Signal::derive(move || {
+        it.preview.with(|it| it.as_ref().map(|it| it.impact.clone()).unwrap_or_default())
     });
     let heirs = Memo::new(move |_| {
         removal.with(|it| it.as_ref().map(|it| it.heirs.join(", ")).unwrap_or_default())
@@ -214,7 +214,7 @@ fn content(it: Deletion) -> AnyView {
         <p class="site-domains">{headline}</p>
         {choice}
         {details}
-        <Concerns outlook />
+        <Concerns impact />
         {failure}
     }
     .into_any()

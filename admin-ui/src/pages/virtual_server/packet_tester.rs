@@ -9,7 +9,7 @@ use leptos::task::spawn_local;
 use super::Site;
 use crate::components::{Button, Failure, Icon, Look, Said, Symbol, TextField, focus_first_fault};
 use crate::i18n::{say, words};
-use crate::packets::{AskedPacket, PacketFaults, verdict};
+use crate::packets::{PacketForm, PacketFormErrors, verdict};
 use crate::session::explain;
 
 words! {
@@ -32,13 +32,13 @@ pub(super) fn draw(site: Site) -> AnyView {
     let words = Words::chosen();
     let (source, destination) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let server_name = RwSignal::new(String::new());
-    let faults = RwSignal::new(PacketFaults::default());
+    let faults = RwSignal::new(PacketFormErrors::default());
     let busy = RwSignal::new(false);
     let answer = RwSignal::new(None::<Result<PacketReport, Problem>>);
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
         let (source, destination) = (source.get_untracked(), destination.get_untracked());
-        let asked = AskedPacket { source, destination };
+        let asked = PacketForm { source, destination };
         let question = site.name.with_value(|name| asked.question(name));
         faults.set(question.as_ref().err().cloned().unwrap_or_default());
         let Ok(mut question) = question else { return focus_first_fault() };

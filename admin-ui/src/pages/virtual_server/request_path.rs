@@ -16,7 +16,7 @@ use crate::kind;
 use crate::pages::member::down_reason;
 use crate::rates::Subject;
 use crate::summary::{self, Condition, Listener, MemberRow};
-use crate::virtual_server::branches::{Branch, End, Rule};
+use crate::virtual_server::branches::{Branch, Destination, Rule};
 
 /// Maximum number of members shown per pool. If there are more, those that are not up come first.
 const MEMBER_MAX_COUNT: usize = 8;
@@ -159,7 +159,7 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
     });
     let rest = match (is_rest, rules.is_empty()) {
         (true, _) => Some(if has_rules { words.rest } else { words.all }),
-        (false, true) if end != End::Omitted => Some(words.nothing),
+        (false, true) if end != Destination::Omitted => Some(words.nothing),
         (false, _) => None,
     };
     let check = |text: String| {
@@ -167,36 +167,36 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
         view! { <div class="way-stop">{text} {go_on}</div> }.into_any()
     };
     let end = match end {
-        End::Answer(status) => {
+        Destination::Answer(status) => {
             let text = match status {
                 301..=303 | 307 | 308 => say!("Redirect: {status}", "重定向：{status}"),
                 _ => say!("Direct response: {status}", "直接响应：{status}"),
             };
             view! { <div class="way-stop">{text}</div> }.into_any()
         }
-        End::Files => view! { <div class="way-stop">{words.files}</div> }.into_any(),
-        End::ExistingFiles => check(words.existing_files.to_owned()),
-        End::NotAuthenticated => check(words.not_authenticated.to_owned()),
-        End::Closed => view! { <div class="way-stop">{words.closed}</div> }.into_any(),
-        End::Copies => view! {
+        Destination::Files => view! { <div class="way-stop">{words.files}</div> }.into_any(),
+        Destination::ExistingFiles => check(words.existing_files.to_owned()),
+        Destination::NotAuthenticated => check(words.not_authenticated.to_owned()),
+        Destination::Closed => view! { <div class="way-stop">{words.closed}</div> }.into_any(),
+        Destination::Copies => view! {
             <div class="way-stop">
                 <ObjectLink resource=ResourceRef { kind: Kind::Pool, name: pool } />
                 <p class="quiet small">{words.copies}</p>
             </div>
         }
         .into_any(),
-        End::DeniedAddress => check(words.denied_address.to_owned()),
-        End::DeniedRegion => check(words.denied_region.to_owned()),
-        End::NoToken => check(words.no_token.to_owned()),
-        End::AboveRate { requests, interval_s } => check(above_rate(requests, interval_s)),
-        End::Omitted => ().into_any(),
-        End::Pool if is_unreachable => view! {
+        Destination::DeniedAddress => check(words.denied_address.to_owned()),
+        Destination::DeniedRegion => check(words.denied_region.to_owned()),
+        Destination::NoToken => check(words.no_token.to_owned()),
+        Destination::AboveRate { requests, interval_s } => check(above_rate(requests, interval_s)),
+        Destination::Omitted => ().into_any(),
+        Destination::Pool if is_unreachable => view! {
             <div class="way-stop">
                 <ObjectLink resource=ResourceRef { kind: Kind::Pool, name: pool } />
             </div>
         }
         .into_any(),
-        End::Pool => pool_and_members(site, pool),
+        Destination::Pool => pool_and_members(site, pool),
     };
     let skipped = is_unreachable.then(|| view! { <p class="way-stop reason">{words.skipped}</p> });
     view! {

@@ -20,7 +20,7 @@ use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::live::{Live, clock};
 use crate::session::Session;
-use crate::virtual_server::served::{By, Log, Served, Typed, filter};
+use crate::virtual_server::served::{By, Log, Served, FilterInput, filter};
 
 /// How long a hidden tab keeps its stream open, in ms. A node allows only a limited number of viewers.
 const HIDDEN_MAX_MS: u64 = 10 * 60 * 1_000;
@@ -69,9 +69,9 @@ pub(super) struct Watch {
     virtual_server: StoredValue<String>,
     /// The filter inputs, in the order of [`By::ALL`].
     typed: [RwSignal<String>; By::ALL.len()],
-    faults: RwSignal<Typed>,
+    faults: RwSignal<FilterInput>,
     /// The active filter, which all requests in `log` match.
-    applied: RwSignal<Typed>,
+    applied: RwSignal<FilterInput>,
     pub(super) link: RwSignal<StreamState>,
     log: RwSignal<Log>,
     newer: StoredValue<Log>,
@@ -90,8 +90,8 @@ impl Watch {
             live: Live::here(),
             virtual_server: StoredValue::new(virtual_server.to_owned()),
             typed: By::ALL.map(|_| RwSignal::new(String::new())),
-            faults: RwSignal::new(Typed::new()),
-            applied: RwSignal::new(Typed::new()),
+            faults: RwSignal::new(FilterInput::new()),
+            applied: RwSignal::new(FilterInput::new()),
             link: RwSignal::new(StreamState::Off),
             log: RwSignal::new(Log::default()),
             newer: StoredValue::new(Log::default()),
@@ -105,13 +105,13 @@ impl Watch {
     }
 
     /// Starts watching the requests that match `wanted`, and moves the focus to the card.
-    pub(super) fn show(self, wanted: Typed) {
+    pub(super) fn show(self, wanted: FilterInput) {
         self.choose(&wanted);
         focus_section("requests-head");
     }
 
     /// Sets the filter to `wanted` and starts watching.
-    fn choose(self, wanted: &Typed) {
+    fn choose(self, wanted: &FilterInput) {
         for (by, typed) in By::ALL.into_iter().zip(self.typed) {
             typed.set(wanted.get(&by).cloned().unwrap_or_default());
         }
@@ -121,7 +121,7 @@ impl Watch {
     fn start(self) {
         let all = By::ALL.into_iter().zip(self.typed);
         let typed = all.map(|(by, typed)| (by, typed.get_untracked().trim().to_owned()));
-        let typed: Typed = typed.filter(|(_, text)| !text.is_empty()).collect();
+        let typed: FilterInput = typed.filter(|(_, text)| !text.is_empty()).collect();
         let wanted = self.virtual_server.with_value(|name| filter(name, &typed));
         let wanted = match wanted {
             Ok(wanted) => wanted,
@@ -131,7 +131,7 @@ impl Watch {
             }
         };
         self.stop();
-        self.faults.set(Typed::new());
+        self.faults.set(FilterInput::new());
         self.applied.set(typed);
         self.opened.set(None);
         self.log.update(Log::clear);
@@ -234,10 +234,10 @@ fn state(watch: Watch) -> Option<AnyView> {
 fn controls(watch: Watch) -> AnyView {
     let words = Words::chosen();
     let usual = [
-        (words.all, Typed::new()),
-        (words.errors, Typed::from([(By::Status, "400-599".to_owned())])),
-        ("5xx", Typed::from([(By::Status, "5xx".to_owned())])),
-        (words.failures, Typed::from([(By::Reason, ANY_REASON.to_owned())])),
+        (words.all, FilterInput::new()),
+        (words.errors, FilterInput::from([(By::Status, "400-599".to_owned())])),
+        ("5xx", FilterInput::from([(By::Status, "5xx".to_owned())])),
+        (words.failures, FilterInput::from([(By::Reason, ANY_REASON.to_owned())])),
     ];
     let usual = usual.map(|(text, wanted)| {
         let own = wanted.clone();

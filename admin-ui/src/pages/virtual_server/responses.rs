@@ -11,9 +11,9 @@ use crate::components::{
 };
 use crate::format;
 use crate::i18n::{either, say, texts, words};
-use crate::measured::marks::{Happening, happenings};
-use crate::virtual_server::answers::{Answers, NO_ANSWER, percent};
-use crate::virtual_server::served::{By, Typed};
+use crate::measured::marks::{TimelineEvent, timeline_events};
+use crate::virtual_server::answers::{ResponseStats, NO_RESPONSE, percent};
+use crate::virtual_server::served::{By, FilterInput};
 
 /// Width of the bar, in SVG user units.
 const BAR_WIDTH: u64 = 1_000;
@@ -34,7 +34,7 @@ words! {
 /// Renders the card of recent responses.
 pub(super) fn draw(site: Site) -> AnyView {
     let (words, past) = (Words::chosen(), site.past);
-    let read = Memo::new(move |_| past.with(Answers::new));
+    let read = Memo::new(move |_| past.with(ResponseStats::new));
     let answers = Memo::new(move |_| read.get().unwrap_or_default());
     let is_read = Memo::new(move |_| read.with(Option::is_some));
     let is_empty = Memo::new(move |_| answers.with(|it| it.requests == 0 && it.failed == 0));
@@ -72,9 +72,9 @@ pub(super) fn draw(site: Site) -> AnyView {
 }
 
 /// When requests began to fail, and the events shortly before that.
-fn since(answers: Memo<Answers>) -> AnyView {
+fn since(answers: Memo<ResponseStats>) -> AnyView {
     let began = Memo::new(move |_| {
-        answers.with(|answers| Some((answers.wrong_since_ms?, answers.causes.clone())))
+        answers.with(|answers| Some((answers.failing_since_ms?, answers.causes.clone())))
     });
     let notice = move || {
         let (since_ms, causes) = began.get()?;
@@ -82,7 +82,7 @@ fn since(answers: Memo<Answers>) -> AnyView {
         let title =
             say!("Requests have been failing since about {at}", "请求自 {at} 左右起持续失败");
         let before = (!causes.is_empty()).then(|| {
-            let lines = happenings(&causes).into_iter().map(cause).collect_view();
+            let lines = timeline_events(&causes).into_iter().map(cause).collect_view();
             view! {
                 <p>{either("Around that time:", "同一时段的事件：")}</p>
                 <ul>{lines}</ul>
@@ -101,8 +101,8 @@ fn since(answers: Memo<Answers>) -> AnyView {
     view! { {notice} }.into_any()
 }
 
-fn cause(happening: Happening) -> AnyView {
-    let Happening { at_ms, text, why, cause, path, .. } = happening;
+fn cause(timeline_event: TimelineEvent) -> AnyView {
+    let TimelineEvent { at_ms, text, why, cause, path, .. } = timeline_event;
     let at = clock_to_s(at_ms);
     let why = match cause {
         Some(diagnostic) => view! { <Said diagnostic /> }.into_any(),
@@ -121,7 +121,7 @@ fn cause(happening: Happening) -> AnyView {
 }
 
 /// Responses by status class, as a stacked bar and as numbers.
-fn classes(site: Site, answers: Memo<Answers>) -> AnyView {
+fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
     let names = Memo::new(move |_| {
         answers.with(|it| it.classes.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
     });
@@ -149,7 +149,7 @@ fn classes(site: Site, answers: Memo<Answers>) -> AnyView {
     };
     let one = move |name: String| {
         let text = match name.as_str() {
-            NO_ANSWER => Words::chosen().no_answer.to_owned(),
+            NO_RESPONSE => Words::chosen().no_answer.to_owned(),
             name => name.to_owned(),
         };
         let number = {
@@ -160,7 +160,7 @@ fn classes(site: Site, answers: Memo<Answers>) -> AnyView {
             }
         };
         let tone = format!("legend {}", tone(&name).class());
-        let wanted = Typed::from([(By::Status, name)]);
+        let wanted = FilterInput::from([(By::Status, name)]);
         let content = view! { <strong>{text}</strong> " " {number} };
         view! { <li class=tone>{watched(site, wanted, content.into_any())}</li> }
     };
@@ -192,7 +192,7 @@ fn tone(class: &str) -> Tone {
 }
 
 /// Wraps `content` in a button that shows matching requests live, if the user may watch requests.
-fn watched(site: Site, wanted: Typed, content: AnyView) -> AnyView {
+fn watched(site: Site, wanted: FilterInput, content: AnyView) -> AnyView {
     if !untrack(|| site.session.may(Role::Operator)) {
         return content;
     }
@@ -207,7 +207,7 @@ fn watched(site: Site, wanted: Typed, content: AnyView) -> AnyView {
 }
 
 /// Failures by reason, the most frequent first, with what to do about each.
-fn failures(site: Site, answers: Memo<Answers>) -> AnyView {
+fn failures(site: Site, answers: Memo<ResponseStats>) -> AnyView {
     let codes = Memo::new(move |_| {
         answers.with(|it| it.reasons.iter().map(|(code, _)| code.clone()).collect::<Vec<_>>())
     });
@@ -234,7 +234,7 @@ fn failures(site: Site, answers: Memo<Answers>) -> AnyView {
             }
         };
         let label = format!("{} {code}", Words::chosen().watch);
-        let wanted = Typed::from([(By::Reason, code)]);
+        let wanted = FilterInput::from([(By::Reason, code)]);
         let watch = untrack(|| site.session.may(Role::Operator)).then(|| {
             let press = move || site.watch.show(wanted.clone());
             view! { <Button text=Words::chosen().watch label press /> }

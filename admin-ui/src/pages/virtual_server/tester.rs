@@ -19,7 +19,7 @@ use crate::i18n::{Language, either, language, say, texts, translated, words};
 use crate::kind;
 use crate::pages::test_request::{Answer, filter_steps, http3_note};
 use crate::session::{Session, explain};
-use crate::virtual_server::asked::{Asked, Faults, outcome};
+use crate::virtual_server::asked::{Asked, RequestFormErrors, outcome};
 use crate::virtual_server::served::Served;
 
 words! {
@@ -57,7 +57,7 @@ pub(super) struct Tester {
     port: RwSignal<String>,
     sni: RwSignal<String>,
     certificate: RwSignal<String>,
-    faults: RwSignal<Faults>,
+    faults: RwSignal<RequestFormErrors>,
     busy: RwSignal<bool>,
     report: RwSignal<Option<ExplainReport>>,
     problem: RwSignal<Option<Problem>>,
@@ -78,7 +78,7 @@ impl Tester {
             port: text(),
             sni: text(),
             certificate: text(),
-            faults: RwSignal::new(Faults::default()),
+            faults: RwSignal::new(RequestFormErrors::default()),
             busy: RwSignal::new(false),
             report: RwSignal::new(None),
             problem: RwSignal::new(None),

@@ -8,7 +8,7 @@ use super::{Site, switch};
 use crate::components::{Icon, Said, Symbol};
 use crate::format;
 use crate::i18n::{either, say, texts, words};
-use crate::measured::panels::{ErrorsLately, errors_lately};
+use crate::measured::panels::{RecentErrors, recent_errors};
 use crate::rates::Subject;
 use crate::site::hosts::is_host_specific;
 use crate::summary::{self, ServerState, server_state};
@@ -42,7 +42,7 @@ enum Verdict {
 }
 
 impl Verdict {
-    fn of(site: Site, problems: &[Diagnostic], errors: Option<&ErrorsLately>) -> Self {
+    fn of(site: Site, problems: &[Diagnostic], errors: Option<&RecentErrors>) -> Self {
         let state = site.server.with(|server| {
             site.seen.with(|seen| server.as_ref().map(|it| server_state(&it.spec, &seen.listeners)))
         });
@@ -83,7 +83,7 @@ pub(super) fn draw(site: Site) -> AnyView {
         let all = site.live.status.with(|status| status.as_ref().map(summary::problems));
         site.live.index.with(|index| about(index, &site.name.read_value(), all.unwrap_or_default()))
     });
-    let errors = Memo::new(move |_| site.past.with(errors_lately).flatten());
+    let errors = Memo::new(move |_| site.past.with(recent_errors).flatten());
     let verdict = Memo::new(move |_| {
         problems.with(|problems| errors.with(|it| Verdict::of(site, problems, it.as_ref())))
     });
@@ -93,7 +93,7 @@ pub(super) fn draw(site: Site) -> AnyView {
             let is_minor = diagnostic.severity != Severity::Critical;
             view! { <li class:minor=is_minor><Said diagnostic /></li> }
         };
-        let errors = errors.get().map(|ErrorsLately { share, .. }| {
+        let errors = errors.get().map(|RecentErrors { share, .. }| {
             let text =
                 say!("{share} of recent requests returned an error", "最近 {share} 的请求返回错误");
             view! { <li>{text}</li> }

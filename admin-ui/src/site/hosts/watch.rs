@@ -7,7 +7,7 @@ use leptos::task::spawn_local;
 use serde_json::Value;
 
 use super::Hosts;
-use crate::heed::heed;
+use crate::subscribe::subscribe;
 use crate::live::Live;
 use crate::session::Session;
 
@@ -31,7 +31,7 @@ pub(crate) fn watch() -> RwSignal<Hosts> {
         })
     });
     Effect::new(move |_| {
-        heed(revisions);
+        subscribe(revisions);
         let (client, requested) = (session.client(), revisions.get_untracked());
         spawn_local(async move {
             // The frame already reports lost connections and expired sessions.

@@ -7,11 +7,11 @@ use crate::i18n::say;
 
 /// The possibly unintended consequences of a change.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Outlook {
+pub(crate) struct Impact {
     pub(crate) concerns: Vec<Diagnostic>,
 }
 
-impl Outlook {
+impl Impact {
     pub(crate) fn new(plan: &Plan) -> Self {
         let mut concerns = plan.diagnostics.clone();
         // The diagnostics include every warning. Only older nodes send warnings without them.

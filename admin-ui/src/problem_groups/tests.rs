@@ -25,8 +25,8 @@ fn member_down(pool: &str, member: &str) -> Diagnostic {
     .into()
 }
 
-fn told(troubles: &[Trouble]) -> Vec<(String, Vec<&str>, usize)> {
-    let told = troubles.iter().map(|it| {
+fn told(problem_groups: &[ProblemGroup]) -> Vec<(String, Vec<&str>, usize)> {
+    let told = problem_groups.iter().map(|it| {
         let about = it.about.as_ref().map(ToString::to_string).unwrap_or_default();
         (about, it.unserved.iter().map(String::as_str).collect(), it.problems.len())
     });
@@ -35,7 +35,7 @@ fn told(troubles: &[Trouble]) -> Vec<(String, Vec<&str>, usize)> {
 
 #[test]
 fn a_down_pool_is_one_group_with_all_affected_virtual_servers() {
-    let troubles = troubles(vec![
+    let problem_groups = problem_groups(vec![
         ClusterProblem::NoLeader {}.into(),
         member_down("spare", "s1"),
         member_down("web", "w1"),
@@ -50,10 +50,10 @@ fn a_down_pool_is_one_group_with_all_affected_virtual_servers() {
         ("", vec![], 1),
         ("pools/spare", vec![], 1),
     ];
-    assert_eq!(told(&troubles), expected.map(|(about, names, n)| (about.to_owned(), names, n)));
-    assert_eq!(troubles[0].severity(), Severity::Critical);
-    assert_eq!(troubles[0].problems[0].code, "virtual_server_unserved", "the worst first");
-    assert_eq!(troubles[3].severity(), Severity::Warning);
+    assert_eq!(told(&problem_groups), expected.map(|(about, names, n)| (about.to_owned(), names, n)));
+    assert_eq!(problem_groups[0].severity(), Severity::Critical);
+    assert_eq!(problem_groups[0].problems[0].code, "virtual_server_unserved", "the worst first");
+    assert_eq!(problem_groups[3].severity(), Severity::Warning);
 }
 
 #[test]
@@ -64,14 +64,14 @@ fn a_listener_error_is_grouped_under_its_virtual_server() {
         address: "10.0.0.9:25".to_owned(),
         error: "address in use".to_owned(),
     };
-    let troubles = troubles(vec![port.into()]);
-    assert_eq!(told(&troubles), [("virtual-servers/mail".to_owned(), vec!["mail"], 1)]);
+    let problem_groups = problem_groups(vec![port.into()]);
+    assert_eq!(told(&problem_groups), [("virtual-servers/mail".to_owned(), vec!["mail"], 1)]);
 }
 
 #[test]
 fn problems_of_newer_nodes_are_shown_too() {
     let mut newer = Diagnostic::text_only("the warp core is cold");
     newer.resource = Some(Subject { kind: "warp_core".to_owned(), ..Subject::default() });
-    let troubles = troubles(vec![newer]);
-    assert_eq!(told(&troubles), [(String::new(), vec![], 1)]);
+    let problem_groups = problem_groups(vec![newer]);
+    assert_eq!(told(&problem_groups), [(String::new(), vec![], 1)]);
 }

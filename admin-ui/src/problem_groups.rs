@@ -12,7 +12,7 @@ use crate::index::reference;
 
 /// The problems of one resource.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Trouble {
+pub(crate) struct ProblemGroup {
     /// `None` for the cluster as a whole.
     pub(crate) about: Option<ResourceRef>,
     /// The virtual servers that cannot serve clients because of it.
@@ -21,7 +21,7 @@ pub(crate) struct Trouble {
     pub(crate) problems: Vec<Diagnostic>,
 }
 
-impl Trouble {
+impl ProblemGroup {
     /// The severity of the worst problem.
     pub(crate) fn severity(&self) -> Severity {
         self.problems.first().map_or(Severity::Info, |problem| problem.severity)
@@ -29,7 +29,7 @@ impl Trouble {
 }
 
 /// Groups all problems. The groups that take down the most virtual servers come first.
-pub(crate) fn troubles(problems: Vec<Diagnostic>) -> Vec<Trouble> {
+pub(crate) fn problem_groups(problems: Vec<Diagnostic>) -> Vec<ProblemGroup> {
     let mut found = BTreeMap::<Option<ResourceRef>, (BTreeSet<String>, Vec<Diagnostic>)>::new();
     for problem in problems {
         let (unserved, own) = found.entry(about(&problem)).or_default();
@@ -38,11 +38,11 @@ pub(crate) fn troubles(problems: Vec<Diagnostic>) -> Vec<Trouble> {
     }
     let trouble = |(about, (unserved, mut problems)): (_, (BTreeSet<String>, Vec<Diagnostic>))| {
         problems.sort_by_key(|problem| rank(problem.severity));
-        Trouble { about, unserved: unserved.into_iter().collect(), problems }
+        ProblemGroup { about, unserved: unserved.into_iter().collect(), problems }
     };
-    let mut troubles: Vec<_> = found.into_iter().map(trouble).collect();
-    troubles.sort_by_key(|it| (Reverse(it.unserved.len()), rank(it.severity())));
-    troubles
+    let mut problem_groups: Vec<_> = found.into_iter().map(trouble).collect();
+    problem_groups.sort_by_key(|it| (Reverse(it.unserved.len()), rank(it.severity())));
+    problem_groups
 }
 
 /// The monitor whose check failed, in a member's reason or in a problem that it causes.

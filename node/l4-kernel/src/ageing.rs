@@ -14,7 +14,7 @@ use ballast_l4_packet::layout::{
 };
 use ballast_l4_packet::packet::protocol::{TCP, UDP};
 
-use crate::flows::HEARD_GRACE_S;
+use crate::flows::PEER_GRACE_S;
 use crate::forwarding::handshakes::Census;
 use crate::idle_clients::IdleClients;
 use crate::image::{Image, Seen};
@@ -101,9 +101,9 @@ impl Round {
             let silent_s = now_s.saturating_sub(flow.seen_s);
             // Evaluated lazily, so that only the flows that depend on it pay for the system call.
             let may_answer = || silent_s <= CLOSING_S || is_up(maps, flow);
-            let has_passed = |service: &Service| silent_s > lasts_s(flow, service, may_answer);
+            let has_passed = |service: &Service| silent_s > idle_timeout_s(flow, service, may_answer);
             let newer = || maps.services.get(&flow.service).ok().flatten().unwrap_or_default();
-            image.is_doomed(flow.service)
+            image.is_deleted(flow.service)
                 || services
                     .get(flow.service as usize)
                     .map_or_else(|| has_passed(&newer()), has_passed)
@@ -117,13 +117,13 @@ impl Round {
                         let tcp = removed.iter().flatten().filter(|_| protocol == TCP);
                         tcp.for_each(|(_, flow)| handshakes.count_removed(flow));
                         let removed = removed.into_iter().flatten();
-                        return removed.filter_map(|it| last_word(protocol, it)).for_each(&tell);
+                        return removed.filter_map(|it| close_event(protocol, it)).for_each(&tell);
                     }
                     Ok(None) => {}
                     Err(error) => failure = Err(error),
                 }
             }
-            if self.stale_macs.has(&flow.back) {
+            if self.stale_macs.has(&flow.return_hop) {
                 maps.flows.forget_return_hop(protocol, key);
             }
             tally.flow_count += 1;
@@ -178,7 +178,7 @@ pub(crate) fn pause(flow_count: u64, max_count: u32, is_awaited: bool) -> Durati
 fn needs_sync(protocol: u8, flow: &Flow, epoch: impl Fn() -> u32) -> bool {
     let is_nat = flow.flags & flow_flags::TRANSLATED != 0;
     let has_new_table = || flow.epoch != 0 && flow.epoch != epoch();
-    flow.flags & (flow_flags::TOLD | flow_flags::HEARD | flow_flags::LOCAL) == 0
+    flow.flags & (flow_flags::SYNCED | flow_flags::FROM_PEER | flow_flags::LOCAL) == 0
         && match flow.state {
             flow_state::OPEN => protocol == TCP || is_nat || has_new_table(),
             flow_state::CLOSING => !is_nat && has_new_table(),
@@ -189,7 +189,7 @@ fn needs_sync(protocol: u8, flow: &Flow, epoch: impl Fn() -> u32) -> bool {
 /// Whether a flow may still keep its member busy. The member's FIN is not seen without NAT, nor for a copy.
 fn is_in_flight(flow: &Flow, now_s: u32) -> bool {
     let sees_end =
-        flow.flags & (flow_flags::TRANSLATED | flow_flags::HEARD) == flow_flags::TRANSLATED;
+        flow.flags & (flow_flags::TRANSLATED | flow_flags::FROM_PEER) == flow_flags::TRANSLATED;
     match flow.state {
         flow_state::CLOSED => false,
         flow_state::CLOSING => sees_end || now_s.saturating_sub(flow.seen_s) <= FINISHING_S,
@@ -198,9 +198,9 @@ fn is_in_flight(flow: &Flow, now_s: u32) -> bool {
 }
 
 /// The close event to send to peers for a removed flow, if this node had synced it.
-fn last_word(protocol: u8, (key, flow): (FlowKey, Flow)) -> Option<FlowEvent> {
-    let flags = flow_flags::TOLD | flow_flags::HEARD | flow_flags::TO_CLIENT;
-    (flow.flags & flags == flow_flags::TOLD).then(|| {
+fn close_event(protocol: u8, (key, flow): (FlowKey, Flow)) -> Option<FlowEvent> {
+    let flags = flow_flags::SYNCED | flow_flags::FROM_PEER | flow_flags::TO_CLIENT;
+    (flow.flags & flags == flow_flags::SYNCED).then(|| {
         let flow = Flow { state: flow_state::CLOSED, ..flow };
         FlowEvent { kind: event::FLOW, protocol: protocol.into(), key, flow }
     })
@@ -213,10 +213,10 @@ fn is_up(maps: &Maps, flow: &Flow) -> bool {
 }
 
 /// The idle timeout of a flow, in seconds. `may_answer` returns whether its member may still respond.
-fn lasts_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32 {
-    let ended = flow_flags::TRANSLATED | flow_flags::ENDED;
+fn idle_timeout_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32 {
+    let ended = flow_flags::TRANSLATED | flow_flags::FIN_SEEN;
     let has_client_ended = flow.flags & (ended | flow_flags::TO_CLIENT) == ended;
-    let lasts_s = match flow.state {
+    let idle_timeout_s = match flow.state {
         _ if flow.flags & flow_flags::LOCAL != 0 => service.idle_s,
         flow_state::OPENING => service.unanswered_s,
         flow_state::OPEN => service.idle_s,
@@ -226,8 +226,8 @@ fn lasts_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32
         flow_state::CLOSING => service.idle_s.min(CLOSING_S),
         _ => service.idle_s.min(CLOSED_S),
     };
-    let is_heard = flow.flags & flow_flags::HEARD != 0;
-    lasts_s.saturating_add(if is_heard { HEARD_GRACE_S } else { 0 })
+    let is_heard = flow.flags & flow_flags::FROM_PEER != 0;
+    idle_timeout_s.saturating_add(if is_heard { PEER_GRACE_S } else { 0 })
 }
 
 /// Removes both directions of a flow that had expired when it was read. Returns the removed entries, or `None` if the
@@ -266,7 +266,7 @@ fn other_direction(
         return Ok(None);
     }
     let (answer, expected) = reverse(key, flow);
-    let other = flows.get(protocol, &answer)?.filter(|other| other.becomes == expected.becomes);
+    let other = flows.get(protocol, &answer)?.filter(|other| other.translated_key == expected.translated_key);
     Ok(other.map(|other| (answer, other)))
 }
 

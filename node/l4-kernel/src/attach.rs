@@ -20,11 +20,11 @@ use crate::pins::{Hook, Pins};
 
 pub(crate) mod ethtool;
 pub(crate) mod offloads;
-mod places;
+mod targets;
 pub(crate) mod turn;
 pub(crate) mod xdp_features;
 
-pub(crate) use places::{Network, Places, Spare, below, frames, no_ethernet};
+pub(crate) use targets::{Network, AttachTargets, Spare, below, frames, no_ethernet};
 
 /// How long a condition must persist before a device in use switches between native and generic XDP. The switch resets
 /// many NICs, and routes change for a few seconds during a reset.
@@ -83,7 +83,7 @@ impl Attached {
 
 /// The program to attach, the XDP mode, and where to pin the link.
 #[derive(Clone, Copy)]
-pub(crate) struct Means<'a> {
+pub(crate) struct AttachOptions<'a> {
     pub(crate) program: BorrowedFd<'a>,
     pub(crate) driver: Driver,
     pub(crate) pins: Option<&'a Pins>,
@@ -116,8 +116,8 @@ impl Attachments {
     /// Attaches the XDP program where it is needed. `may_reset` requests the turn for a change that can reset a NIC.
     pub(crate) fn follow(
         &mut self,
-        (places, spare): (&Places, &Spare),
-        means: Means<'_>,
+        (targets, spare): (&AttachTargets, &Spare),
+        means: AttachOptions<'_>,
         network: Network<'_>,
         may_reset: &mut dyn FnMut() -> bool,
     ) {
@@ -125,15 +125,15 @@ impl Attachments {
         let is_there = |interface: u32| links.iter().any(|link| link.index == interface);
         let gone = self.attached.extract_if(.., |interface, attached| {
             let is_kept = spare.keeps_native && attached.hook == Hook::Native;
-            !(places.interfaces.contains(interface) || is_kept) || !is_there(*interface)
+            !(targets.interfaces.contains(interface) || is_kept) || !is_there(*interface)
         });
         gone.for_each(|(interface, attached)| attached.end(interface, means.pins));
         self.refused.retain(|interface| is_there(*interface));
         self.missing =
-            places.refused.iter().map(|(name, why)| missing(name, why.clone())).collect();
-        let wanted = links.iter().filter(|link| places.interfaces.contains(&link.index));
+            targets.refused.iter().map(|(name, why)| missing(name, why.clone())).collect();
+        let wanted = links.iter().filter(|link| targets.interfaces.contains(&link.index));
         let new: Vec<_> = wanted.filter(|link| !self.attached.contains_key(&link.index)).collect();
-        let redirects = places.interfaces.len() > 1;
+        let redirects = targets.interfaces.len() > 1;
         let mut added = BTreeSet::new();
         self.is_queued = false;
         for link in new {
@@ -154,7 +154,7 @@ impl Attachments {
             added.insert(link.index);
         }
         self.add_spare(spare, means, links, may_reset);
-        self.find_limited(places, network);
+        self.find_limited(targets, network);
         if means.driver == Driver::Auto {
             self.settle(means, links, &added, may_reset);
         }
@@ -164,7 +164,7 @@ impl Attachments {
     fn add_spare(
         &mut self,
         spare: &Spare,
-        means: Means<'_>,
+        means: AttachOptions<'_>,
         links: &[Link],
         may_reset: &mut dyn FnMut() -> bool,
     ) {
@@ -176,18 +176,18 @@ impl Attachments {
                 self.attached.contains_key(&link.index) || self.refused.contains(&link.index);
             if !is_known && may_reset() {
                 let missing_count = self.missing.len();
-                self.put(link, Means { driver: Driver::Native, ..means }, false);
+                self.put(link, AttachOptions { driver: Driver::Native, ..means }, false);
                 self.missing.truncate(missing_count);
             }
         }
     }
 
     /// Asks the kernel which drivers cannot redirect, if more than one device is in use.
-    fn find_limited(&mut self, places: &Places, network: Network<'_>) {
+    fn find_limited(&mut self, targets: &AttachTargets, network: Network<'_>) {
         let links = network.links.iter().filter(|link| {
-            places.interfaces.contains(&link.index) && self.hook(link.index) == Some(Hook::Native)
+            targets.interfaces.contains(&link.index) && self.hook(link.index) == Some(Hook::Native)
         });
-        let matters = places.interfaces.len() > 1 && !self.has(Hook::Generic);
+        let matters = targets.interfaces.len() > 1 && !self.has(Hook::Generic);
         let limited = links.filter(|_| matters).filter_map(|link| {
             let is_up = network.devices.iter().any(|it| it.index == link.index && it.up);
             Some((link.index, xdp_features::redirect_limit(link, network.links, is_up)?))
@@ -199,7 +199,7 @@ impl Attachments {
     /// immediately.
     fn settle(
         &mut self,
-        means: Means<'_>,
+        means: AttachOptions<'_>,
         links: &[Link],
         new: &BTreeSet<u32>,
         may_reset: &mut dyn FnMut() -> bool,
@@ -266,8 +266,8 @@ impl Attachments {
     }
 
     /// Attaches the XDP program as generic XDP because of a limit of the driver.
-    fn put_generic(&mut self, link: &Link, means: Means<'_>, limit: Message) {
-        self.put(link, Means { driver: Driver::Generic, ..means }, false);
+    fn put_generic(&mut self, link: &Link, means: AttachOptions<'_>, limit: Message) {
+        self.put(link, AttachOptions { driver: Driver::Generic, ..means }, false);
         if let Some(attached) = self.attached.get_mut(&link.index) {
             attached.refusal = Some(limit);
         }
@@ -280,7 +280,7 @@ impl Attachments {
 
     /// Attaches or reattaches the XDP program to a device, or records why that failed. `follows` forces generic XDP
     /// because another device uses it.
-    fn put(&mut self, link: &Link, means: Means<'_>, follows: bool) {
+    fn put(&mut self, link: &Link, means: AttachOptions<'_>, follows: bool) {
         let (name, pins) = (link.name.clone(), means.pins);
         if let Some(before) = self.attached.remove(&link.index) {
             before.end(link.index, pins);

@@ -12,7 +12,7 @@
 use ballast_model::SynCookies;
 
 /// How long the load must stay below the threshold before cookies are turned off.
-const CALM_MS: u64 = 30_000;
+const COOLDOWN_MS: u64 = 30_000;
 /// How long an unanswered handshake would have stayed half-open without cookies, in seconds.
 const HALF_OPEN_S: u64 = 30;
 
@@ -48,7 +48,7 @@ impl CookieSwitch {
         let is_calm = would_be_open <= max_count / 2;
         self.calm_since_ms = is_calm.then(|| self.calm_since_ms.unwrap_or(now_ms));
         let was_calm_for_long =
-            self.calm_since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= CALM_MS);
+            self.calm_since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= COOLDOWN_MS);
         self.is_on = match policy {
             SynCookies::Always => true,
             SynCookies::Never => false,

@@ -23,9 +23,9 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
 use crate::attach::turn::AttachTurn;
-use crate::events::Listeners;
-use crate::forwarding::{Forwarding, Order, Refusal, is_wanted, sweep, unserved};
-use crate::inbox::{Inbox, Orders, Question, Sampled};
+use crate::events::Consumers;
+use crate::forwarding::{Forwarding, ApplyContext, LoadError, is_wanted, sweep, unserved};
+use crate::inbox::{Inbox, Pending, Request, Sampled};
 use crate::options::{Interfaces, KernelOptions};
 use crate::pins;
 use crate::store::FlowStore;
@@ -42,7 +42,7 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 const STATUS_SHARE: u32 = 20;
 
 /// The state that the thread publishes to other threads.
-pub(crate) struct WaysOut {
+pub(crate) struct Outputs {
     pub(crate) store: FlowStore,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) status: Arc<Mutex<KernelStatus>>,
@@ -85,14 +85,14 @@ enum State {
     /// Loading failed. Holds the reason and the time of the next attempt.
     Failed(Message, Instant),
     /// Another process may take over. A program that is not pinned is kept here.
-    Resting(Option<Box<Forwarding>>),
+    Paused(Option<Box<Forwarding>>),
 }
 
 impl Engine {
     pub(crate) fn new(
         options: KernelOptions,
         inbox: Arc<Inbox>,
-        WaysOut { store, applied, status, vitals, turn }: WaysOut,
+        Outputs { store, applied, status, vitals, turn }: Outputs,
         runtime: Handle,
     ) -> Self {
         Self {
@@ -118,7 +118,7 @@ impl Engine {
         let mut next = None;
         loop {
             let wait = next.map(|next: Instant| next.saturating_duration_since(Instant::now()));
-            let Orders { configuration, local, neighbours, questions, .. } = self.inbox.take(wait);
+            let Pending { configuration, local, neighbours, requests, .. } = self.inbox.take(wait);
             self.local.extend(local);
             if let Some(configuration) = configuration {
                 self.configuration = Some(configuration);
@@ -127,12 +127,12 @@ impl Engine {
             if let State::Working(forwarding) = &mut self.state {
                 forwarding.seek_neighbours(neighbours);
             }
-            for question in questions {
-                if self.answer(question) {
+            for request in requests {
+                if self.answer(request) {
                     return;
                 }
             }
-            next = self.go_on();
+            next = self.tick();
             self.publish_vitals();
         }
     }
@@ -166,7 +166,7 @@ impl Engine {
         let is_needed = || is_wanted || self.stays_attached();
         match &self.state {
             // The configuration is applied on resume.
-            State::Resting(_) => return,
+            State::Paused(_) => return,
             // Wait for the retry time: an immediate attempt would fail again.
             State::Failed(_, again) if is_needed() && *again > Instant::now() => {}
             State::Idle | State::Failed(..) if is_needed() => self.load(&snapshot, &pools),
@@ -174,7 +174,7 @@ impl Engine {
             State::Working(_) => {}
         }
         if let State::Working(forwarding) = &mut self.state {
-            let order = Order {
+            let context = ApplyContext {
                 options: &self.options,
                 snapshot: &snapshot,
                 pools: &pools,
@@ -182,15 +182,15 @@ impl Engine {
                 turn: &self.turn,
                 is_starting,
             };
-            forwarding.follow(order, &std::mem::take(&mut self.local));
+            forwarding.follow(context, &std::mem::take(&mut self.local));
         } else {
             self.store.note_names(None, is_wanted);
         }
-        self.tell_applied(snapshot.index);
+        self.publish_applied(snapshot.index);
     }
 
     /// Publishes the index of the applied configuration, once the XDP program serves it.
-    fn tell_applied(&self, index: u64) {
+    fn publish_applied(&self, index: u64) {
         if matches!(&self.state, State::Working(forwarding) if !forwarding.is_ready()) {
             return;
         }
@@ -216,12 +216,12 @@ impl Engine {
             return;
         }
         self.has_swept = true;
-        let listeners = Listeners {
+        let consumers = Consumers {
             flows: self.store.clone(),
             inbox: Arc::clone(&self.inbox),
             samples: Arc::clone(&self.samples),
         };
-        let order = Order {
+        let context = ApplyContext {
             options: &self.options,
             snapshot,
             pools,
@@ -229,24 +229,24 @@ impl Engine {
             turn: &self.turn,
             is_starting: self.is_starting(),
         };
-        match Forwarding::load(order, listeners, &self.runtime) {
+        match Forwarding::load(context, consumers, &self.runtime) {
             Ok(forwarding) => self.state = State::Working(Box::new(forwarding)),
             Err(refusal) => self.fail(refusal),
         }
     }
 
     /// Records the failure and schedules a retry.
-    fn fail(&mut self, Refusal { why, is_passing }: Refusal) {
+    fn fail(&mut self, LoadError { why, is_transient }: LoadError) {
         let is_known = matches!(&self.state, State::Failed(known, _) if *known == why);
         if !is_known {
             tracing::warn!("kernel forwarding is unavailable: {why}");
         }
-        let wait = if is_passing { TAKEOVER_INTERVAL } else { RETRY_INTERVAL };
+        let wait = if is_transient { TAKEOVER_INTERVAL } else { RETRY_INTERVAL };
         self.state = State::Failed(why, Instant::now() + wait);
     }
 
     /// Runs the periodic work that is due, and returns the next deadline, if any.
-    fn go_on(&mut self) -> Option<Instant> {
+    fn tick(&mut self) -> Option<Instant> {
         let (snapshot, pools) = self.configuration.clone()?;
         if let State::Failed(_, again) = &self.state {
             if *again > Instant::now() {
@@ -259,7 +259,7 @@ impl Engine {
         }
         let is_starting = self.is_starting();
         let State::Working(forwarding) = &mut self.state else { return self.retries_at() };
-        let order = Order {
+        let context = ApplyContext {
             options: &self.options,
             snapshot: &snapshot,
             pools: &pools,
@@ -267,17 +267,17 @@ impl Engine {
             turn: &self.turn,
             is_starting,
         };
-        let next = match forwarding.go_on(order) {
+        let next = match forwarding.tick(context) {
             Ok(next) => next,
             Err(why) => {
                 self.give_up(why);
-                self.tell_applied(snapshot.index);
+                self.publish_applied(snapshot.index);
                 return self.retries_at();
             }
         };
-        let stays_attached = forwarding.stays_attached(order);
+        let stays_attached = forwarding.stays_attached(context);
         self.end_samples();
-        self.tell_applied(snapshot.index);
+        self.publish_applied(snapshot.index);
         if let State::Working(forwarding) = &mut self.state
             && forwarding.image.is_empty()
             && !stays_attached
@@ -312,42 +312,42 @@ impl Engine {
     }
 
     /// Handles a request, and returns whether the thread must exit.
-    fn answer(&mut self, question: Question) -> bool {
-        match question {
+    fn answer(&mut self, request: Request) -> bool {
+        match request {
             // Send errors are ignored, because they mean that the caller has timed out.
-            Question::Status(reply) => {
+            Request::Status(reply) => {
                 self.renew_status();
                 let _given_up = reply.try_send(());
             }
-            Question::Explain(tuple, reply) => {
+            Request::Explain(tuple, reply) => {
                 let answer = match &mut self.state {
                     State::Working(forwarding) => forwarding.explain(&tuple),
                     _ => Err(self.why_not().text),
                 };
                 let _given_up = reply.try_send(answer);
             }
-            Question::Sample { uid, of, reply } => {
+            Request::Sample { uid, of, reply } => {
                 let _given_up = reply.try_send(self.sample(&uid, of));
             }
-            Question::Connections(reply) => {
+            Request::Connections(reply) => {
                 let listing = match &self.state {
                     State::Working(forwarding) => Ok(Some(forwarding.listing())),
                     State::Idle | State::Failed(..) => Ok(None),
-                    State::Resting(_) => Err(self.why_not().text),
+                    State::Paused(_) => Err(self.why_not().text),
                 };
                 let _given_up = reply.try_send(listing);
             }
-            Question::Look => {
+            Request::Poll => {
                 if let State::Working(forwarding) = &mut self.state {
-                    forwarding.look_now();
+                    forwarding.poll_now();
                 }
             }
-            Question::Rest(done) => {
-                self.rest();
+            Request::Pause(done) => {
+                self.pause();
                 let _given_up = done.send(());
             }
-            Question::GoOn => {
-                if let State::Resting(kept) = std::mem::replace(&mut self.state, State::Idle) {
+            Request::Resume => {
+                if let State::Paused(kept) = std::mem::replace(&mut self.state, State::Idle) {
                     if let Some(forwarding) = kept {
                         self.store.set_maps(Some(Arc::clone(&forwarding.maps)));
                         self.state = State::Working(forwarding);
@@ -355,7 +355,7 @@ impl Engine {
                     self.follow();
                 }
             }
-            Question::Stop { keeps_serving, done } => {
+            Request::Stop { keeps_serving, done } => {
                 self.stop(keeps_serving);
                 let _given_up = done.send(());
                 return true;
@@ -365,16 +365,16 @@ impl Engine {
     }
 
     /// Releases the XDP program for another process. The pinned maps are read again on resume.
-    fn rest(&mut self) {
+    fn pause(&mut self) {
         self.store.set_maps(None);
         self.state = match std::mem::replace(&mut self.state, State::Idle) {
             State::Working(forwarding) if forwarding.is_pinned() => {
                 forwarding.end(true);
-                State::Resting(None)
+                State::Paused(None)
             }
-            State::Working(forwarding) => State::Resting(Some(forwarding)),
-            State::Resting(kept) => State::Resting(kept),
-            State::Idle | State::Failed(..) => State::Resting(None),
+            State::Working(forwarding) => State::Paused(Some(forwarding)),
+            State::Paused(kept) => State::Paused(kept),
+            State::Idle | State::Failed(..) => State::Paused(None),
         };
     }
 
@@ -382,9 +382,9 @@ impl Engine {
         self.store.set_maps(None);
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Working(forwarding) => forwarding.end(keeps_serving),
-            State::Resting(Some(forwarding)) => forwarding.end(true),
+            State::Paused(Some(forwarding)) => forwarding.end(true),
             // This process holds no program. Another process may have taken it over.
-            State::Resting(None) | State::Idle | State::Failed(..) => {}
+            State::Paused(None) | State::Idle | State::Failed(..) => {}
         }
     }
 
@@ -420,7 +420,7 @@ impl Engine {
     fn why_not(&self) -> Message {
         match &self.state {
             State::Failed(why, _) => why.clone(),
-            State::Resting(_) => {
+            State::Paused(_) => {
                 message!("kernel.handing_over", "another process on this node is taking over")
             }
             State::Idle | State::Working(_) => {

@@ -29,7 +29,7 @@ const FLOW_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The consumer of each kind of event.
 #[derive(Clone)]
-pub(crate) struct Listeners {
+pub(crate) struct Consumers {
     pub(crate) flows: FlowStore,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) samples: Arc<Mutex<Option<mpsc::Sender<PacketSample>>>>,
@@ -39,7 +39,7 @@ pub(crate) struct Listeners {
 pub(crate) fn listen(
     runtime: &Handle,
     events: RingBuf<MapData>,
-    listeners: Listeners,
+    consumers: Consumers,
 ) -> io::Result<JoinHandle<()>> {
     let _entered = runtime.enter();
     let mut events = watch(events)?;
@@ -47,14 +47,14 @@ pub(crate) fn listen(
         loop {
             let is_all = match timeout(FLOW_INTERVAL, events.readable_mut()).await {
                 Ok(Ok(mut ready)) => {
-                    let is_all = listeners.take_some(ready.get_inner_mut());
+                    let is_all = consumers.take_some(ready.get_inner_mut());
                     if is_all {
                         ready.clear_ready();
                     }
                     is_all
                 }
                 Ok(Err(_)) => return,
-                Err(_) => listeners.take_some(events.get_mut()),
+                Err(_) => consumers.take_some(events.get_mut()),
             };
             if !is_all {
                 tokio::task::yield_now().await;
@@ -72,7 +72,7 @@ fn watch(events: RingBuf<MapData>) -> io::Result<AsyncFd<RingBuf<MapData>>> {
     watched.map_err(io::Error::from)
 }
 
-impl Listeners {
+impl Consumers {
     /// Dispatches a batch of events, and returns whether the ring buffer is now empty.
     fn take_some(&self, events: &mut RingBuf<MapData>) -> bool {
         let mut is_all = false;

@@ -115,13 +115,13 @@ pub(crate) fn verdict_of(
         verdict::DROPPED => PacketFate::Dropped,
         _ => PacketFate::Passed,
     };
-    let served = image.served().find(|served| served.place == explained.service);
+    let served = image.served().find(|served| served.index == explained.service);
     let uids = served.map(|served| served.pools.as_slice()).unwrap_or_default();
     let mut members = uids.iter().flat_map(|uid| {
         let pool = image.pools().all().find(|(known, ..)| *known == uid).map(|(_, pool, _)| pool);
-        image.pools().members_of(uid).map(move |(member, place, _)| (pool, member, place))
+        image.pools().members_of(uid).map(move |(member, index, _)| (pool, member, index))
     });
-    let member = members.find(|(.., place)| *place != 0 && *place == explained.member);
+    let member = members.find(|(.., index)| *index != 0 && *index == explained.member);
     let chosen = member.and_then(|(pool, ..)| pool);
     let pool = chosen.or_else(|| image.pools().pool_at(explained.pool));
     let region = served.and_then(|served| {

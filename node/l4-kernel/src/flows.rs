@@ -1,8 +1,8 @@
 //! Flow synchronization between traffic nodes, so that connections survive the failure of the node that forwards them.
 //!
 //! ```text
-//!  program ─ events ─┐                                        ┌─ names resolve ─► flow table, as `HEARD`
-//!  flow table ─ read ┤ Outbox ═ parts of messages ═► Inbox ───┤
+//!  program ─ events ─┐                                        ┌─ names resolve ─► flow table, as `FROM_PEER`
+//!  flow table ─ read ┤ Outbox ═══ sync messages ═══► Inbox ───┤
 //!                    │ per node   (`ballast-share`)           └─ not yet ─► queued
 //! ```
 //! These flows are synced: NAT flows once they are established, other TCP connections that an ageing round finds open,
@@ -30,18 +30,18 @@ mod refresh;
 mod table;
 mod wire;
 
-pub use inbox::HeardCounts;
+pub use inbox::ReceiveCounts;
 use inbox::Inbox;
 pub use outbox::FlowPeerCounts;
 use outbox::{Draft, Next, Outboxes};
 use refresh::Refresh;
 pub use table::{FlowCursor, FlowTable};
 pub use wire::FlowWireError;
-use wire::{Lasting, Part, PartWriter, Splice, ToldFlow, Translation};
+use wire::{LiveFlow, SyncMessage, MessageWriter, Splice, SyncedFlow, Translation};
 
 /// Extra idle timeout for a flow that was learned from a peer, in seconds. While the peer forwards its packets, it
 /// refreshes the flow within a third of this time.
-pub const HEARD_GRACE_S: u32 = 3 * refresh::REFRESH_S;
+pub const PEER_GRACE_S: u32 = 3 * refresh::REFRESH_S;
 /// Maximum size of one sync message, in bytes.
 pub const PART_MAX_BYTES: usize = wire::PART_MAX_BYTES;
 
@@ -85,7 +85,7 @@ pub(crate) enum Adopted {
     /// This node's own entry is at least as recent.
     Known,
     /// The flow's virtual server or member is not in this node's configuration yet.
-    Unnamed,
+    Unresolved,
     NoRoom,
 }
 
@@ -118,8 +118,8 @@ impl FlowExchange {
             return self.0.outboxes().push(Vec::new());
         }
         let are_exposed = self.0.table.now_s() <= self.0.exposed_s.load(Relaxed).saturating_add(1);
-        let mut news: Vec<ToldFlow> =
-            last_words(&events, are_exposed).filter_map(|event| self.0.name(event)).collect();
+        let mut news: Vec<SyncedFlow> =
+            coalesce(&events, are_exposed).filter_map(|event| self.0.name(event)).collect();
         self.0.refresh(is_incomplete, &mut news);
         self.0.outboxes().push(news)
     }
@@ -140,7 +140,7 @@ impl FlowExchange {
             // The node has left the cluster.
             None => return Arc::default(),
         };
-        let walk = self.0.tell_everything(&mut draft);
+        let walk = self.0.fill_full_sync(&mut draft);
         let mut outboxes = self.0.outboxes();
         outboxes.get_mut(node_id).map(|outbox| outbox.finish(draft, walk)).unwrap_or_default()
     }
@@ -149,8 +149,8 @@ impl FlowExchange {
     pub fn confirm(&self, node_id: u64, wants_all: bool) {
         if let Some(outbox) = self.0.outboxes().get_mut(node_id) {
             outbox.confirm();
-            if wants_all && !outbox.is_telling_all() {
-                outbox.tell_all();
+            if wants_all && !outbox.is_full_sync_running() {
+                outbox.start_full_sync();
             }
         }
     }
@@ -166,7 +166,7 @@ impl FlowExchange {
     /// Fails if the message cannot be decoded. None of it is applied then.
     pub fn take_in(&self, node_id: u64, process: u64, told: &[u8]) -> Result<(), FlowWireError> {
         let now_s = self.0.table.now_s();
-        let part = Part::decode(told, now_s).inspect_err(|_| {
+        let part = SyncMessage::decode(told, now_s).inspect_err(|_| {
             self.0.inbox().counts.refused_count += 1;
         })?;
         self.0.outboxes().note_support(node_id, part.has_persistence);
@@ -174,7 +174,7 @@ impl FlowExchange {
         for flow in part.flows {
             self.0.inbox().forget(flow.protocol, &flow.key);
             match self.0.adopt(&flow) {
-                Adopted::Unnamed => self.0.inbox().wait(node_id, flow, now_s),
+                Adopted::Unresolved => self.0.inbox().wait(node_id, flow, now_s),
                 adopted => self.0.inbox().count(adopted),
             }
         }
@@ -202,7 +202,7 @@ impl FlowExchange {
     }
 
     /// Counters of the flows received from peers.
-    pub fn heard(&self) -> HeardCounts {
+    pub fn heard(&self) -> ReceiveCounts {
         self.0.inbox().counts
     }
 }
@@ -218,34 +218,34 @@ impl Inner {
 
     /// Converts a flow for sync, replacing node-local indexes with names. Returns `None` if this kind of flow is not
     /// synced, or if its member no longer exists.
-    fn name(&self, event: &FlowEvent) -> Option<ToldFlow> {
+    fn name(&self, event: &FlowEvent) -> Option<SyncedFlow> {
         let FlowEvent { protocol, key, flow, .. } = event;
         if flow.flags & (flow_flags::LOCAL | flow_flags::TO_CLIENT) != 0 {
             return None;
         }
-        let lasting = if flow.state == flow_state::CLOSED {
+        let live = if flow.state == flow_state::CLOSED {
             None
         } else {
             let has = |flag: u8| flow.flags & flag != 0;
-            Some(Lasting {
+            Some(LiveFlow {
                 service: self.table.service_uid(flow.service)?,
                 member: self.table.member_address(flow.member, flow.generation)?,
                 state: flow.state,
                 mode: flow.mode,
                 translation: has(flow_flags::TRANSLATED).then_some(Translation {
-                    source: flow.becomes.source,
-                    source_port: flow.becomes.source_port,
-                    member_port: flow.becomes.destination_port,
+                    source: flow.translated_key.source,
+                    source_port: flow.translated_key.source_port,
+                    member_port: flow.translated_key.destination_port,
                 }),
                 splice: has(flow_flags::SPLICED).then_some(Splice {
                     sequence_delta: flow.sequence_delta,
-                    time_delta: flow.time_delta,
+                    timestamp_delta: flow.timestamp_delta,
                     window_shift: flow.window_shift,
                 }),
             })
         };
         let protocol = u8::try_from(*protocol).ok()?;
-        Some(ToldFlow { protocol, key: *key, seen_s: flow.seen_s, lasting })
+        Some(SyncedFlow { protocol, key: *key, seen_s: flow.seen_s, live })
     }
 
     /// Reads flows, and after them the persistence table.
@@ -256,15 +256,15 @@ impl Inner {
         out: &mut Vec<FlowEvent>,
     ) -> Option<FlowCursor> {
         self.exposed_s.store(self.table.now_s(), Relaxed);
-        let clients = |place| FlowCursor { map: CLIENTS_MAP, place };
+        let clients = |position| FlowCursor { map: CLIENTS_MAP, position };
         if from.map == CLIENTS_MAP {
-            return self.table.read_clients(from.place, max_count, out).map(clients);
+            return self.table.read_clients(from.position, max_count, out).map(clients);
         }
         self.table.read(from, max_count, out).or(Some(clients(0)))
     }
 
     /// Adds the flows that are due for a refresh, before peers expire them.
-    fn refresh(&self, is_incomplete: bool, news: &mut Vec<ToldFlow>) {
+    fn refresh(&self, is_incomplete: bool, news: &mut Vec<SyncedFlow>) {
         let mut rounds = self.refresh.lock().unwrap_or_else(PoisonError::into_inner);
         if is_incomplete {
             rounds.note_loss();
@@ -273,7 +273,7 @@ impl Inner {
         let Some(round) = round else { return };
         let mut flows = Vec::new();
         let cursor = self.read(round.cursor, refresh::STEP_COUNT, &mut flows);
-        rounds.go_on(cursor);
+        rounds.advance(cursor);
         let mut epochs = HashMap::new();
         let told =
             flows.iter().filter(|event| round.concerns(event, self.epoch(event, &mut epochs)));
@@ -281,7 +281,7 @@ impl Inner {
     }
 
     /// Fills the rest of a message with flows of the full sync, and returns the cursor at which to continue.
-    fn tell_everything(&self, draft: &mut Draft) -> Option<FlowCursor> {
+    fn fill_full_sync(&self, draft: &mut Draft) -> Option<FlowCursor> {
         let mut walk = draft.walk;
         let mut flows = Vec::new();
         while let Some(cursor) = walk
@@ -294,11 +294,11 @@ impl Inner {
         walk
     }
 
-    fn write_known(&self, flows: &[FlowEvent], writer: &mut PartWriter) {
+    fn write_known(&self, flows: &[FlowEvent], writer: &mut MessageWriter) {
         let mut epochs = HashMap::new();
         let told = flows
             .iter()
-            .filter(|event| refresh::concerns_newcomers(event, self.epoch(event, &mut epochs)));
+            .filter(|event| refresh::is_in_full_sync(event, self.epoch(event, &mut epochs)));
         told.filter_map(|event| self.name(event)).for_each(|flow| writer.push(&flow));
     }
 
@@ -314,36 +314,36 @@ impl Inner {
         let waiting = self.inbox().take_waiting(self.table.names_version(), now_s);
         for waiting in waiting {
             match self.adopt(&waiting.0) {
-                Adopted::Unnamed => self.inbox().wait_on(waiting),
+                Adopted::Unresolved => self.inbox().wait_on(waiting),
                 adopted => self.inbox().count(adopted),
             }
         }
     }
 
     /// Applies a flow from a peer, unless the local entry takes precedence.
-    fn adopt(&self, told: &ToldFlow) -> Adopted {
+    fn adopt(&self, told: &SyncedFlow) -> Adopted {
         let own = self.table.find(told.protocol, &told.key);
-        if let Some(own) = own.filter(|own| knows_better(own, told)) {
+        if let Some(own) = own.filter(|own| local_entry_wins(own, told)) {
             let unsynced =
-                own.flags & (flow_flags::TOLD | flow_flags::HEARD | flow_flags::LOCAL) == 0;
+                own.flags & (flow_flags::SYNCED | flow_flags::FROM_PEER | flow_flags::LOCAL) == 0;
             // Otherwise the former owner of the address would never learn that this connection has ended.
-            if unsynced && told.lasting.is_some() {
+            if unsynced && told.live.is_some() {
                 self.exposed_s.store(self.table.now_s(), Relaxed);
                 self.table.sync(told.protocol, &told.key);
             }
             return Adopted::Known;
         }
-        let Some(lasting) = &told.lasting else {
+        let Some(live) = &told.live else {
             let Some(own) = own else { return Adopted::Known };
             self.remove(told.protocol, &told.key, &own);
             return Adopted::Taken;
         };
-        let Some(service) = self.table.service(&lasting.service) else { return Adopted::Unnamed };
-        let Some(member) = self.table.member(service, lasting.member) else {
-            return Adopted::Unnamed;
+        let Some(service) = self.table.service(&live.service) else { return Adopted::Unresolved };
+        let Some(member) = self.table.member(service, live.member) else {
+            return Adopted::Unresolved;
         };
-        let flow = heard(told, lasting, service, member);
-        if let Some(own) = own.filter(|own| own.becomes != flow.becomes) {
+        let flow = heard(told, live, service, member);
+        if let Some(own) = own.filter(|own| own.translated_key != flow.translated_key) {
             self.remove(told.protocol, &told.key, &own);
         }
         // Insert the reply direction first, because the XDP program recreates a flow that lacks it.
@@ -365,7 +365,7 @@ impl Inner {
 /// Coalesces events to the last one of each flow, in order. Flows that both opened and closed in this batch are
 /// omitted, which is most of them if connections are short. With `are_exposed`, peers may know even those, and need
 /// their ends.
-fn last_words(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &FlowEvent> {
+fn coalesce(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &FlowEvent> {
     // For each flow: the index of its last event, and whether peers may already know the flow.
     let mut words = HashMap::<(u32, FlowKey), (usize, bool)>::new();
     let has_ended = |event: &FlowEvent| event.flow.state == flow_state::CLOSED;
@@ -381,11 +381,11 @@ fn last_words(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &
 }
 
 /// Whether the local entry of a flow takes precedence over the peer's.
-fn knows_better(own: &Flow, told: &ToldFlow) -> bool {
-    let is_ending = told.lasting.as_ref().is_none_or(|lasting| {
-        lasting.state == flow_state::CLOSING && own.state == flow_state::OPEN
+fn local_entry_wins(own: &Flow, told: &SyncedFlow) -> bool {
+    let is_ending = told.live.as_ref().is_none_or(|live| {
+        live.state == flow_state::CLOSING && own.state == flow_state::OPEN
     });
-    if own.flags & flow_flags::HEARD != 0 {
+    if own.flags & flow_flags::FROM_PEER != 0 {
         // A message that was delayed makes its flows look more recent, on top of the rounding.
         own.seen_s > told.seen_s.saturating_add(2 * ROUNDING_S)
     } else if is_ending {
@@ -398,8 +398,8 @@ fn knows_better(own: &Flow, told: &ToldFlow) -> bool {
 
 /// Builds the local entry for a flow from a peer. The last argument is the member's index and generation.
 fn heard(
-    told: &ToldFlow,
-    lasting: &Lasting,
+    told: &SyncedFlow,
+    live: &LiveFlow,
     service: u32,
     (member, generation): (u32, u32),
 ) -> Flow {
@@ -408,19 +408,19 @@ fn heard(
         generation,
         service,
         seen_s: told.seen_s,
-        state: lasting.state,
-        mode: lasting.mode,
-        flags: flow_flags::HEARD,
+        state: live.state,
+        mode: live.mode,
+        flags: flow_flags::FROM_PEER,
         ..Flow::default()
     };
-    if let Some(Translation { source, source_port, member_port }) = lasting.translation {
-        let destination = lasting.member.ip().into();
+    if let Some(Translation { source, source_port, member_port }) = live.translation {
+        let destination = live.member.ip().into();
         flow.flags |= flow_flags::TRANSLATED;
-        flow.becomes = FlowKey { source, destination, source_port, destination_port: member_port };
+        flow.translated_key = FlowKey { source, destination, source_port, destination_port: member_port };
     }
-    if let Some(Splice { sequence_delta, time_delta, window_shift }) = lasting.splice {
+    if let Some(Splice { sequence_delta, timestamp_delta, window_shift }) = live.splice {
         flow.flags |= flow_flags::SPLICED;
-        (flow.sequence_delta, flow.time_delta) = (sequence_delta, time_delta);
+        (flow.sequence_delta, flow.timestamp_delta) = (sequence_delta, timestamp_delta);
         flow.window_shift = window_shift;
     }
     flow

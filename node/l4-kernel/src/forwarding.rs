@@ -20,7 +20,7 @@ use crate::attach::{self, Attachments};
 use crate::image::changes::Changes;
 use crate::image::listeners::protocol;
 use crate::image::pools::Conditions;
-use crate::image::{Image, Scene};
+use crate::image::{Image, ImageInputs};
 use crate::maps::{ByMember, Maps};
 use crate::network::Network;
 use crate::options::KernelOptions;
@@ -31,7 +31,7 @@ use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
 use crate::upkeep::Upkeep;
 use crate::watch::{Counters, Watch};
-use crate::ways::NextHop;
+use crate::routes::NextHop;
 
 pub(crate) mod connections;
 mod devices;
@@ -47,12 +47,12 @@ use devices::Recovery;
 use gating::Gating;
 use handshakes::Handshakes;
 use loading::SetAside;
-pub(crate) use loading::{Refusal, sweep};
+pub(crate) use loading::{LoadError, sweep};
 pub(crate) use report::unserved;
 use sysctls::{Needs, Sysctls};
 
 /// Interval between polls of the members and counters.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between rebuilds of `BLOCKS` after network lists have changed.
 const BLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the neighbour table is checked for stale return hops.
@@ -60,7 +60,7 @@ const NEIGHBOUR_INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum time that a removed member keeps its index, because a peer may be about to sync its flows.
 const MEMBER_GRACE: Duration = Duration::from_secs(3);
 /// Polling may use 1/50 of the thread's time. Ageing may use 1/20, unless it is falling behind.
-const LOOK_SHARE: u32 = 50;
+const POLL_SHARE: u32 = 50;
 const AGEING_SHARE: u32 = 20;
 /// Per-CPU limit on the ICMP errors and fragments that are processed each second.
 const BUDGET_PER_S: u32 = 20_000;
@@ -108,13 +108,13 @@ pub(crate) struct Forwarding {
     has_predecessor: bool,
     set_aside: SetAside,
     /// Whether all tail call programs are loaded, and this program has replaced the previous one.
-    is_whole: bool,
+    is_fully_loaded: bool,
 }
 
 /// The next deadline of each periodic task.
 #[derive(Debug)]
 struct Due {
-    look: Instant,
+    poll: Instant,
     ageing: Instant,
     /// The deadline for ageing if the next round is urgent.
     urgent_ageing: Instant,
@@ -125,7 +125,7 @@ struct Due {
 
 /// A configuration, with everything that is needed to apply it.
 #[derive(Clone, Copy)]
-pub(crate) struct Order<'a> {
+pub(crate) struct ApplyContext<'a> {
     pub(crate) options: &'a KernelOptions,
     pub(crate) snapshot: &'a Snapshot,
     pub(crate) pools: &'a PoolMap,
@@ -137,18 +137,18 @@ pub(crate) struct Order<'a> {
 
 impl Forwarding {
     /// Applies a configuration. `local` lists the UDP sessions that stay with user-space workers.
-    pub(crate) fn follow(&mut self, order: Order<'_>, local: &[FiveTuple]) {
-        let members = members(order);
-        if let Err(error) = self.network.meet(&members) {
+    pub(crate) fn follow(&mut self, context: ApplyContext<'_>, local: &[FiveTuple]) {
+        let members = members(context);
+        if let Err(error) = self.network.add_members(&members) {
             tracing::warn!(%error, "route lookup for members failed");
         }
-        let was_any_doomed = self.image.is_any_doomed();
+        let was_any_deleted = self.image.is_any_deleted();
         let (changes, mut problems) = {
-            let scene = scene(order, &self.network, &self.watch, self.round_number);
-            self.image.follow(&scene)
+            let inputs = inputs(context, &self.network, &self.watch, self.round_number);
+            self.image.follow(&inputs)
         };
         self.leave_to_workers(local);
-        self.update_gate(order);
+        self.update_gate(context);
         problems.extend(self.write(&changes));
         let stale = self.image.take_stale_lists();
         if !stale.is_empty()
@@ -159,30 +159,30 @@ impl Forwarding {
         let is_new = |problem: &&String| !self.problems.contains(problem);
         problems.iter().filter(is_new).for_each(|problem| tracing::warn!("{problem}"));
         self.problems = problems;
-        self.note_names(order);
-        self.renew_ownership(order);
-        if self.image.is_any_doomed() && !was_any_doomed {
+        self.note_names(context);
+        self.renew_ownership(context);
+        if self.image.is_any_deleted() && !was_any_deleted {
             // Restart the round, so that it also removes the deleted virtual servers' flows that it has already passed.
             self.round = None;
             self.due.ageing = Instant::now();
         }
         // Pool updates are frequent and need no reattachment. Route changes are monitored separately.
-        if std::mem::replace(&mut self.attached_index, order.snapshot.index) != order.snapshot.index
+        if std::mem::replace(&mut self.attached_index, context.snapshot.index) != context.snapshot.index
         {
             self.sweep_scans();
-            self.attach(order);
+            self.attach(context);
         }
     }
 
     /// Publishes the mapping between map indexes and names. Without virtual servers there are no flows to sync.
-    fn note_names(&self, order: Order<'_>) {
-        let is_used = !self.image.is_empty() || is_wanted(order.snapshot);
-        order.store.note_names(Some(&self.image), is_used);
+    fn note_names(&self, context: ApplyContext<'_>) {
+        let is_used = !self.image.is_empty() || is_wanted(context.snapshot);
+        context.store.note_names(Some(&self.image), is_used);
     }
 
     /// Updates which floating addresses the node holds.
-    fn renew_ownership(&mut self, order: Order<'_>) {
-        let ownership = Ownership::of(&order.snapshot.state.config, &self.network.devices);
+    fn renew_ownership(&mut self, context: ApplyContext<'_>) {
+        let ownership = Ownership::of(&context.snapshot.state.config, &self.network.devices);
         if ownership.has_gained(&self.ownership) {
             self.tally.take_over();
             self.round.iter_mut().for_each(|round| round.tally.take_over());
@@ -192,85 +192,85 @@ impl Forwarding {
     }
 
     /// Schedules an immediate poll, because members have changed.
-    pub(crate) fn look_now(&mut self) {
-        self.due.look = Instant::now();
+    pub(crate) fn poll_now(&mut self) {
+        self.due.poll = Instant::now();
     }
 
     /// Runs the periodic work that is due. Returns the next deadline, or an error if the XDP program failed to load.
-    pub(crate) fn go_on(&mut self, order: Order<'_>) -> Result<Instant, String> {
+    pub(crate) fn tick(&mut self, context: ApplyContext<'_>) -> Result<Instant, String> {
         self.complete()?;
         let now = Instant::now();
-        if now >= self.due.look {
-            self.look(order);
-            self.due.look = now + LOOK_INTERVAL.max(now.elapsed() * LOOK_SHARE);
+        if now >= self.due.poll {
+            self.poll(context);
+            self.due.poll = now + POLL_INTERVAL.max(now.elapsed() * POLL_SHARE);
         }
         if now >= self.due.attach {
-            self.attach(order);
+            self.attach(context);
         }
         if self.is_round_urgent {
             self.due.ageing = self.due.ageing.min(self.due.urgent_ageing);
         }
         if now >= self.due.ageing {
             let begun = Instant::now();
-            let step = self.age(order);
+            let step = self.age(context);
             // If ended flows fill the table, the kernel evicts established flows that are idle.
             let rest = begun.elapsed() * if step.is_behind { 1 } else { AGEING_SHARE };
             self.due.urgent_ageing = begun + rest;
             self.due.ageing =
                 begun + if step.is_last { rest.max(self.round_pause()) } else { rest };
         }
-        self.maintain_gate(order);
-        self.upkeep.go_on(&self.maps, &self.image, order.store);
+        self.maintain_gate(context);
+        self.upkeep.tick(&self.maps, &self.image, context.store);
         if now >= self.due.blocks {
             self.due.blocks = now + BLOCK_INTERVAL;
-            let changes = self.image.reckon_blocks();
-            self.write_and_tell(&changes);
+            let changes = self.image.rebuild_blocks();
+            self.write_and_report(&changes);
         }
-        Ok(self.due.look.min(self.due.ageing))
+        Ok(self.due.poll.min(self.due.ageing))
     }
 
     /// Polls the members, the counters and the network.
-    fn look(&mut self, order: Order<'_>) {
+    fn poll(&mut self, context: ApplyContext<'_>) {
         self.watch.ejected = self.handshakes.ejected().collect();
         let now_ms = ballast_clock::now_ms();
         if self.image.next_change_ms().is_some_and(|at_ms| at_ms <= now_ms) {
             // A temporary network in a region has expired.
-            self.follow(order, &[]);
+            self.follow(context, &[]);
         }
-        let has_other_ways = self.renew_network(order);
-        self.recover(order);
+        let has_route_changes = self.renew_network(context);
+        self.recover(context);
         self.sysctls.check(&self.needed_sysctls);
         let mut full = self.watch_load(now_ms);
         // Ejected members leave the lookup tables in the same way as members at their connection limit.
         self.watch.full.extend(self.handshakes.ejected());
         full.extend(self.ejections_changed.drain());
         let changes = {
-            let scene = scene(order, &self.network, &self.watch, self.round_number);
-            self.image.refresh(&scene, |uid| has_other_ways || full.contains(uid))
+            let inputs = inputs(context, &self.network, &self.watch, self.round_number);
+            self.image.refresh(&inputs, |uid| has_route_changes || full.contains(uid))
         };
-        self.write_and_tell(&changes);
+        self.write_and_report(&changes);
         self.network.keep_neighbours();
         let now = Instant::now();
         let is_nat = |served: &crate::image::Served| served.resource.spec.mode == Mode::Nat;
         if now >= self.due.neighbours && self.image.served().any(is_nat) {
             self.is_round_urgent |= self.network.check_return_hops();
-            self.due.neighbours = now + NEIGHBOUR_INTERVAL.max(now.elapsed() * LOOK_SHARE);
+            self.due.neighbours = now + NEIGHBOUR_INTERVAL.max(now.elapsed() * POLL_SHARE);
         }
         self.set_clock();
     }
 
     /// Processes changes to devices and routes, and returns whether the route to any member changed.
-    fn renew_network(&mut self, order: Order<'_>) -> bool {
+    fn renew_network(&mut self, context: ApplyContext<'_>) -> bool {
         match self.network.is_stale() {
             Ok(false) => return false,
             Ok(true) => {}
             Err(error) => tracing::debug!(%error, "cannot read network change notifications"),
         }
-        let has_other_ways = self.network.renew(&members(order)).unwrap_or_else(|error| {
+        let has_route_changes = self.network.renew(&members(context)).unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot read interfaces and routes");
             false
         });
-        self.renew_ownership(order);
+        self.renew_ownership(context);
         if let Err(error) = self.maps.set_own_macs(&self.network.links) {
             let note =
                 format!("writing the node's MAC addresses for the XDP program failed: {error}");
@@ -287,7 +287,7 @@ impl Forwarding {
         }
         self.gating.version = None;
         self.due.attach = Instant::now();
-        has_other_ways
+        has_route_changes
     }
 
     /// Turns SYN cookies on or off, and enforces connection limits. Returns the pools in which a member reached its
@@ -295,13 +295,13 @@ impl Forwarding {
     fn watch_load(&mut self, now_ms: u64) -> HashSet<String> {
         let Ok((services, members)) = self.counters() else { return HashSet::new() };
         let counters = Counters { services: &services, members: &members };
-        let mut standings = self.watch.stand(&self.image, &self.tally, counters, now_ms);
-        if !self.is_whole && !self.has_predecessor {
+        let mut runtime_states = self.watch.update_states(&self.image, &self.tally, counters, now_ms);
+        if !self.is_fully_loaded && !self.has_predecessor {
             // The programs for SYN cookies are not loaded yet.
-            standings.values_mut().for_each(|standing| standing.asks_cookies = false);
+            runtime_states.values_mut().for_each(|runtime_state| runtime_state.asks_cookies = false);
         }
-        let changes = self.image.stand(&standings);
-        self.write_and_tell(&changes);
+        let changes = self.image.update_states(&runtime_states);
+        self.write_and_report(&changes);
         self.watch.limit(&self.image, &self.tally, &members)
     }
 
@@ -323,7 +323,7 @@ impl Forwarding {
     }
 
     /// Runs the next step of ageing.
-    fn age(&mut self, order: Order<'_>) -> Step {
+    fn age(&mut self, context: ApplyContext<'_>) -> Step {
         let failed = Step { is_last: true, ..Step::default() };
         let mut round = match self.round.take() {
             Some(round) => round,
@@ -343,7 +343,7 @@ impl Forwarding {
                 }
             }
         };
-        let tell = |ended| order.store.tell([ended]);
+        let tell = |ended| context.store.tell([ended]);
         let step = match round.step(&self.maps, &self.image, &self.ownership, monotonic_s(), tell) {
             Ok(step) => step,
             Err(error) => {
@@ -362,11 +362,11 @@ impl Forwarding {
         }
         round.seen.grace_round = Some(self.grace_rounds.0);
         let changes = self.image.end_round(round.number, &round.seen);
-        let has_other_names =
+        let has_name_changes =
             !changes.names.services.is_empty() || !changes.names.members.is_empty();
-        self.write_and_tell(&changes);
-        if has_other_names {
-            self.note_names(order);
+        self.write_and_report(&changes);
+        if has_name_changes {
+            self.note_names(context);
         }
         self.tally = round.tally;
         let counted = self.maps.counts(self.image.service_end());
@@ -396,7 +396,7 @@ impl Forwarding {
             let port = client.destination.port();
             let served = servers.iter().find(|served| served.resource.spec.has_port(port))?;
             let flow = Flow {
-                service: served.place,
+                service: served.index,
                 seen_s: monotonic_s(),
                 flags: flow_flags::LOCAL,
                 ..Flow::default()
@@ -421,16 +421,16 @@ impl Forwarding {
 
     /// Captures one in `of` packets of a virtual server, or stops the capture if `uid` is `None`.
     pub(crate) fn sample(&mut self, uid: Option<&str>, of: u32) -> Result<(), String> {
-        let place = match uid {
+        let index = match uid {
             Some(uid) => {
                 let mut served = self.image.served();
                 let served =
                     served.find(|served| served.resource.uid == uid && served.left.is_none());
-                served.ok_or("the virtual server is not served by the kernel")?.place
+                served.ok_or("the virtual server is not served by the kernel")?.index
             }
             None => 0,
         };
-        self.settings.sampled_service = place;
+        self.settings.sampled_service = index;
         self.settings.sampled_of = of.max(1);
         self.settings.sampled_bytes = SAMPLE_MAX_BYTES as u32;
         self.maps.set_settings(&self.settings).map_err(|error| error.to_string())
@@ -454,7 +454,7 @@ impl Forwarding {
         }
     }
 
-    fn write_and_tell(&mut self, changes: &Changes) {
+    fn write_and_report(&mut self, changes: &Changes) {
         for problem in self.write(changes) {
             if !self.problems.contains(&problem) {
                 tracing::warn!("{problem}");
@@ -469,10 +469,10 @@ impl Forwarding {
         // Flows that the old tables gave have to be synced before a failover.
         self.is_round_urgent |= !changes.services.is_empty();
         let before = self.settings;
-        if changes.has_other_listeners() {
+        if changes.has_listener_changes() {
             self.settings.listeners_epoch = self.settings.listeners_epoch.wrapping_add(1).max(1);
         }
-        if changes.has_other_addresses {
+        if changes.has_address_changes {
             self.image.enter_addresses(&mut self.settings);
         }
         if self.settings != before {
@@ -494,29 +494,29 @@ pub(crate) fn is_wanted(snapshot: &Snapshot) -> bool {
 }
 
 /// Collects the inputs of the image.
-fn scene<'a>(order: Order<'a>, network: &'a Network, watch: &'a Watch, round: u64) -> Scene<'a> {
+fn inputs<'a>(context: ApplyContext<'a>, network: &'a Network, watch: &'a Watch, round: u64) -> ImageInputs<'a> {
     let now_ms = ballast_clock::now_ms();
-    Scene {
-        config: &order.snapshot.state.config,
-        pools: order.pools,
+    ImageInputs {
+        config: &context.snapshot.state.config,
+        pools: context.pools,
         conditions: Conditions {
-            ways: &network.ways,
+            routes: &network.routes,
             full: &watch.full,
             ejected: &watch.ejected,
             now_ms,
             round,
         },
-        node_id: order.options.node_id,
+        node_id: context.options.node_id,
     }
 }
 
 /// The addresses of members that the kernel sends packets to.
-fn members(order: Order<'_>) -> HashSet<IpAddr> {
-    let servers = order.snapshot.state.config.virtual_servers.iter();
+fn members(context: ApplyContext<'_>) -> HashSet<IpAddr> {
+    let servers = context.snapshot.state.config.virtual_servers.iter();
     let served = servers.filter(|it| it.spec.enabled && it.spec.mode.forwards_packets());
     let names = served.flat_map(|it| crate::image::services::pools(&it.spec));
     let names: HashSet<&str> = names.collect();
-    let pools = names.into_iter().filter_map(|name| order.pools.get(name));
+    let pools = names.into_iter().filter_map(|name| context.pools.get(name));
     pools.flat_map(|pool| pool.members()).map(|member| member.address.ip()).collect()
 }
 

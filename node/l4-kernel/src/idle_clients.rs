@@ -44,7 +44,7 @@ impl IdleClients {
                     && now_ms.saturating_sub(state.health.report().since_ms) < PROMPT_MAX_MS
             });
         let members: FxHashSet<_> =
-            members.map(|(_, place, generation)| (place, generation)).collect();
+            members.map(|(_, index, generation)| (index, generation)).collect();
         if members.is_empty() {
             return Self::default();
         }

@@ -20,7 +20,7 @@ pub(crate) mod changes;
 pub(crate) mod listeners;
 pub(crate) mod lists;
 pub(crate) mod members;
-pub(crate) mod places;
+pub(crate) mod indexes;
 pub(crate) mod pools;
 pub(crate) mod services;
 pub(crate) mod sources;
@@ -30,9 +30,9 @@ use blocks::Blocks;
 use changes::Changes;
 use listeners::{Entry, Listeners};
 use lists::{Content, Lists};
-use places::Places;
-use pools::{Conditions, Found, Pools, Wanted};
-use services::{Part, Standing};
+use indexes::IndexAllocator;
+use pools::{Conditions, PreviousPools, Pools, Wanted};
+use services::{Part, RuntimeState};
 use sources::{Sources, port_share};
 
 use crate::obstacles::{Obstacle, Obstacles};
@@ -41,7 +41,7 @@ use crate::obstacles::{Obstacle, Obstacles};
 #[derive(Debug)]
 pub(crate) struct Image {
     pools: Pools,
-    places: Places,
+    indexes: IndexAllocator,
     served: HashMap<(Arc<str>, bool), Served>,
     listeners: Listeners,
     lists: Lists,
@@ -50,7 +50,7 @@ pub(crate) struct Image {
     /// The epochs of virtual servers by index, so that a process continues from the previous one's values.
     epochs: Vec<u32>,
     /// The indexes of deleted virtual servers, whose flows must be removed.
-    doomed: HashSet<u32>,
+    deleted: HashSet<u32>,
     /// The contents of `SELECTIONS`.
     selections: HashMap<u32, Selection>,
 }
@@ -58,7 +58,7 @@ pub(crate) struct Image {
 /// A virtual server in the maps, or one of its two address families.
 #[derive(Debug)]
 pub(crate) struct Served {
-    pub(crate) place: u32,
+    pub(crate) index: u32,
     pub(crate) resource: Arc<Resource<VirtualServerSpec>>,
     pub(crate) part: Part,
     /// The UIDs of its pools, starting with the default pool.
@@ -67,7 +67,7 @@ pub(crate) struct Served {
     declared: Service,
     /// The element as last written.
     told: Option<Service>,
-    pub(crate) standing: Standing,
+    pub(crate) runtime_state: RuntimeState,
     /// What prevents the XDP program from serving it.
     pub(crate) obstacle: Option<Obstacle>,
     entries: Vec<Entry>,
@@ -77,8 +77,8 @@ pub(crate) struct Served {
 
 /// The contents of the maps when a process starts.
 #[derive(Debug, Default)]
-pub(crate) struct Before {
-    pub(crate) pools: Found,
+pub(crate) struct PreviousState {
+    pub(crate) pools: PreviousPools,
     pub(crate) service_names: Vec<u64>,
     pub(crate) services: Vec<Service>,
     pub(crate) listeners: Vec<(Entry, u32)>,
@@ -86,7 +86,7 @@ pub(crate) struct Before {
 
 /// The inputs of the image.
 #[derive(Clone, Copy)]
-pub(crate) struct Scene<'a> {
+pub(crate) struct ImageInputs<'a> {
     pub(crate) config: &'a Config,
     pub(crate) pools: &'a PoolMap,
     pub(crate) conditions: Conditions<'a>,
@@ -105,13 +105,13 @@ pub(crate) struct Seen {
 
 impl Image {
     /// Creates an image from what a previous process wrote, which may be empty.
-    pub(crate) fn new(before: Before) -> Self {
+    pub(crate) fn new(before: PreviousState) -> Self {
         let used =
             before.services.iter().flat_map(|it| [it.deny_list, it.allow_list, it.region_list]);
         let used: HashSet<u32> = used.filter(|number| *number != 0).collect();
-        let names = before.service_names.iter().zip(0_u32..).map(|(name, place)| (place, *name));
+        let names = before.service_names.iter().zip(0_u32..).map(|(name, index)| (index, *name));
         Self {
-            places: Places::restored(1..SERVICE_MAX_COUNT, names),
+            indexes: IndexAllocator::restored(1..SERVICE_MAX_COUNT, names),
             served: HashMap::new(),
             listeners: Listeners::new(before.listeners.into_iter()),
             blocks: Blocks::new(!before.services.is_empty()),
@@ -119,61 +119,61 @@ impl Image {
             sources: Sources::new(),
             epochs: before.services.iter().map(|service| service.epoch).collect(),
             pools: Pools::new(before.pools),
-            doomed: HashSet::new(),
+            deleted: HashSet::new(),
             selections: HashMap::new(),
         }
     }
 
     /// Applies a configuration. Returns the changes to write, and an error message for anything that does not fit.
-    pub(crate) fn follow(&mut self, scene: &Scene<'_>) -> (Changes, Vec<String>) {
-        let mut changes = Changes { has_other_addresses: true, ..Changes::default() };
+    pub(crate) fn follow(&mut self, inputs: &ImageInputs<'_>) -> (Changes, Vec<String>) {
+        let mut changes = Changes { has_address_changes: true, ..Changes::default() };
         let (mut touched, mut networks) = (HashSet::new(), Vec::new());
-        let wanted = wanted(scene);
-        let mut problems = self.pools.follow(&wanted, scene.conditions, &mut changes, &mut touched);
-        self.sources.set_share(port_share(scene.config, scene.node_id), &mut changes);
+        let wanted = wanted(inputs);
+        let mut problems = self.pools.follow(&wanted, inputs.conditions, &mut changes, &mut touched);
+        self.sources.set_share(port_share(inputs.config, inputs.node_id), &mut changes);
         let (mut numbers, mut stays) = (HashMap::new(), HashSet::new());
-        for resource in declared(scene.config) {
+        for resource in declared(inputs.config) {
             for part in Part::all(&resource.spec) {
                 let lists = (&mut numbers, &mut networks);
-                let located = self.locate(resource, part, scene, lists, &mut changes);
+                let located = self.locate(resource, part, inputs, lists, &mut changes);
                 let key = (Arc::from(resource.uid.as_str()), part.is_second);
-                let refused = self.serve(&key, resource, part, located, scene, &mut changes);
+                let refused = self.serve(&key, resource, part, located, inputs, &mut changes);
                 let named = |why: &str| format!("virtual server {}: {why}", resource.name);
                 problems.extend(refused.map(named));
                 stays.insert(key);
             }
         }
-        self.leave(&stays, scene, &mut changes);
+        self.leave(&stays, inputs, &mut changes);
         self.listeners.leave_unclaimed(&mut changes);
         self.touch(&touched);
-        self.tell_selections(&mut changes);
-        self.tell_services(&mut changes);
-        self.pools.release(&wanted, scene.conditions, &mut changes);
+        self.emit_selections(&mut changes);
+        self.emit_services(&mut changes);
+        self.pools.release(&wanted, inputs.conditions, &mut changes);
         self.release_lists(&mut networks, &mut changes);
         self.blocks.mix(&networks, &mut changes.blocks);
         (changes, problems)
     }
 
     /// Applies changes in member state and changes due to time, without rereading the configuration.
-    pub(crate) fn refresh(&mut self, scene: &Scene<'_>, is_due: impl Fn(&str) -> bool) -> Changes {
+    pub(crate) fn refresh(&mut self, inputs: &ImageInputs<'_>, is_due: impl Fn(&str) -> bool) -> Changes {
         let (mut changes, mut touched) = (Changes::default(), HashSet::new());
-        self.pools.refresh(scene.conditions, is_due, &mut changes, &mut touched);
+        self.pools.refresh(inputs.conditions, is_due, &mut changes, &mut touched);
         self.touch(&touched);
         if !touched.is_empty() {
-            self.tell_selections(&mut changes);
+            self.emit_selections(&mut changes);
         }
-        self.tell_services(&mut changes);
-        self.pools.reclaim(scene.conditions.now_ms);
+        self.emit_services(&mut changes);
+        self.pools.reclaim(inputs.conditions.now_ms);
         changes
     }
 
     /// Updates the runtime state of virtual servers, keyed by index.
-    pub(crate) fn stand(&mut self, standings: &HashMap<u32, Standing>) -> Changes {
+    pub(crate) fn update_states(&mut self, runtime_states: &HashMap<u32, RuntimeState>) -> Changes {
         let mut changes = Changes::default();
         for served in self.served.values_mut() {
-            served.standing = standings.get(&served.place).copied().unwrap_or(served.standing);
+            served.runtime_state = runtime_states.get(&served.index).copied().unwrap_or(served.runtime_state);
         }
-        self.tell_services(&mut changes);
+        self.emit_services(&mut changes);
         changes
     }
 
@@ -186,7 +186,7 @@ impl Image {
             served.obstacle = obstacles.of(&served.resource.spec, members);
         }
         let mut changes = Changes::default();
-        self.tell_services(&mut changes);
+        self.emit_services(&mut changes);
         changes
     }
 
@@ -196,28 +196,28 @@ impl Image {
         let mut changes = Changes::default();
         self.listeners.release(round, &seen.left_by, &mut changes);
         let settled = seen.grace_round.unwrap_or(round);
-        self.pools.release_members(settled, |place| seen.members.contains(&place), &mut changes);
+        self.pools.release_members(settled, |index| seen.members.contains(&index), &mut changes);
         let led_to = self.listeners.services();
-        let is_idle = |place: u32| !seen.services.contains(&place) && !led_to.contains(&place);
+        let is_idle = |index: u32| !seen.services.contains(&index) && !led_to.contains(&index);
         self.served.retain(|_, served| {
-            !(served.left.is_some_and(|left| left < round) && is_idle(served.place))
+            !(served.left.is_some_and(|left| left < round) && is_idle(served.index))
         });
-        let claimed: HashSet<u32> = self.served.values().map(|served| served.place).collect();
+        let claimed: HashSet<u32> = self.served.values().map(|served| served.index).collect();
         let ended =
-            self.places.names().filter(|(_, place)| !claimed.contains(place) && is_idle(*place));
-        for (name, place) in ended.collect::<Vec<_>>() {
-            self.places.release(name);
-            self.doomed.remove(&place);
-            changes.names.services.push((place, 0));
+            self.indexes.names().filter(|(_, index)| !claimed.contains(index) && is_idle(*index));
+        for (name, index) in ended.collect::<Vec<_>>() {
+            self.indexes.release(name);
+            self.deleted.remove(&index);
+            changes.names.services.push((index, 0));
         }
-        changes.has_other_addresses = changes.has_other_listeners();
+        changes.has_address_changes = changes.has_listener_changes();
         changes
     }
 
     /// Rebuilds `BLOCKS` from the lists, if it is stale.
-    pub(crate) fn reckon_blocks(&mut self) -> Changes {
+    pub(crate) fn rebuild_blocks(&mut self) -> Changes {
         let blocks = match self.blocks.is_stale() {
-            true => self.blocks.reckon(&self.lists.plain()),
+            true => self.blocks.rebuild(&self.lists.plain()),
             false => Vec::new(),
         };
         Changes { blocks, ..Changes::default() }
@@ -243,16 +243,16 @@ impl Image {
 
     /// The highest index of a virtual server, plus one.
     pub(crate) fn service_end(&self) -> u32 {
-        self.served.values().map(|served| served.place + 1).max().unwrap_or(0)
+        self.served.values().map(|served| served.index + 1).max().unwrap_or(0)
     }
 
     /// For each half of `MEMBERS`, the range of indexes up to the highest one in use.
     pub(crate) fn member_ranges(&self) -> [std::ops::Range<u32>; 2] {
-        let mut ranges = [0, 1].map(members::MemberPlaces::first_of).map(|first| first..first);
+        let mut ranges = [0, 1].map(members::MemberIndexes::first_of).map(|first| first..first);
         let uids = self.pools.all().map(|(uid, ..)| uid);
-        for (_, place, _) in uids.flat_map(|uid| self.pools.members_of(uid)) {
-            let half = usize::from(place >= ranges[1].start);
-            ranges[half].end = ranges[half].end.max(place + 1);
+        for (_, index, _) in uids.flat_map(|uid| self.pools.members_of(uid)) {
+            let half = usize::from(index >= ranges[1].start);
+            ranges[half].end = ranges[half].end.max(index + 1);
         }
         ranges
     }
@@ -290,13 +290,13 @@ impl Image {
     }
 
     /// Whether any deleted virtual server may still have flows to remove.
-    pub(crate) fn is_any_doomed(&self) -> bool {
-        !self.doomed.is_empty()
+    pub(crate) fn is_any_deleted(&self) -> bool {
+        !self.deleted.is_empty()
     }
 
     /// Whether a virtual server was deleted, so that its flows must be removed.
-    pub(crate) fn is_doomed(&self, place: u32) -> bool {
-        self.doomed.contains(&place)
+    pub(crate) fn is_deleted(&self, index: u32) -> bool {
+        self.deleted.contains(&index)
     }
 
     /// Whether a region that is used in a list contains an address.
@@ -314,26 +314,26 @@ impl Image {
         &mut self,
         resource: &Resource<VirtualServerSpec>,
         part: Part,
-        scene: &Scene<'_>,
+        inputs: &ImageInputs<'_>,
         (numbers, networks): (&mut HashMap<Content, u32>, &mut Vec<Cidr>),
         changes: &mut Changes,
-    ) -> (services::Places, Vec<Arc<str>>) {
+    ) -> (services::Indexes, Vec<Arc<str>>) {
         let (spec, packets) = (&resource.spec, resource.spec.packet_settings());
-        let uids: Vec<Arc<str>> = services::pools(spec).map(|it| uid_of(scene.pools, it)).collect();
-        let place_of = |uid: &Arc<str>| self.pools.place(uid, part.reach(spec)).unwrap_or(0);
-        let pool = place_of(&uids[0]);
+        let uids: Vec<Arc<str>> = services::pools(spec).map(|it| uid_of(inputs.pools, it)).collect();
+        let index_of = |uid: &Arc<str>| self.pools.index(uid, part.reach(spec)).unwrap_or(0);
+        let pool = index_of(&uids[0]);
         let regions = packets.region_pools.iter().zip(&uids[1..]);
-        let regions = regions.map(|(it, uid)| (it.region.clone(), place_of(uid))).collect();
+        let regions = regions.map(|(it, uid)| (it.region.clone(), index_of(uid))).collect();
         let mut number = |content: Content| {
             if let Some(number) = numbers.get(&content) {
                 return *number;
             }
-            let (regions, now_ms) = (&scene.config.regions, scene.conditions.now_ms);
+            let (regions, now_ms) = (&inputs.config.regions, inputs.conditions.now_ms);
             let number = self.lists.follow(&content, regions, now_ms, changes, networks);
             numbers.insert(content, number);
             number
         };
-        let places = services::Places {
+        let indexes = services::Indexes {
             pool,
             deny_list: number(services::listed(&packets.deny_regions)),
             allow_list: number(services::listed(&packets.allow_regions)),
@@ -341,8 +341,8 @@ impl Image {
             sources: None,
         };
         let sources = part.sources(packets);
-        let sources = if sources.is_empty() { None } else { self.sources.place(&sources, changes) };
-        (services::Places { sources, ..places }, uids)
+        let sources = if sources.is_empty() { None } else { self.sources.allocate(&sources, changes) };
+        (services::Indexes { sources, ..indexes }, uids)
     }
 
     /// Adds or updates one address family of a virtual server. Returns an error message if some of it does not fit.
@@ -351,33 +351,33 @@ impl Image {
         key: &(Arc<str>, bool),
         resource: &Arc<Resource<VirtualServerSpec>>,
         part: Part,
-        (places, pools): (services::Places, Vec<Arc<str>>),
-        scene: &Scene<'_>,
+        (indexes, pools): (services::Indexes, Vec<Arc<str>>),
+        inputs: &ImageInputs<'_>,
         changes: &mut Changes,
     ) -> Option<&'static str> {
         let name = hash_bytes(format!("{}\0{}", key.0, key.1).as_bytes());
-        let Some(taken) = self.places.take(name) else {
+        let Some(taken) = self.indexes.take(name) else {
             return Some("the eBPF maps are full; the limit is 16383 virtual servers");
         };
         if taken.is_reused {
-            changes.new_services.push(taken.place);
+            changes.new_services.push(taken.index);
         }
         if taken.is_new {
-            changes.names.services.push((taken.place, name));
+            changes.names.services.push((taken.index, name));
         }
         let before = self.served.remove(key);
-        let main = scene.pools.get(&resource.spec.pool);
+        let main = inputs.pools.get(&resource.spec.pool);
         let algorithm = main.map_or(Algorithm::default(), |pool| pool.spec().algorithm);
-        let mut declared = services::element(&resource.spec, algorithm, places);
+        let mut declared = services::element(&resource.spec, algorithm, indexes);
         let mut own_pools =
-            services::pools(&resource.spec).filter_map(|name| scene.pools.get(name));
+            services::pools(&resource.spec).filter_map(|name| inputs.pools.get(name));
         // One-way datagrams leave no flows to count.
         if declared.flags & service_flags::ONE_WAY == 0
             && own_pools.any(|pool| pool.spec().algorithm == Algorithm::LeastConnections)
         {
             declared.flags |= service_flags::LEAST_CONNECTIONS;
         }
-        let last_epoch = self.epochs.get(taken.place as usize).copied();
+        let last_epoch = self.epochs.get(taken.index as usize).copied();
         let choice = |it: &Service| {
             let by_source = it.flags & service_flags::BY_SOURCE;
             (it.pool, it.region_list, by_source, it.ipv4_sticky_bits, it.ipv6_sticky_bits)
@@ -388,13 +388,13 @@ impl Image {
             None => next(last_epoch.unwrap_or(0)),
         };
         let mut served = Served {
-            place: taken.place,
+            index: taken.index,
             resource: Arc::clone(resource),
             part,
             pools,
             declared,
             told: before.as_ref().and_then(|served| served.told),
-            standing: before.as_ref().map(|served| served.standing).unwrap_or_default(),
+            runtime_state: before.as_ref().map(|served| served.runtime_state).unwrap_or_default(),
             obstacle: before.as_ref().and_then(|served| served.obstacle.clone()),
             entries: Vec::new(),
             left: None,
@@ -405,18 +405,18 @@ impl Image {
             Some(before) if is_same(&before) => served.entries = before.entries,
             before => {
                 served.entries = listeners::entries(&resource.spec, |address| part.has(address));
-                refused_count = self.listeners.enter(&served.entries, taken.place, changes);
+                refused_count = self.listeners.enter(&served.entries, taken.index, changes);
                 let kept: HashSet<&Entry> = served.entries.iter().collect();
                 let before = before.map(|before| before.entries).unwrap_or_default();
                 let left = before.into_iter().filter(|entry| !kept.contains(entry));
                 let left: Vec<_> = left.collect();
-                self.listeners.leave(&left, taken.place, scene.conditions.round, changes);
+                self.listeners.leave(&left, taken.index, inputs.conditions.round, changes);
             }
         }
-        self.doomed.remove(&taken.place);
+        self.deleted.remove(&taken.index);
         self.served.insert(key.clone(), served);
         let lacks_sources =
-            places.sources.is_none() && !part.sources(resource.spec.packet_settings()).is_empty();
+            indexes.sources.is_none() && !part.sources(resource.spec.packet_settings()).is_empty();
         if refused_count > 0 {
             return Some(
                 "some ports do not fit in the eBPF maps; use port ranges, which take less space",
@@ -429,19 +429,19 @@ impl Image {
     fn leave(
         &mut self,
         stays: &HashSet<(Arc<str>, bool)>,
-        scene: &Scene<'_>,
+        inputs: &ImageInputs<'_>,
         changes: &mut Changes,
     ) {
-        let round = scene.conditions.round;
+        let round = inputs.conditions.round;
         for (key, served) in self.served.iter_mut().filter(|(key, _)| !stays.contains(*key)) {
-            let declared = scene.config.virtual_servers.get(&served.resource.name);
+            let declared = inputs.config.virtual_servers.get(&served.resource.name);
             let is_deleted = declared.is_none_or(|declared| *declared.uid != *key.0);
-            if is_deleted && self.doomed.insert(served.place) {
-                self.listeners.remove(&served.entries, served.place, changes);
+            if is_deleted && self.deleted.insert(served.index) {
+                self.listeners.remove(&served.entries, served.index, changes);
             }
             if served.left.is_none() {
                 served.left = Some(round);
-                self.listeners.leave(&served.entries, served.place, round, changes);
+                self.listeners.leave(&served.entries, served.index, round, changes);
             }
         }
     }
@@ -454,15 +454,15 @@ impl Image {
         }
         for served in self.served.values_mut() {
             let reach = served.part.reach(&served.resource.spec);
-            let mut places = served.pools.iter().filter_map(|uid| self.pools.place(uid, reach));
-            if places.any(|place| tables.contains(&place)) {
+            let mut indexes = served.pools.iter().filter_map(|uid| self.pools.index(uid, reach));
+            if indexes.any(|index| tables.contains(&index)) {
                 served.declared.epoch = next(served.declared.epoch);
             }
         }
     }
 
     /// Updates `SELECTIONS` for the pools of virtual servers with source persistence, least connections or QUIC-LB.
-    fn tell_selections(&mut self, changes: &mut Changes) {
+    fn emit_selections(&mut self, changes: &mut Changes) {
         let users = self.served().filter(|it| it.declared.flags & service_flags::SELECTS != 0);
         let tables = users.flat_map(|served| {
             served.pools.iter().map(|uid| (uid, served.part.reach(&served.resource.spec)))
@@ -480,7 +480,7 @@ impl Image {
     }
 
     /// Emits the virtual servers whose elements differ from those last written.
-    fn tell_services(&mut self, changes: &mut Changes) {
+    fn emit_services(&mut self, changes: &mut Changes) {
         for served in self.served.values_mut() {
             let mut element = served.element();
             if served.resource.spec.mode == Mode::Dr
@@ -489,7 +489,7 @@ impl Image {
                 element.flags |= service_flags::LAST_HOP;
             }
             if served.told.replace(element) != Some(element) {
-                changes.services.push((served.place, element));
+                changes.services.push((served.index, element));
             }
         }
     }
@@ -508,9 +508,9 @@ impl Image {
 impl Served {
     /// The element for `SERVICES`.
     pub(crate) fn element(&self) -> Service {
-        let mut service = self.standing.apply(self.declared);
+        let mut service = self.runtime_state.apply(self.declared);
         if self.left.is_some() || self.obstacle.as_ref().is_some_and(|it| it.is_left_to_workers) {
-            service.flags |= service_flags::LEAVING;
+            service.flags |= service_flags::DRAINING;
         }
         service
     }
@@ -523,11 +523,11 @@ fn declared(config: &Config) -> impl Iterator<Item = &Arc<Resource<VirtualServer
 }
 
 /// The pools of those virtual servers, and how their members must be reachable.
-fn wanted(scene: &Scene<'_>) -> Wanted {
+fn wanted(inputs: &ImageInputs<'_>) -> Wanted {
     let mut wanted = Wanted::new();
-    for resource in declared(scene.config) {
+    for resource in declared(inputs.config) {
         let parts = Part::all(&resource.spec);
-        for pool in services::pools(&resource.spec).filter_map(|name| scene.pools.get(name)) {
+        for pool in services::pools(&resource.spec).filter_map(|name| inputs.pools.get(name)) {
             let (_, reaches) = wanted
                 .entry(Arc::from(pool.uid()))
                 .or_insert_with(|| (Arc::clone(pool), BTreeSet::new()));

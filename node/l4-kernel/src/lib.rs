@@ -34,14 +34,14 @@ mod options;
 mod ownership;
 mod pins;
 mod program;
-mod rights;
+mod requirements;
 mod signals;
 mod store;
 mod tally;
 mod upkeep;
 mod vlan;
 mod watch;
-mod ways;
+mod routes;
 
 use std::fmt;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -56,9 +56,9 @@ use ballast_model::status::KernelStatus;
 use tokio::sync::{mpsc, oneshot, watch as channel};
 
 pub use attach::turn::{AttachTurn, Coordinator};
-use engine::{Engine, Vitals, WaysOut};
+use engine::{Engine, Vitals, Outputs};
 pub use gate::{ActiveBans, Defenses};
-use inbox::{Inbox, Question};
+use inbox::{Inbox, Request};
 pub use maps::flows::Flows;
 pub use options::{Driver, Interfaces, KernelOptions};
 pub use store::FlowStore;
@@ -94,7 +94,7 @@ impl Drop for Inner {
     fn drop(&mut self) {
         // After a shutdown, this request is ignored.
         let (done, _) = oneshot::channel();
-        self.inbox.ask(Question::Stop { keeps_serving: false, done });
+        self.inbox.ask(Request::Stop { keeps_serving: false, done });
     }
 }
 
@@ -106,14 +106,14 @@ impl KernelPlane {
         let (applied, receiver) = channel::channel(0);
         let status = Arc::default();
         let (vitals, turn) = (Arc::default(), AttachTurn::default());
-        let ways_out = WaysOut {
+        let outputs = Outputs {
             store: store.clone(),
             applied,
             status: Arc::clone(&status),
             vitals: Arc::clone(&vitals),
             turn: turn.clone(),
         };
-        let engine = Engine::new(options, Arc::clone(&inbox), ways_out, runtime.clone());
+        let engine = Engine::new(options, Arc::clone(&inbox), outputs, runtime.clone());
         let thread = std::thread::Builder::new().name("l4-kernel".to_owned());
         if let Err(error) = thread.spawn(move || engine.run()) {
             tracing::error!(%error, "kernel forwarding is unavailable: cannot start its thread");
@@ -142,7 +142,7 @@ impl KernelPlane {
 
     /// Requests an immediate update of the maps because a member came up or went down. Does not block.
     pub fn look_at_members(&self) {
-        self.0.inbox.ask(Question::Look);
+        self.0.inbox.ask(Request::Poll);
     }
 
     /// The index of the configuration that has been applied, as far as this machine supports it.
@@ -153,7 +153,7 @@ impl KernelPlane {
     /// The state of the data plane, including what is missing. If the thread is busy, this returns the previous status.
     pub fn status(&self) -> KernelStatus {
         // If the reply is late, the next call returns that status.
-        let _is_new = self.ask(STATUS_LIMIT, Question::Status);
+        let _is_new = self.ask(STATUS_LIMIT, Request::Status);
         self.0.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -178,7 +178,7 @@ impl KernelPlane {
     /// Fails if the flow table cannot be read.
     pub fn connections(&self, filter: &ConnectionFilter) -> Result<(Vec<Connection>, u64), String> {
         let _one_at_a_time = self.0.listing.lock().unwrap_or_else(PoisonError::into_inner);
-        let listing = self.ask(ANSWER_LIMIT, Question::Connections);
+        let listing = self.ask(ANSWER_LIMIT, Request::Connections);
         let Some(listing) = listing.unwrap_or_else(|| Err(BUSY.to_owned()))? else {
             return Ok((Vec::new(), 0));
         };
@@ -191,7 +191,7 @@ impl KernelPlane {
     /// # Errors
     /// Fails if the XDP program cannot be queried.
     pub fn explain(&self, tuple: &FiveTuple) -> Result<PacketVerdict, String> {
-        let answer = self.ask(ANSWER_LIMIT, |reply| Question::Explain(*tuple, reply));
+        let answer = self.ask(ANSWER_LIMIT, |reply| Request::Explain(*tuple, reply));
         answer.unwrap_or_else(|| Err(BUSY.to_owned()))
     }
 
@@ -206,7 +206,7 @@ impl KernelPlane {
         of: u32,
     ) -> Result<mpsc::Receiver<PacketSample>, String> {
         let uid = virtual_server_uid.to_owned();
-        let answer = self.ask(ANSWER_LIMIT, |reply| Question::Sample { uid, of, reply });
+        let answer = self.ask(ANSWER_LIMIT, |reply| Request::Sample { uid, of, reply });
         answer.unwrap_or_else(|| Err(BUSY.to_owned()))
     }
 
@@ -219,21 +219,21 @@ impl KernelPlane {
     /// current contents. A configuration that arrives in the meantime is applied after [`go_on`](Self::go_on).
     pub async fn rest(&self) {
         let (done, rests) = oneshot::channel();
-        self.0.inbox.ask(Question::Rest(done));
+        self.0.inbox.ask(Request::Pause(done));
         // An error means that the thread has ended.
         let _ended = rests.await;
     }
 
     /// Takes the maps back in their current state after [`rest`](Self::rest), and writes what has changed since.
     pub fn go_on(&self) {
-        self.0.inbox.ask(Question::GoOn);
+        self.0.inbox.ask(Request::Resume);
     }
 
     /// Stops the data plane. With `keeps_serving`, a pinned XDP program keeps running for the next process to take
     /// over.
     pub async fn shutdown(&self, keeps_serving: bool) {
         let (done, ended) = oneshot::channel();
-        self.0.inbox.ask(Question::Stop { keeps_serving, done });
+        self.0.inbox.ask(Request::Stop { keeps_serving, done });
         // An error means that the thread had ended.
         let _ended = ended.await;
     }
@@ -242,10 +242,10 @@ impl KernelPlane {
     fn ask<T>(
         &self,
         limit: Duration,
-        question: impl FnOnce(SyncSender<T>) -> Question,
+        request: impl FnOnce(SyncSender<T>) -> Request,
     ) -> Option<T> {
         let (reply, answer) = sync_channel(1);
-        self.0.inbox.ask(question(reply));
+        self.0.inbox.ask(request(reply));
         answer.recv_timeout(limit).ok()
     }
 }

@@ -17,10 +17,10 @@ use ballast_l4_packet::layout::{
 };
 use ballast_l4_packet::table::Slot;
 
-use crate::image::Before;
+use crate::image::PreviousState;
 use crate::image::changes::{Changes, Prefix};
 use crate::image::listeners::Entry;
-use crate::image::pools::Found;
+use crate::image::pools::PreviousPools;
 
 mod by_member;
 pub(crate) mod flows;
@@ -160,8 +160,8 @@ impl Maps {
     }
 
     /// Reads what another process has written.
-    pub(crate) fn read_before(&self) -> io::Result<Before> {
-        let Some(names) = &self.names else { return Ok(Before::default()) };
+    pub(crate) fn read_previous(&self) -> io::Result<PreviousState> {
+        let Some(names) = &self.names else { return Ok(PreviousState::default()) };
         let members = self.members.read_array(MEMBER_MAX_COUNT)?;
         let mut listeners = Vec::new();
         read_all(&self.listeners, |key, owner| listeners.push((Entry::Port(key), owner)))?;
@@ -169,8 +169,8 @@ impl Maps {
             let prefix = Prefix { bits: key.prefix_len(), data: key.data() };
             listeners.push((Entry::Range(prefix), owner));
         })?;
-        Ok(Before {
-            pools: Found {
+        Ok(PreviousState {
+            pools: PreviousPools {
                 pool_names: names.pools.read_array(POOL_MAX_COUNT)?,
                 pools: self.pools.read_array(POOL_MAX_COUNT)?,
                 member_names: names.members.read_array(MEMBER_MAX_COUNT)?,
@@ -188,17 +188,17 @@ impl Maps {
         let mut note = |name: &str, result: io::Result<()>| {
             problems.extend(result.err().map(|error| refused(name, &error)));
         };
-        for place in &changes.new_members {
+        for index in &changes.new_members {
             let none = MemberCounts::default();
-            note("members", self.member_counts.set_by_cpu(*place, &none, self.cpu_count));
+            note("members", self.member_counts.set_by_cpu(*index, &none, self.cpu_count));
         }
-        for place in &changes.new_services {
+        for index in &changes.new_services {
             note(
                 "virtual servers",
-                self.counts.set_by_cpu(*place, &Counts::default(), self.cpu_count),
+                self.counts.set_by_cpu(*index, &Counts::default(), self.cpu_count),
             );
             let none = Drops([0; DROP_COUNT]);
-            note("virtual servers", self.drops.set_by_cpu(*place, &none, self.cpu_count));
+            note("virtual servers", self.drops.set_by_cpu(*index, &none, self.cpu_count));
         }
         note("members", self.members.set_all(&changes.members));
         note("slots", self.slots.set_all(&changes.chunks));

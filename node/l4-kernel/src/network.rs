@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use ballast_netlink::{Device, Link, Monitor, Netlink, RouteMonitor};
 
-use crate::ways::{NextHop, Reached, Ways};
+use crate::routes::{NextHop, Reachability, RouteCache};
 
 pub(crate) mod return_hops;
 
@@ -16,7 +16,7 @@ use return_hops::ReturnHops;
 
 /// Documentation addresses (RFC 5737, RFC 3849), which are looked up to find the default routes. Nothing is sent to
 /// them.
-const ELSEWHERE: [IpAddr; 2] = [
+const DEFAULT_ROUTE_PROBES: [IpAddr; 2] = [
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(std::net::Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
@@ -29,14 +29,14 @@ pub(crate) struct Network {
     route_monitor: RouteMonitor,
     pub(crate) links: Vec<Link>,
     pub(crate) devices: Vec<Device>,
-    pub(crate) ways: Ways,
+    pub(crate) routes: RouteCache,
     pub(crate) return_hops: ReturnHops,
     /// The default gateways. After a failover, replies go there until a client's packet provides the return hop.
     routers: Vec<NextHop>,
     /// Next hops that the kernel is asked to keep resolved.
     kept: HashSet<NextHop>,
     /// Whether the kernel may have flushed some of those entries, as it does on carrier loss.
-    doubts_kept: bool,
+    may_have_flushed: bool,
     is_stale: bool,
 }
 
@@ -51,11 +51,11 @@ impl Network {
             route_monitor,
             links: Vec::new(),
             devices: Vec::new(),
-            ways: Ways::default(),
+            routes: RouteCache::default(),
             return_hops: ReturnHops::default(),
             routers: Vec::new(),
             kept: HashSet::new(),
-            doubts_kept: false,
+            may_have_flushed: false,
             is_stale: true,
         })
     }
@@ -81,17 +81,17 @@ impl Network {
         self.devices_monitor.note(&self.devices);
         self.links = self.netlink.links()?;
         self.devices_monitor.note_mtus(&self.links);
-        let routes = self.netlink.routes_to(&ELSEWHERE)?.into_iter().flatten();
+        let routes = self.netlink.routes_to(&DEFAULT_ROUTE_PROBES)?.into_iter().flatten();
         self.routers = routes.filter_map(|route| Some((route.interface, route.gateway?))).collect();
-        self.doubts_kept = true;
-        self.ways.keep(|address| members.contains(&address));
+        self.may_have_flushed = true;
+        self.routes.keep(|address| members.contains(&address));
         let all: Vec<IpAddr> = members.iter().copied().collect();
         self.ask(&all)
     }
 
     /// Looks up the routes to new members, and returns whether there were any.
-    pub(crate) fn meet(&mut self, members: &HashSet<IpAddr>) -> io::Result<bool> {
-        let unknown = members.iter().filter(|address| self.ways.to(**address) == Reached::Unknown);
+    pub(crate) fn add_members(&mut self, members: &HashSet<IpAddr>) -> io::Result<bool> {
+        let unknown = members.iter().filter(|address| self.routes.to(**address) == Reachability::Unknown);
         let unknown: Vec<IpAddr> = unknown.copied().collect();
         self.ask(&unknown)
     }
@@ -99,20 +99,20 @@ impl Network {
     fn ask(&mut self, addresses: &[IpAddr]) -> io::Result<bool> {
         let mut is_news = false;
         for (address, route) in addresses.iter().zip(self.netlink.routes_to(addresses)?) {
-            is_news |= self.ways.note(*address, route.ok(), &self.links);
+            is_news |= self.routes.note(*address, route.ok(), &self.links);
         }
         Ok(is_news)
     }
 
     /// The egress interfaces of the routes to members.
     pub(crate) fn used(&self) -> Vec<u32> {
-        let used: HashSet<u32> = self.ways.all().map(|way| way.interface).collect();
+        let used: HashSet<u32> = self.routes.all().map(|route| route.interface).collect();
         used.into_iter().collect()
     }
 
     /// The interfaces of the default routes.
-    pub(crate) fn elsewhere(&mut self) -> Vec<u32> {
-        self.toward(&ELSEWHERE)
+    pub(crate) fn default_interfaces(&mut self) -> Vec<u32> {
+        self.toward(&DEFAULT_ROUTE_PROBES)
     }
 
     /// The interfaces on the routes to `addresses`.
@@ -123,10 +123,10 @@ impl Network {
 
     /// Asks the kernel to keep all next hops resolved.
     pub(crate) fn keep_neighbours(&mut self) {
-        let ways = self.ways.all().map(|way| (way.interface, way.next));
-        let wanted: HashSet<_> = ways.chain(self.routers.iter().copied()).collect();
-        let doubts_kept = std::mem::take(&mut self.doubts_kept);
-        if wanted == self.kept && !doubts_kept {
+        let routes = self.routes.all().map(|route| (route.interface, route.next));
+        let wanted: HashSet<_> = routes.chain(self.routers.iter().copied()).collect();
+        let may_have_flushed = std::mem::take(&mut self.may_have_flushed);
+        if wanted == self.kept && !may_have_flushed {
             return;
         }
         let found = self.netlink.neighbours().unwrap_or_default().into_iter();

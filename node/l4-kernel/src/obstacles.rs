@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use ballast_model::{Message, Mode, VirtualServerSpec, message};
 
 use crate::attach::{Missing, Network, below};
-use crate::ways::{Reached, Ways};
+use crate::routes::{Reachability, RouteCache};
 
 /// Why the kernel does not serve a virtual server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,15 +31,15 @@ struct Fault<'a> {
 /// The devices that are in the way.
 pub(crate) struct Obstacles<'a> {
     network: Network<'a>,
-    ways: &'a Ways,
+    routes: &'a RouteCache,
     /// By the number of an interface that routes name.
     faults: HashMap<u32, Fault<'a>>,
 }
 
 impl<'a> Obstacles<'a> {
     /// There are none yet.
-    pub(crate) fn new(network: Network<'a>, ways: &'a Ways) -> Self {
-        Self { network, ways, faults: HashMap::new() }
+    pub(crate) fn new(network: Network<'a>, routes: &'a RouteCache) -> Self {
+        Self { network, routes, faults: HashMap::new() }
     }
 
     /// Notes devices that should have the program and have not. `is_native`: it runs in drivers at the others.
@@ -88,8 +88,8 @@ impl<'a> Obstacles<'a> {
             })
         };
         let of_member = |member: IpAddr| {
-            let Reached::By(way) = self.ways.to(member) else { return None };
-            let &Fault { device, why, sends, .. } = self.faults.get(&way.interface)?;
+            let Reachability::Via(route) = self.routes.to(member) else { return None };
+            let &Fault { device, why, sends, .. } = self.faults.get(&route.interface)?;
             (is_nat || !sends).then(|| {
                 message!(
                     "kernel.member_interface",

@@ -72,7 +72,7 @@ impl Ownership {
 }
 
 fn is_synced_copy(flow: &Flow) -> bool {
-    flow.flags & flow_flags::HEARD != 0
+    flow.flags & flow_flags::FROM_PEER != 0
 }
 
 #[cfg(test)]
@@ -88,14 +88,14 @@ mod tests {
                 .collect(),
         );
         for (destination, flags, seen_s, expected) in [
-            (held, flow_flags::HEARD, 0, (false, false)),
-            (other, flow_flags::HEARD, 100, (true, true)),
-            (other, flow_flags::TOLD, 0, (true, true)),
-            (other, flow_flags::TOLD, 100, (false, false)),
-            (anycast, flow_flags::HEARD, 100, (true, true)),
-            (anycast, flow_flags::TOLD, 0, (false, false)),
-            (routed, flow_flags::HEARD, 0, (false, true)),
-            (routed, flow_flags::TOLD, 0, (false, false)),
+            (held, flow_flags::FROM_PEER, 0, (false, false)),
+            (other, flow_flags::FROM_PEER, 100, (true, true)),
+            (other, flow_flags::SYNCED, 0, (true, true)),
+            (other, flow_flags::SYNCED, 100, (false, false)),
+            (anycast, flow_flags::FROM_PEER, 100, (true, true)),
+            (anycast, flow_flags::SYNCED, 0, (false, false)),
+            (routed, flow_flags::FROM_PEER, 0, (false, true)),
+            (routed, flow_flags::SYNCED, 0, (false, false)),
         ] {
             let key = FlowKey { destination, ..FlowKey::default() };
             let flow = Flow { flags, seen_s, ..Flow::default() };

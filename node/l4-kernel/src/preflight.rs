@@ -14,7 +14,7 @@ use crate::forwarding::sysctls::{self, Family, Sysctls};
 use crate::options::{Driver, Interfaces};
 use crate::pins::BPF_FS_MAGIC;
 use crate::program::Program;
-use crate::rights;
+use crate::requirements;
 
 /// Flow table size for the trial load. It is small to save memory.
 const FLOW_COUNT: u32 = 1_024;
@@ -195,7 +195,7 @@ fn finding(
 
 fn program() -> Finding {
     let what = "eBPF program";
-    if let Some(missing) = rights::missing() {
+    if let Some(missing) = requirements::missing() {
         let remedy = "until this is fixed, virtual servers in mode nat are served in user space, and those in modes dr and \
              tunnel are not served";
         return finding(what, Grade::Impossible, missing.text, Some(remedy));

@@ -142,7 +142,7 @@ impl Program {
         if !is_on {
             return tails.clear_index(&tail::GATE).map_err(|error| why(&error));
         }
-        GATE_PROGRAMS.iter().try_for_each(|(place, name)| enter(parts, tails, *place, name))
+        GATE_PROGRAMS.iter().try_for_each(|(index, name)| enter(parts, tails, *index, name))
     }
 
     /// The entry program, which is attached to interfaces.
@@ -177,23 +177,23 @@ impl Drop for Program {
 impl Parts {
     /// Loads the programs one at a time, because verification is slow and the workers need the CPU too.
     fn load(&self) -> Result<(), String> {
-        signals::leave_to_others();
-        let is_for_cookies = |place: u32| COOKIE_TAILS.contains(&place);
-        for (place, name) in TAIL_PROGRAMS.iter().filter(|(place, _)| !is_for_cookies(*place)) {
-            self.enter(*place, name)?;
+        signals::block_all();
+        let is_for_cookies = |index: u32| COOKIE_TAILS.contains(&index);
+        for (index, name) in TAIL_PROGRAMS.iter().filter(|(index, _)| !is_for_cookies(*index)) {
+            self.enter(*index, name)?;
         }
         self.is_ready.store(true, Ordering::Relaxed);
         loaded(&mut self.lock()?.0, EXPLAIN)?;
-        for (place, name) in TAIL_PROGRAMS.iter().filter(|(place, _)| is_for_cookies(*place)) {
-            self.enter(*place, name)?;
+        for (index, name) in TAIL_PROGRAMS.iter().filter(|(index, _)| is_for_cookies(*index)) {
+            self.enter(*index, name)?;
         }
         Ok(())
     }
 
-    fn enter(&self, place: u32, name: &str) -> Result<(), String> {
+    fn enter(&self, index: u32, name: &str) -> Result<(), String> {
         let mut parts = self.lock()?;
         let (parts, tails) = &mut *parts;
-        enter(parts, tails, place, name)
+        enter(parts, tails, index, name)
     }
 
     /// Locks the loaded programs. Fails if loading was canceled.
@@ -209,11 +209,11 @@ impl Parts {
 fn enter(
     parts: &mut Ebpf,
     tails: &mut ProgramArray<MapData>,
-    place: u32,
+    index: u32,
     name: &str,
 ) -> Result<(), String> {
     let part = loaded(parts, name)?.fd().map_err(|error| why(&error))?;
-    tails.set(place, part, 0).map_err(|error| why(&error))
+    tails.set(index, part, 0).map_err(|error| why(&error))
 }
 
 /// Returns a program, and loads it first if necessary.

@@ -7,7 +7,7 @@ use std::mem::MaybeUninit;
 use std::ptr;
 
 /// Blocks all signals in the calling thread, so that other threads receive those sent to the process.
-pub(crate) fn leave_to_others() {
+pub(crate) fn block_all() {
     let mut all = MaybeUninit::uninit();
     // SAFETY: the set is initialized before it is read, and a null pointer for the old mask is allowed.
     unsafe {

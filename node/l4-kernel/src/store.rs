@@ -49,11 +49,11 @@ pub(crate) struct Names {
     /// The virtual servers that use least connections.
     counted: HashSet<u32>,
     /// The indexes of each virtual server, each with its address family if it is limited to one.
-    places: HashMap<Arc<str>, Vec<(u32, Option<bool>)>>,
+    indexes: HashMap<Arc<str>, Vec<(u32, Option<bool>)>>,
     pools: HashMap<u32, Vec<Arc<str>>>,
     members: HashMap<u32, (u32, SocketAddr)>,
     /// The index and generation of each member, keyed by pool and address.
-    member_places: HashMap<(Arc<str>, SocketAddr), (u32, u32)>,
+    member_indexes: HashMap<(Arc<str>, SocketAddr), (u32, u32)>,
 }
 
 impl Names {
@@ -61,19 +61,19 @@ impl Names {
         let mut names = Self::default();
         for served in image.served() {
             let uid: Arc<str> = Arc::from(served.resource.uid.as_str());
-            names.services.insert(served.place, Arc::clone(&uid));
+            names.services.insert(served.index, Arc::clone(&uid));
             if served.element().flags & service_flags::LEAST_CONNECTIONS != 0 {
-                names.counted.insert(served.place);
+                names.counted.insert(served.index);
             }
-            names.pools.insert(served.place, served.pools.clone());
-            names.places.entry(uid).or_default().push((served.place, served.part.is_ipv4));
+            names.pools.insert(served.index, served.pools.clone());
+            names.indexes.entry(uid).or_default().push((served.index, served.part.is_ipv4));
         }
         for (uid, ..) in image.pools().all() {
-            for (member, place, generation) in image.pools().members_of(uid) {
-                if place != 0 {
-                    names.members.insert(place, (generation, member.address));
+            for (member, index, generation) in image.pools().members_of(uid) {
+                if index != 0 {
+                    names.members.insert(index, (generation, member.address));
                     let key = (Arc::clone(uid), member.address);
-                    names.member_places.insert(key, (place, generation));
+                    names.member_indexes.insert(key, (index, generation));
                 }
             }
         }
@@ -82,20 +82,20 @@ impl Names {
 
     /// Keeps the names that flows may still need: removed members, and the former pools of virtual servers.
     fn inherit(&mut self, before: &Self, image: &Image) {
-        for (place, member) in &before.members {
-            if image.pools().is_leaving(*place, member.0) {
-                self.members.entry(*place).or_insert(*member);
+        for (index, member) in &before.members {
+            if image.pools().is_leaving(*index, member.0) {
+                self.members.entry(*index).or_insert(*member);
             }
         }
-        for (name, (place, generation)) in &before.member_places {
-            if image.pools().is_leaving(*place, *generation) {
-                self.member_places.entry(name.clone()).or_insert((*place, *generation));
+        for (name, (index, generation)) in &before.member_indexes {
+            if image.pools().is_leaving(*index, *generation) {
+                self.member_indexes.entry(name.clone()).or_insert((*index, *generation));
             }
         }
-        let named: HashSet<_> = self.member_places.keys().map(|(pool, _)| pool).collect();
-        for (place, pools) in &mut self.pools {
-            let is_same = before.services.get(place) == self.services.get(place);
-            for former in before.pools.get(place).filter(|_| is_same).into_iter().flatten() {
+        let named: HashSet<_> = self.member_indexes.keys().map(|(pool, _)| pool).collect();
+        for (index, pools) in &mut self.pools {
+            let is_same = before.services.get(index) == self.services.get(index);
+            for former in before.pools.get(index).filter(|_| is_same).into_iter().flatten() {
                 if named.contains(former) && !pools.contains(former) {
                     pools.push(Arc::clone(former));
                 }
@@ -154,11 +154,11 @@ impl FlowStore {
     }
 
     /// Returns the flow with the index that its virtual server has for the flow's address family.
-    fn at_home(&self, key: &FlowKey, flow: &Flow) -> Flow {
+    fn with_family_index(&self, key: &FlowKey, flow: &Flow) -> Flow {
         let is_ipv4 = key.source.is_ipv4();
         let service = self.named(|names| {
-            let places = names.places.get(names.services.get(&flow.service)?)?;
-            places.iter().find(|(_, family)| family.is_none_or(|it| it == is_ipv4)).map(|it| it.0)
+            let indexes = names.indexes.get(names.services.get(&flow.service)?)?;
+            indexes.iter().find(|(_, family)| family.is_none_or(|it| it == is_ipv4)).map(|it| it.0)
         });
         Flow { service: service.unwrap_or(flow.service), ..*flow }
     }
@@ -180,7 +180,7 @@ impl FlowTable for FlowStore {
     ) -> Option<FlowCursor> {
         let maps = self.maps()?;
         let protocol = *PROTOCOLS.get(usize::from(from.map))?;
-        let (found, next) = maps.flows.read(protocol, from.place, max_count).ok()?;
+        let (found, next) = maps.flows.read(protocol, from.position, max_count).ok()?;
         let from_clients =
             found.into_iter().filter(|(_, flow)| flow.flags & flow_flags::TO_CLIENT == 0);
         let protocol = u32::from(protocol);
@@ -191,8 +191,8 @@ impl FlowTable for FlowStore {
             flow,
         }));
         match next {
-            Some(place) => Some(FlowCursor { map: from.map, place }),
-            None => Some(FlowCursor { map: from.map + 1, place: 0 })
+            Some(position) => Some(FlowCursor { map: from.map, position }),
+            None => Some(FlowCursor { map: from.map + 1, position: 0 })
                 .filter(|next| usize::from(next.map) < PROTOCOLS.len()),
         }
     }
@@ -217,7 +217,7 @@ impl FlowTable for FlowStore {
     }
 
     fn insert(&self, protocol: u8, key: &FlowKey, flow: &Flow) -> bool {
-        let mut flow = self.at_home(key, flow);
+        let mut flow = self.with_family_index(key, flow);
         let Some(maps) = self.maps() else { return false };
         if protocol == CLIENT_PROTOCOL {
             return maps
@@ -273,7 +273,7 @@ impl FlowTable for FlowStore {
     }
 
     fn service(&self, uid: &str) -> Option<u32> {
-        self.named(|names| names.places.get(uid)?.first().map(|(place, _)| *place))
+        self.named(|names| names.indexes.get(uid)?.first().map(|(index, _)| *index))
     }
 
     fn member_address(&self, member: u32, generation: u32) -> Option<SocketAddr> {
@@ -284,7 +284,7 @@ impl FlowTable for FlowStore {
     fn member(&self, service: u32, address: SocketAddr) -> Option<(u32, u32)> {
         self.named(|names| {
             let mut pools = names.pools.get(&service)?.iter();
-            pools.find_map(|uid| names.member_places.get(&(Arc::clone(uid), address)).copied())
+            pools.find_map(|uid| names.member_indexes.get(&(Arc::clone(uid), address)).copied())
         })
     }
 

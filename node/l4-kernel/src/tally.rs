@@ -43,7 +43,7 @@ impl Tally {
         }
         let open = self.services.entry(flow.service).or_default();
         open.open += 1;
-        open.half_open += u64::from(matches!(flow.state, flow_state::OPENING | flow_state::ASKING));
+        open.half_open += u64::from(matches!(flow.state, flow_state::OPENING | flow_state::CONNECTING));
         *self.members.entry(flow.member).or_default() += 1;
     }
 
@@ -66,17 +66,17 @@ impl Tally {
     /// bound, so that a member or virtual server with such a flow does not look idle until the next round.
     pub(crate) fn close(&mut self, services: Vec<Counts>, members: ByMember) {
         let mut ended_count = 0;
-        for (place, now) in members.iter() {
-            let ended = self.ended_at(place, now);
+        for (index, now) in members.iter() {
+            let ended = self.ended_at(index, now);
             ended_count += ended;
-            if let least @ 1.. = self.begun_at(place, now).saturating_sub(ended) {
-                let open = self.members.entry(place).or_default();
+            if let least @ 1.. = self.begun_at(index, now).saturating_sub(ended) {
+                let open = self.members.entry(index).or_default();
                 *open = least.max(*open);
             }
         }
-        for (place, now) in (0..).zip(&services) {
-            if let least @ 1.. = self.begun(place, now).saturating_sub(ended_count) {
-                let open = &mut self.services.entry(place).or_default().open;
+        for (index, now) in (0..).zip(&services) {
+            if let least @ 1.. = self.begun(index, now).saturating_sub(ended_count) {
+                let open = &mut self.services.entry(index).or_default().open;
                 *open = least.max(*open);
             }
         }
@@ -84,10 +84,10 @@ impl Tally {
     }
 
     /// Estimates the open flows of a virtual server. `ended_since` flows are known to have ended since the round.
-    pub(crate) fn service(&self, place: u32, now: &Counts, ended_since: u64) -> Open {
-        let Open { open, half_open } = self.services.get(&place).copied().unwrap_or_default();
-        let then = self.service_counts.get(place as usize).copied().unwrap_or_default();
-        let begun = self.begun(place, now);
+    pub(crate) fn service(&self, index: u32, now: &Counts, ended_since: u64) -> Open {
+        let Open { open, half_open } = self.services.get(&index).copied().unwrap_or_default();
+        let then = self.service_counts.get(index as usize).copied().unwrap_or_default();
+        let begun = self.begun(index, now);
         let opened = now.opened.saturating_sub(then.opened);
         Open {
             open: (open + begun).saturating_sub(ended_since),
@@ -96,29 +96,29 @@ impl Tally {
     }
 
     /// The number of new flows of a virtual server since the round.
-    pub(crate) fn begun(&self, place: u32, now: &Counts) -> u64 {
-        let then = self.service_counts.get(place as usize).copied().unwrap_or_default();
+    pub(crate) fn begun(&self, index: u32, now: &Counts) -> u64 {
+        let then = self.service_counts.get(index as usize).copied().unwrap_or_default();
         now.flows.saturating_sub(then.flows)
     }
 
     /// Estimates the open flows of a member.
-    pub(crate) fn member(&self, place: u32, now: &MemberCounts) -> u64 {
-        let open = self.members.get(&place).copied().unwrap_or_default();
-        (open + self.begun_at(place, now)).saturating_sub(self.ended_at(place, now))
+    pub(crate) fn member(&self, index: u32, now: &MemberCounts) -> u64 {
+        let open = self.members.get(&index).copied().unwrap_or_default();
+        (open + self.begun_at(index, now)).saturating_sub(self.ended_at(index, now))
     }
 
     /// The number of new flows of a member since the round.
-    pub(crate) fn begun_at(&self, place: u32, now: &MemberCounts) -> u64 {
-        now.flows.saturating_sub(self.member_then(place).flows)
+    pub(crate) fn begun_at(&self, index: u32, now: &MemberCounts) -> u64 {
+        now.flows.saturating_sub(self.member_then(index).flows)
     }
 
     /// The number of a member's flows that have ended since the round.
-    pub(crate) fn ended_at(&self, place: u32, now: &MemberCounts) -> u64 {
-        now.ended.saturating_sub(self.member_then(place).ended)
+    pub(crate) fn ended_at(&self, index: u32, now: &MemberCounts) -> u64 {
+        now.ended.saturating_sub(self.member_then(index).ended)
     }
 
-    fn member_then(&self, place: u32) -> MemberCounts {
-        self.member_counts.of(place)
+    fn member_then(&self, index: u32) -> MemberCounts {
+        self.member_counts.of(index)
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Upkeep {
 struct Round {
     /// The protocol and cursor of the pass over flows, until that has ended.
     flows_at: Option<(u8, u32)>,
-    /// By place in `MEMBERS`.
+    /// By index in `MEMBERS`.
     recounts: FxHashMap<u32, Recount>,
     sweep: Sweep,
 }
@@ -56,7 +56,7 @@ struct Recount {
 
 impl Upkeep {
     /// Does a step, if one is due.
-    pub(crate) fn go_on(&mut self, maps: &Maps, image: &Image, store: &FlowStore) {
+    pub(crate) fn tick(&mut self, maps: &Maps, image: &Image, store: &FlowStore) {
         let began = Instant::now();
         if self.due.is_some_and(|due| began < due) {
             return;
@@ -114,9 +114,9 @@ impl Round {
         let mut uids: Vec<_> = counted.flat_map(|served| &served.pools).collect();
         uids.sort_unstable();
         uids.dedup();
-        let places = uids.into_iter().flat_map(|uid| image.pools().members_of(uid));
+        let indexes = uids.into_iter().flat_map(|uid| image.pools().members_of(uid));
         let recounts =
-            places.map(|(_, place, _)| (place, Recount { before: maps.loads.of(place), found: 0 }));
+            indexes.map(|(_, index, _)| (index, Recount { before: maps.loads.of(index), found: 0 }));
         Self { flows_at: Some((TCP, 0)), recounts: recounts.collect(), sweep: Sweep::default() }
     }
 

@@ -10,7 +10,7 @@ use std::io;
 use ballast_model::{Message, message};
 use ballast_netlink::Link;
 
-use crate::attach::{Network, Places};
+use crate::attach::{Network, AttachTargets};
 
 /// Commands, and the flag that `ethtool` calls `rxvlan` (linux/ethtool.h).
 const GET_FLAGS: u32 = 0x25;
@@ -18,9 +18,9 @@ const SET_FLAGS: u32 = 0x26;
 const TAKES_TAGS_OFF: u32 = 1 << 8;
 
 /// Has the program see the tags of the VLANs that virtual servers use. Returns those of which it can't, with the reason.
-pub(crate) fn show_all(network: Network<'_>, places: &Places) -> HashMap<u32, Message> {
+pub(crate) fn show_all(network: Network<'_>, targets: &AttachTargets) -> HashMap<u32, Message> {
     let mut shown = HashMap::new();
-    let vlans = network.vlans().into_iter().filter(|(_, below)| places.interfaces.contains(below));
+    let vlans = network.vlans().into_iter().filter(|(_, below)| targets.interfaces.contains(below));
     let hidden = vlans.filter_map(|(vlan, below)| {
         let device = network.links.iter().find(|link| link.index == below)?;
         let shown = shown.entry(below).or_insert_with(|| show_tags(device, network.links));

@@ -9,7 +9,7 @@ use ballast_l4_packet::layout::Counts;
 use ballast_model::Transport;
 
 use crate::cookies::{CookieSwitch, Unanswered};
-use crate::image::services::Standing;
+use crate::image::services::RuntimeState;
 use crate::image::{Image, Served};
 use crate::maps::ByMember;
 use crate::tally::Tally;
@@ -38,36 +38,36 @@ pub(crate) struct Counters<'a> {
 
 impl Watch {
     /// Computes the current runtime state of each virtual server.
-    pub(crate) fn stand(
+    pub(crate) fn update_states(
         &mut self,
         image: &Image,
         tally: &Tally,
         counters: Counters<'_>,
         now_ms: u64,
-    ) -> HashMap<u32, Standing> {
+    ) -> HashMap<u32, RuntimeState> {
         let passed_ms = now_ms.saturating_sub(self.at_ms).max(1);
         self.at_ms = now_ms;
         // A dual-stack virtual server has two indexes, which share one limit.
         let mut open = HashMap::<&str, u64>::new();
         let limited = |served: &&Served| served.resource.spec.connection_limit.is_some();
         for served in image.served().filter(limited) {
-            let counts = counters.services.get(served.place as usize).copied().unwrap_or_default();
+            let counts = counters.services.get(served.index as usize).copied().unwrap_or_default();
             let count = open_flows(served, image, tally, &counts, counters.members);
             *open.entry(&served.resource.uid).or_default() += count;
         }
-        let mut standings = HashMap::new();
+        let mut runtime_states = HashMap::new();
         for served in image.served().filter(|served| served.left.is_none()) {
             let spec = &served.resource.spec;
-            let counts = counters.services.get(served.place as usize).copied().unwrap_or_default();
+            let counts = counters.services.get(served.index as usize).copied().unwrap_or_default();
             let is_tcp = spec.protocol.transport() == Transport::Tcp;
             let asks_cookies = is_tcp && self.asks(served, tally, &counts, (passed_ms, now_ms));
             let open = open.get(served.resource.uid.as_str()).copied().unwrap_or(0);
             let is_full = spec.connection_limit.is_some_and(|limit| open >= u64::from(limit));
-            standings.insert(served.place, Standing { asks_cookies, is_full });
+            runtime_states.insert(served.index, RuntimeState { asks_cookies, is_full });
         }
-        self.switches.retain(|place, _| standings.contains_key(place));
-        self.cookies.retain(|place, _| standings.contains_key(place));
-        standings
+        self.switches.retain(|index, _| runtime_states.contains_key(index));
+        self.cookies.retain(|index, _| runtime_states.contains_key(index));
+        runtime_states
     }
 
     /// Whether SYN cookies should be on.
@@ -79,13 +79,13 @@ impl Watch {
         (passed_ms, now_ms): (u64, u64),
     ) -> bool {
         let unanswered = counts.cookies_sent.saturating_sub(counts.cookies_good);
-        let before = self.cookies.insert(served.place, unanswered).unwrap_or(unanswered);
+        let before = self.cookies.insert(served.index, unanswered).unwrap_or(unanswered);
         let seen = Unanswered {
-            half_open: tally.service(served.place, counts, 0).half_open,
+            half_open: tally.service(served.index, counts, 0).half_open,
             cookies_per_s: unanswered.saturating_sub(before).saturating_mul(1_000) / passed_ms,
         };
         let packets = served.resource.spec.packet_settings();
-        let switch = self.switches.entry(served.place).or_default();
+        let switch = self.switches.entry(served.index).or_default();
         switch.judge(packets.syn_cookies, packets.half_open_max_count, seen, now_ms)
     }
 
@@ -100,21 +100,21 @@ impl Watch {
         let mut changed = HashSet::new();
         let mut full = HashSet::new();
         for (uid, ..) in image.pools().all() {
-            for (member, place, _) in image.pools().members_of(uid) {
-                let Some(limit) = member.state.limit().filter(|_| place != 0) else {
+            for (member, index, _) in image.pools().members_of(uid) {
+                let Some(limit) = member.state.limit().filter(|_| index != 0) else {
                     // Its limit was removed while it was full.
-                    if self.full.contains(&place) && !self.ejected.contains(&place) {
+                    if self.full.contains(&index) && !self.ejected.contains(&index) {
                         changed.insert(uid.to_string());
                     }
                     continue;
                 };
-                let counts = counts.of(place);
-                let open = tally.member(place, &counts) + member.state.traffic.in_flight();
+                let counts = counts.of(index);
+                let open = tally.member(index, &counts) + member.state.traffic.in_flight();
                 let is_full = open >= u64::from(limit);
                 if is_full {
-                    full.insert(place);
+                    full.insert(index);
                 }
-                if is_full != self.full.contains(&place) {
+                if is_full != self.full.contains(&index) {
                     changed.insert(uid.to_string());
                 }
             }
@@ -133,7 +133,7 @@ pub(crate) fn open_flows(
     members: &ByMember,
 ) -> u64 {
     let ended = ended_since(served, image, tally, counts, members);
-    tally.service(served.place, counts, ended).open
+    tally.service(served.index, counts, ended).open
 }
 
 /// Estimates a virtual server's flows that ended since the last round, as its share of those that its members counted.
@@ -145,11 +145,11 @@ fn ended_since(
     members: &ByMember,
 ) -> u64 {
     let (mut begun, mut ended) = (0, 0);
-    for (_, place, _) in served.pools.iter().flat_map(|uid| image.pools().members_of(uid)) {
-        let now = members.of(place);
-        begun += tally.begun_at(place, &now);
-        ended += tally.ended_at(place, &now);
+    for (_, index, _) in served.pools.iter().flat_map(|uid| image.pools().members_of(uid)) {
+        let now = members.of(index);
+        begun += tally.begun_at(index, &now);
+        ended += tally.ended_at(index, &now);
     }
-    let own = tally.begun(served.place, counts).min(begun);
+    let own = tally.begun(served.index, counts).min(begun);
     u64::try_from(u128::from(ended) * u128::from(own) / u128::from(begun.max(1))).unwrap_or(0)
 }

@@ -26,7 +26,7 @@ use tokio::runtime::Runtime;
 mod devices;
 
 /// The verifier takes seconds of CPU time for each program.
-const PATIENCE: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const LISTEN: &str = "10.77.0.10:80";
 
@@ -111,7 +111,7 @@ impl Site {
         let mut applied = plane.applied();
         let reached = applied.wait_for(|index| *index >= self.index);
         let waited =
-            self.runtime.block_on(async { tokio::time::timeout(PATIENCE, reached).await.is_ok() });
+            self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, reached).await.is_ok() });
         assert!(waited, "the configuration was not carried out in time");
     }
 }
@@ -145,7 +145,7 @@ fn program() -> Option<u32> {
 }
 
 fn eventually(plane: &KernelPlane, what: &str, mut is_so: impl FnMut(&KernelStatus) -> bool) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let status = plane.status();
         if is_so(&status) {

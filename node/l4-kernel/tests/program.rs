@@ -2,8 +2,8 @@
 
 #[path = "program/behaviours.rs"]
 mod behaviours;
-#[path = "program/chance.rs"]
-mod chance;
+#[path = "program/random.rs"]
+mod random;
 #[path = "program/cookies.rs"]
 mod cookies;
 #[path = "program/errors.rs"]

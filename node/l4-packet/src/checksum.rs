@@ -84,7 +84,7 @@ impl Sum {
     /// Byte-swaps the sum, for data that starts at an odd offset in the packet (RFC 1071 §2 B).
     #[inline(always)]
     #[must_use]
-    pub const fn at_odd_place(self) -> Self {
+    pub const fn at_odd_offset(self) -> Self {
         Self(self.fold().swap_bytes() as u64)
     }
 

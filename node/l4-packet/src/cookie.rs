@@ -30,7 +30,7 @@ const IPV4_MSS: [u16; 8] = [88, 512, 1_200, 1_300, 1_380, 1_420, 1_460, 8_960];
 /// The MSS values that an IPv6 cookie can encode.
 const IPV6_MSS: [u16; 8] = [88, 512, 1_220, 1_320, 1_380, 1_420, 1_440, 8_940];
 /// The default MSS for IPv4 and IPv6, if the client sends no MSS option (RFC 9293 §3.7.1).
-const UNSAID_MSS: (u16, u16) = (536, 1_220);
+const DEFAULT_MSS: (u16, u16) = (536, 1_220);
 
 /// Number of bits in a cookie that hold the hash and the client's initial sequence number (ISN).
 const HASH_BITS: u32 = 27;
@@ -101,7 +101,7 @@ pub fn check(
     step: u32,
 ) -> Option<Answer> {
     let cookie = acknowledgement.wrapping_sub(1);
-    let made = made_in(cookie >> 30, step)?;
+    let made = full_step(cookie >> 30, step)?;
     let place = (cookie >> HASH_BITS & 7) as u8;
     let hash = hash(key, flow, made, place) as u32;
     let before = sequence.wrapping_sub(1);
@@ -173,13 +173,13 @@ pub fn wrong_acknowledgement(
 /// Whether a RST with this sequence number answers a challenge.
 #[inline(always)]
 pub fn is_answered(key: &[u64; 2], flow: &FlowKey, sequence: u32, step: u32) -> bool {
-    let Some(made) = made_in(sequence >> SHORT_HASH_BITS & 3, step) else { return false };
+    let Some(made) = full_step(sequence >> SHORT_HASH_BITS & 3, step) else { return false };
     (hash(key, flow, made, ACKNOWLEDGEMENT) as u32 ^ sequence) & mask(SHORT_HASH_BITS) == 0
 }
 
 /// Recovers the full time step from its two low bits. Returns `None` if that step has expired.
 #[inline(always)]
-const fn made_in(bits: u32, step: u32) -> Option<u32> {
+const fn full_step(bits: u32, step: u32) -> Option<u32> {
     let next = step.wrapping_add(1);
     let age = next.wrapping_sub(bits) & 3;
     if age < 3 { Some(next.wrapping_sub(age)) } else { None }
@@ -199,7 +199,7 @@ const fn mss_table(is_ipv4: bool) -> &'static [u16; 8] {
 /// The index of the largest MSS in the table that does not exceed the client's.
 #[inline(always)]
 fn mss_place(is_ipv4: bool, mss: Option<u16>) -> u8 {
-    let unsaid = if is_ipv4 { UNSAID_MSS.0 } else { UNSAID_MSS.1 };
+    let unsaid = if is_ipv4 { DEFAULT_MSS.0 } else { DEFAULT_MSS.1 };
     let mss = mss.unwrap_or(unsaid);
     let mut found = 0;
     for place in 1..8 {

@@ -23,7 +23,7 @@ pub(crate) fn is_cut(world: &impl World, packet: &Packet, flow: &Flow) -> bool {
         member.flags & member_flags::SERVES == 0 && member.generation == flow.generation
     }) && packet.is_tcp()
         && !packet.is_syn()
-        && !packet.has(marks::FIRST_PART | marks::LATER_PART)
+        && !packet.has(marks::FIRST_FRAGMENT | marks::LATER_FRAGMENT)
         && flow.flags & flow_flags::TO_CLIENT == 0
         && (flow.state < flow_state::CLOSED
             || flow.state == flow_state::CLOSED && packet.tcp_flags & tcp_flags::RST != 0)
@@ -40,8 +40,8 @@ pub(crate) fn make_reset<W: World>(
         let (kind, interface) = (frame_event::CUT, frame.interface());
         world.hand_over(frame, FrameEvent { kind, interface, ..FrameEvent::default() });
     }
-    frame.forget_checks();
-    packet.tcp_flags = frame.veiled(tcp_flags::RST.into()) as u8;
+    frame.forget_bounds_checks();
+    packet.tcp_flags = frame.barrier_var(tcp_flags::RST.into()) as u8;
     let header = frame.bytes_mut::<TCP_BYTES>(packet.transport_at)?;
     let before = half::<12, _>(header);
     header[13] = tcp_flags::RST;

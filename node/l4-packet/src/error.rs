@@ -3,16 +3,16 @@
 //! Invariant: any other ICMP error is passed to the network stack unmodified.
 
 use crate::bytes::{half, set_half, set_word, word};
-use crate::carry::{Scene, Served, counted, has_expired, served, to_member};
+use crate::forward::{Context, Served, counted, is_ttl_expired, served, to_member};
 use crate::checksum::{Sum, changed, changed_udp};
 use crate::choice::choose;
 use crate::frame::Frame;
 use crate::icmp::{HEADER_BYTES, concerns_flows};
 use crate::layout::{Drop, Flow, FlowKey, flow_flags, mode};
 use crate::packet::{IPV4_BYTES, IPV6_BYTES, Packet, marks, protocol};
-use crate::translate::{readdress, set_addresses};
+use crate::translate::{rewrite_addresses, set_addresses};
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 use crate::world::World;
 
 /// Processes an ICMP error.
@@ -20,7 +20,7 @@ use crate::world::World;
 pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
     let mut packet = Packet::default();
-    if packet.read(frame).is_none() || packet.has(marks::FIRST_PART | marks::LATER_PART) {
+    if packet.read(frame).is_none() || packet.has(marks::FIRST_FRAGMENT | marks::LATER_FRAGMENT) {
         return Verdict::PASS;
     }
     let is_ipv4 = packet.has(marks::IPV4);
@@ -34,12 +34,12 @@ pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(quoted) = quoted(frame, packet.transport_at + HEADER_BYTES, is_ipv4) else {
         return Verdict::PASS;
     };
-    let scene = Scene::new(world, settings);
+    let context = Context::new(world, settings);
     // A reply from a member has the virtual IP address as its source, whether or not it passed through this node.
     if settings.may_serve(&quoted.key.destination)
         && let Some(served) = served(world, settings, &quoted)
     {
-        let verdict = about_answer(frame, &scene, &packet, &quoted, served);
+        let verdict = forward_error_to_member(frame, &context, &packet, &quoted, served);
         return counted(world, served.at, verdict);
     }
     if settings.may_answer(&quoted.key.source)
@@ -47,7 +47,7 @@ pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         && flow.flags & flow_flags::TO_CLIENT != 0
     {
         let service = flow.service;
-        return counted(world, service, about_request(frame, &scene, &packet, &quoted, &flow));
+        return counted(world, service, forward_error_to_client(frame, &context, &packet, &quoted, &flow));
     }
     if mtu == 0 { Verdict::PASS } else { Verdict::of(Fate::Relay) }
 }
@@ -79,86 +79,86 @@ pub(crate) fn quoted(frame: &impl Frame, at: usize, is_ipv4: bool) -> Option<Pac
         source_port: half::<2, _>(ports),
         destination_port: half::<0, _>(ports),
     };
-    quoted.marks = frame.veiled(quoted.marks);
-    quoted.protocol = frame.veiled(quoted.protocol.into()) as u8;
-    quoted.network_at = frame.veiled(quoted.network_at as u32) as usize & 0xff;
-    quoted.transport_at = frame.veiled(quoted.transport_at as u32) as usize & 0x3fff;
+    quoted.marks = frame.barrier_var(quoted.marks);
+    quoted.protocol = frame.barrier_var(quoted.protocol.into()) as u8;
+    quoted.network_at = frame.barrier_var(quoted.network_at as u32) as usize & 0xff;
+    quoted.transport_at = frame.barrier_var(quoted.transport_at as u32) as usize & 0x3fff;
     Some(quoted)
 }
 
 /// Forwards an error about a member's reply to that member.
 #[inline(always)]
-fn about_answer<W: World>(
+fn forward_error_to_member<W: World>(
     frame: &mut W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     quoted: &Packet,
     served: Served<'_>,
 ) -> Result<Verdict, Verdict> {
-    if !scene.world.spend(scene.settings.budget_per_s) {
+    if !context.world.spend(context.settings.budget_per_s) {
         return Err(Drop::Budget.into());
     }
-    let mut draft = scene.world.draft().ok_or(Drop::NoRoom)?;
-    if let Some(flow) = scene.world.flow(quoted.protocol, &quoted.key) {
+    let mut draft = context.world.draft().ok_or(Drop::NoRoom)?;
+    if let Some(flow) = context.world.flow(quoted.protocol, &quoted.key) {
         draft.flow = *flow;
     } else {
         // Every NAT connection has a flow, so this one belongs to a local socket or does not exist.
         if served.service.mode == mode::NAT || served.leaves != 0 {
             return Err(Verdict::PASS);
         }
-        let member = choose(scene.world, scene.settings, served.service, &quoted.key);
+        let member = choose(context.world, context.settings, served.service, &quoted.key);
         let member = member.ok_or(Drop::NoMember)?;
         draft.flow = Flow { member, mode: served.service.mode, ..Flow::default() };
     }
     let flow = &draft.flow;
     if flow.mode != mode::NAT {
-        return to_member(frame, scene, packet, served, flow, Sum::default());
+        return to_member(frame, context, packet, served, flow, Sum::default());
     }
-    let member = scene.world.member(flow.member).ok_or(Drop::NoMember)?;
-    let hop = way::to_member(scene.world, flow.member, member, false, scene.now_ns)?;
+    let member = context.world.member(flow.member).ok_or(Drop::NoMember)?;
+    let hop = next_hop::to_member(context.world, flow.member, member, false, context.now_ns)?;
     // Translate the quoted sequence number back from the client's sequence space to the member's.
     let shift = 0_u32.wrapping_sub(flow.sequence_delta);
-    turn(frame, packet, quoted, &flow.becomes, shift).ok_or(Drop::Malformed)?;
-    way::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
+    translate_error(frame, packet, quoted, &flow.translated_key, shift).ok_or(Drop::Malformed)?;
+    next_hop::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
     Ok(Verdict::send(hop.interface))
 }
 
 /// Forwards an error about a client's packet to a NAT member back to that client.
 #[inline(always)]
-fn about_request<W: World>(
+fn forward_error_to_client<W: World>(
     frame: &mut W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     quoted: &Packet,
     flow: &Flow,
 ) -> Result<Verdict, Verdict> {
-    if !scene.world.spend(scene.settings.budget_per_s) {
+    if !context.world.spend(context.settings.budget_per_s) {
         return Err(Drop::Budget.into());
     }
-    let hop = way::to_client_of(scene.world, flow)?;
-    turn(frame, packet, quoted, &flow.becomes, 0).ok_or(Drop::Malformed)?;
-    way::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
+    let hop = next_hop::to_client_of(context.world, flow)?;
+    translate_error(frame, packet, quoted, &flow.translated_key, 0).ok_or(Drop::Malformed)?;
+    next_hop::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
     Ok(Verdict::send(hop.interface))
 }
 
 /// Translates an ICMP error and its quoted packet to the addresses that its receiver knows. `answer` is the key of the
 /// packets that the receiver gets. `shift` is added to the quoted sequence number.
 #[inline(always)]
-fn turn(
+fn translate_error(
     frame: &mut impl Frame,
     packet: &Packet,
     quoted: &Packet,
     answer: &FlowKey,
     shift: u32,
 ) -> Option<()> {
-    if has_expired(packet, mode::NAT) {
+    if is_ttl_expired(packet, mode::NAT) {
         return None;
     }
-    let mut change = turn_quoted(frame, quoted, answer, shift)?;
+    let mut change = translate_quoted(frame, quoted, answer, shift)?;
     // Translate the source only if the quoted packet's destination sent the error. Routers keep their own addresses.
     let is_from_receiver = packet.key.source.is(&quoted.key.source);
     let source = if is_from_receiver { &answer.source } else { &packet.key.source };
-    let addresses = readdress(frame, packet, source, &answer.destination)?;
+    let addresses = rewrite_addresses(frame, packet, source, &answer.destination)?;
     if !packet.has(marks::IPV4) {
         change = change.add_sum(addresses);
     }
@@ -170,7 +170,7 @@ fn turn(
 
 /// Translates the quoted packet, and returns the delta for the ICMP checksum.
 #[inline(always)]
-fn turn_quoted(
+fn translate_quoted(
     frame: &mut impl Frame,
     quoted: &Packet,
     answer: &FlowKey,

@@ -28,7 +28,7 @@ impl FlowKey {
     /// The key with source and destination swapped.
     #[inline(always)]
     #[must_use]
-    pub const fn answer(&self) -> Self {
+    pub const fn reversed(&self) -> Self {
         Self {
             source: self.destination,
             destination: self.source,
@@ -42,9 +42,9 @@ impl FlowKey {
 #[inline(always)]
 pub const fn reverse(key: &FlowKey, flow: &Flow) -> (FlowKey, Flow) {
     let mut other = *flow;
-    other.becomes = key.answer();
+    other.translated_key = key.reversed();
     other.flags ^= flow_flags::TO_CLIENT;
-    (flow.becomes.answer(), other)
+    (flow.translated_key.reversed(), other)
 }
 
 /// Scratch space for a new flow before it is inserted. It is too large for the BPF stack.
@@ -54,7 +54,7 @@ pub struct Draft {
     /// The entry for the original direction.
     pub flow: Flow,
     /// The key of the reply direction.
-    pub answer: FlowKey,
+    pub reply_key: FlowKey,
     /// The entry for the reply direction.
-    pub answering: Flow,
+    pub reply: Flow,
 }

@@ -21,13 +21,13 @@ pub trait Frame {
 
     /// Returns `number` unchanged, but hides its value from the compiler and the verifier. The verifier can then prune
     /// states instead of exploring each possible value separately.
-    fn veiled(&self, number: u32) -> u32 {
+    fn barrier_var(&self, number: u32) -> u32 {
         number
     }
 
     /// Makes the verifier forget earlier bounds checks, so that it does not explore each checked length separately. The
     /// frame is unchanged.
-    fn forget_checks(&mut self) {}
+    fn forget_bounds_checks(&mut self) {}
 
     /// Adds `by` uninitialized bytes at the start, or removes bytes if `by` is negative. Returns false and leaves the
     /// frame unchanged if there is not enough headroom.

@@ -12,7 +12,7 @@
 
 use core::hint::black_box;
 
-use crate::carry::Scene;
+use crate::forward::Context;
 use crate::cut;
 use crate::frame::Frame;
 use crate::layout::gate::{
@@ -21,7 +21,7 @@ use crate::layout::gate::{
 };
 use crate::layout::{Address, FlowKey, ListenerKey, NetworkData, flow_state};
 use crate::packet::{Packet, TCP_BYTES, marks, protocol, tcp_flags};
-use crate::segment::Numbers;
+use crate::segment::TcpFields;
 use crate::server_name::NameVerdict;
 use crate::world::World;
 
@@ -41,7 +41,7 @@ pub trait Gate: World {
     /// A value of `NAMES`, or 0.
     fn name(&self, key: &NameKey) -> u32;
     /// A value of `SCANS`.
-    fn scan(&self, key: &FlowKey) -> Option<Self::Lent<'_, Scan>>;
+    fn scan(&self, key: &FlowKey) -> Option<Self::MutRef<'_, Scan>>;
     /// Removes it.
     fn end_scan(&self, key: &FlowKey);
     /// Increments a virtual server's counter.
@@ -76,7 +76,7 @@ pub fn gate<W: Gate>(frame: &mut W::Frame, world: &W) -> Next {
 fn check<W: Gate>(frame: &mut W::Frame, world: &W) -> Option<Next> {
     let mut packet = Packet::default();
     packet.read(frame)?;
-    if !world.may_guard(&packet.key.destination) || packet.has(marks::LATER_PART) {
+    if !world.may_guard(&packet.key.destination) || packet.has(marks::LATER_FRAGMENT) {
         return None;
     }
     packet.read_ports(frame)?;
@@ -96,13 +96,13 @@ fn check<W: Gate>(frame: &mut W::Frame, world: &W) -> Option<Next> {
     {
         return None;
     }
-    if !has_data(frame, &packet)? && !packet.has(marks::FIRST_PART) {
+    if !has_data(frame, &packet)? && !packet.has(marks::FIRST_FRAGMENT) {
         return None;
     }
     // A client of TCP Fast Open retransmits its SYN without data.
     if !packet.is_syn() {
         world.scan(&packet.key)?.run_count = 0;
-        if !packet.has(marks::FIRST_PART) {
+        if !packet.has(marks::FIRST_FRAGMENT) {
             return Some(Next::Scan);
         }
     }
@@ -124,7 +124,7 @@ fn reset_banned<W: Gate>(
     packet: &mut Packet,
     target: u32,
 ) -> Option<Next> {
-    if !packet.is_tcp() || packet.is_syn() || packet.has(marks::MALFORMED | marks::FIRST_PART) {
+    if !packet.is_tcp() || packet.is_syn() || packet.has(marks::MALFORMED | marks::FIRST_FRAGMENT) {
         return None;
     }
     let may_be_open = if target & IS_PROXIED == 0 {
@@ -144,7 +144,7 @@ fn is_banned(world: &impl Gate, number: u32, packet: &Packet) -> bool {
         world.ban(&ban_key(number, is_exempt, packet.has(marks::IPV4), packet.key.source))
     };
     let Some(until_s) = find(false) else { return false };
-    world.settings().is_some_and(|it| Scene::new(world, it).clock_s() < until_s.into())
+    world.settings().is_some_and(|it| Context::new(world, it).clock_s() < until_s.into())
         && find(true).is_none()
 }
 
@@ -157,7 +157,7 @@ pub fn scan<W: Gate>(frame: &mut W::Frame, world: &W) -> Next {
 #[inline(always)]
 fn scan_segment<W: Gate>(frame: &mut W::Frame, world: &W) -> Option<Next> {
     let mut packet = Packet::default();
-    let numbers = Numbers::read(frame, &mut packet)?;
+    let numbers = TcpFields::read(frame, &mut packet)?;
     let number = world.target(&ListenerKey::of(&packet))? & NUMBER_MASK;
     let mut scan = world.scan(&packet.key)?;
     if !scan.scanner.is_done() {
@@ -176,7 +176,7 @@ fn scan_segment<W: Gate>(frame: &mut W::Frame, world: &W) -> Option<Next> {
             return Some(next);
         }
         let count =
-            match scan.scanner.verdict(|hash| frame.veiled(world.name(&[number.into(), hash]))) {
+            match scan.scanner.verdict(|hash| frame.barrier_var(world.name(&[number.into(), hash]))) {
                 NameVerdict::Allowed => {
                     world.end_scan(&packet.key);
                     return Some(Next::Forward);
@@ -193,15 +193,15 @@ fn scan_segment<W: Gate>(frame: &mut W::Frame, world: &W) -> Option<Next> {
 /// Returns `None` once the scanner is done. The stream's first byte would be at `origin` in the frame.
 #[inline(always)]
 fn advance(frame: &mut impl Frame, scan: &mut Scan, origin: u32, end: u32) -> Option<Next> {
-    frame.forget_checks();
-    let (origin, end) = (frame.veiled(origin), frame.veiled(end));
+    frame.forget_bounds_checks();
+    let (origin, end) = (frame.barrier_var(origin), frame.barrier_var(end));
     for _ in 0..STEP_COUNT {
         // The verifier does not track values in a map, so all paths through an iteration merge here.
         let scanner = black_box(&mut scan.scanner);
         scanner.skip(end.saturating_sub(origin.wrapping_add(scanner.position)));
         let scanner = black_box(scanner);
         let at = origin.wrapping_add(scanner.position);
-        if frame.veiled(at) >= end {
+        if frame.barrier_var(at) >= end {
             return Some(Next::Forward);
         }
         let Some(&[byte]) = frame.bytes(at as usize & 0x7fff) else { return Some(Next::Drop) };

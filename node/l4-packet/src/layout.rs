@@ -57,7 +57,7 @@ pub const LINK_MAX_COUNT: u32 = 4_096;
 
 /// Flag in a value of `LISTENERS` or `RANGES`, next to the index into `SERVICES`: the port was removed from the virtual
 /// server and is draining. Existing flows continue, and packets of new clients are passed to the network stack.
-pub const LISTENER_LEAVES: u32 = 1 << 31;
+pub const LISTENER_DRAINING: u32 = 1 << 31;
 
 /// Key of `LISTENERS`: a virtual server's address and port.
 #[repr(C)]
@@ -142,7 +142,7 @@ pub mod service_flags {
     /// `packet_rate` or `flow_rate` limits each source.
     pub const RATES: u32 = 1 << 5;
     /// The virtual server is draining: packets of new clients are passed to the network stack.
-    pub const LEAVING: u32 = 1 << 6;
+    pub const DRAINING: u32 = 1 << 6;
     /// Source persistence: `CLIENTS` records each client's member.
     pub const PERSISTS: u32 = 1 << 7;
     /// One of its pools uses least connections.
@@ -300,7 +300,7 @@ pub struct Link {
 /// Element of `HOPS`, for each member and CPU: the cached result of the FIB lookup for the member.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct KnownHop {
+pub struct CachedHop {
     /// Expiry time, in nanoseconds since boot.
     pub until_ns: u64,
     /// The next hop.
@@ -333,7 +333,7 @@ pub mod flow_state {
     /// The connection was reset, or both sides have sent a FIN.
     pub const CLOSED: u8 = 3;
     /// The client has returned a valid SYN cookie, and the SYN to the member awaits its SYN-ACK.
-    pub const ASKING: u8 = 4;
+    pub const CONNECTING: u8 = 4;
 
     /// Whether a flow in this state is an active connection: neither side has closed it.
     #[inline(always)]
@@ -351,13 +351,13 @@ pub mod flow_flags {
     /// The connection began with a SYN cookie, so sequence numbers are translated between client and member.
     pub const SPLICED: u8 = 1 << 2;
     /// This node syncs the flow to its peers.
-    pub const TOLD: u8 = 1 << 3;
+    pub const SYNCED: u8 = 1 << 3;
     /// The flow was synced from a peer, and none of its packets has arrived here yet.
-    pub const HEARD: u8 = 1 << 4;
+    pub const FROM_PEER: u8 = 1 << 4;
     /// A user-space worker owns the session, so its packets are passed to the network stack.
     pub const LOCAL: u8 = 1 << 5;
     /// The sender in this direction has sent a FIN.
-    pub const ENDED: u8 = 1 << 6;
+    pub const FIN_SEEN: u8 = 1 << 6;
     /// It counts in `LOADS` while it is active.
     pub const COUNTED: u8 = 1 << 7;
 }
@@ -367,9 +367,9 @@ pub mod flow_flags {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flow {
     /// The addresses and ports after translation, if the flow is `TRANSLATED`.
-    pub becomes: FlowKey,
+    pub translated_key: FlowKey,
     /// The return hop to the client, learned from the client's latest packet.
-    pub back: Hop,
+    pub return_hop: Hop,
     /// Index into `MEMBERS`.
     pub member: u32,
     /// The member's generation when it was selected.
@@ -383,7 +383,7 @@ pub struct Flow {
     /// Offset that translates the member's sequence numbers into those that the client sees.
     pub sequence_delta: u32,
     /// Offset that translates the member's TCP timestamps into those that the client sees.
-    pub time_delta: u32,
+    pub timestamp_delta: u32,
     /// One of [`flow_state`].
     pub state: u8,
     /// Bits of [`flow_flags`].

@@ -10,13 +10,13 @@
 #[cfg(any(test, feature = "model", feature = "node"))]
 extern crate std;
 
-mod answer;
-mod begin;
+mod challenge_response;
+mod new_flow;
 pub mod bytes;
-mod carry;
+mod forward;
 pub mod checksum;
 mod choice;
-mod claim;
+mod port_allocation;
 pub mod cookie;
 mod cut;
 mod error;
@@ -33,9 +33,9 @@ pub mod model;
 pub mod options;
 mod oversized;
 pub mod packet;
-mod part;
+mod fragment;
 mod progress;
-mod question;
+mod syn_challenge;
 pub mod quic;
 pub mod rate;
 mod receive;
@@ -50,18 +50,18 @@ pub mod table;
 mod too_big;
 mod translate;
 pub mod verdict;
-mod way;
+mod next_hop;
 #[cfg(any(test, feature = "model", feature = "node"))]
 pub mod wire;
 pub mod world;
-mod wrap;
+mod encap;
 
-pub use answer::answer;
+pub use challenge_response::challenge_response;
 pub use error::error;
 pub use mac::virtual_mac;
 pub use oversized::oversized;
-pub use part::part;
-pub use question::question;
+pub use fragment::fragment;
+pub use syn_challenge::syn_challenge;
 pub use receive::receive;
 pub use reject::{reject, reset_client};
 pub use relay::relay;

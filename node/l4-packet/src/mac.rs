@@ -2,7 +2,7 @@
 //!
 //! Invariant: only frames addressed to the node are forwarded. Otherwise two nodes pass a flooded frame back and forth.
 
-use crate::carry::is_answer;
+use crate::forward::may_be_reply;
 use crate::frame::Frame;
 use crate::layout::{Mac, flow_flags};
 use crate::packet::{Packet, marks};
@@ -27,19 +27,19 @@ pub fn virtual_mac<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         return Verdict::PASS;
     }
     let mut address = packet.key.destination;
-    if !settings.may_serve(&address) && !is_answer(settings, &packet) {
+    if !settings.may_serve(&address) && !may_be_reply(settings, &packet) {
         return Verdict::PASS;
     }
-    if !packet.has(marks::LATER_PART)
+    if !packet.has(marks::LATER_FRAGMENT)
         && packet.read_ports(frame).is_some()
         && let Some(flow) = world.flow(packet.protocol, &packet.key)
         && flow.flags & flow_flags::TO_CLIENT != 0
     {
-        address = flow.becomes.source;
+        address = flow.translated_key.source;
     }
     // The kernel forwards nothing to a local address.
     match world.route(&packet.key.source, &address) {
-        Route::None => Verdict::of(Fate::Part),
+        Route::None => Verdict::of(Fate::Fragment),
         _ => Verdict::PASS,
     }
 }

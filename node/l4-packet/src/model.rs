@@ -16,7 +16,7 @@ use crate::flow::Draft;
 use crate::frame::Frame as _;
 use crate::layout::{
     Address, Block, Client, ClientKey, Counts, DROP_COUNT, Drops, Flow, FlowKey, FragmentKey,
-    FragmentPorts, FrameEvent, KnownHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData,
+    FragmentPorts, FrameEvent, CachedHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData,
     Pool, Proof, RangeData, Rate, RateKey, SLOTS_PER_CHUNK, Selection, Service, Settings,
     SlotChunk, SourceAddress, block,
 };
@@ -72,11 +72,11 @@ pub struct Model {
     fragments: RefCell<HashMap<FragmentKey, FragmentPorts>>,
     rates: RefCell<HashMap<RateKey, Element<Rate>>>,
     proofs: RefCell<HashMap<Address, Proof>>,
-    hops: RefCell<HashMap<u32, Element<KnownHop>>>,
+    hops: RefCell<HashMap<u32, Element<CachedHop>>>,
     counts: RefCell<HashMap<u32, Element<Counts>>>,
     member_counts: RefCell<HashMap<u32, Element<MemberCounts>>>,
     drops: RefCell<HashMap<u32, Drops>>,
-    told: RefCell<Vec<(u8, FlowKey, Flow)>>,
+    reported: RefCell<Vec<(u8, FlowKey, Flow)>>,
     samples: RefCell<Vec<(u32, Vec<u8>)>>,
     draft: RefCell<Draft>,
     budget: RefCell<Budget>,
@@ -93,15 +93,15 @@ impl Model {
         loop {
             frame.has_sums = matches!(
                 verdict.fate,
-                Fate::Part | Fate::Error | Fate::Relay | Fate::TooBig | Fate::Reject
+                Fate::Fragment | Fate::Error | Fate::Relay | Fate::TooBig | Fate::Reject
             );
             verdict = match verdict.fate {
-                Fate::Part => crate::part(frame, self),
+                Fate::Fragment => crate::fragment(frame, self),
                 Fate::Error => crate::error(frame, self),
                 Fate::Relay => crate::relay(frame, self),
                 Fate::TooBig => crate::too_big(frame, self, verdict.detail, verdict.service),
-                Fate::Question => crate::question(frame, self),
-                Fate::Answer => crate::answer(frame, self),
+                Fate::SynChallenge => crate::syn_challenge(frame, self),
+                Fate::ChallengeResponse => crate::challenge_response(frame, self),
                 Fate::Spliced => crate::spliced(frame, self),
                 Fate::Select => crate::select(frame, self),
                 Fate::Reject => crate::reject(frame, self, verdict.detail),
@@ -149,8 +149,8 @@ impl Model {
     }
 
     /// The flows that were reported to the node since the last call.
-    pub fn take_told(&self) -> Vec<(u8, FlowKey, Flow)> {
-        self.told.take()
+    pub fn take_reported(&self) -> Vec<(u8, FlowKey, Flow)> {
+        self.reported.take()
     }
 
     /// The frames that were handed to the node since the last call.
@@ -195,7 +195,7 @@ fn range_bytes(range: &RangeData) -> Vec<u8> {
 
 impl World for Model {
     type Frame = Wire;
-    type Lent<'a, T: 'a> = RefMut<'a, T>;
+    type MutRef<'a, T: 'a> = RefMut<'a, T>;
 
     fn settings(&self) -> Option<&Settings> {
         Some(&self.settings)
@@ -278,7 +278,7 @@ impl World for Model {
         self.clients.borrow().get(key).copied()
     }
 
-    fn remember_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool {
+    fn store_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool {
         let is_free = !is_new || self.client(key).is_none();
         if is_free {
             self.renew_client(key, client);
@@ -311,7 +311,7 @@ impl World for Model {
         Some(self.draft.borrow_mut())
     }
 
-    fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
+    fn insert_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
         let mut flows = self.flows.borrow_mut();
         if is_new && flows.contains_key(&(protocol, *key)) {
             return false;
@@ -325,15 +325,15 @@ impl World for Model {
         false
     }
 
-    fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
-        self.told.borrow_mut().push((protocol, *key, *flow));
+    fn report_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
+        self.reported.borrow_mut().push((protocol, *key, *flow));
     }
 
     fn fragment(&self, key: &FragmentKey) -> Option<FragmentPorts> {
         self.fragments.borrow().get(key).copied()
     }
 
-    fn remember_fragment(&self, key: &FragmentKey, ports: &FragmentPorts) {
+    fn store_fragment(&self, key: &FragmentKey, ports: &FragmentPorts) {
         self.fragments.borrow_mut().insert(*key, *ports);
     }
 
@@ -346,7 +346,7 @@ impl World for Model {
         self.proofs.borrow().get(client).copied()
     }
 
-    fn remember_proof(&self, client: &Address, proof: &Proof) {
+    fn store_proof(&self, client: &Address, proof: &Proof) {
         self.proofs.borrow_mut().insert(*client, *proof);
     }
 
@@ -364,7 +364,7 @@ impl World for Model {
         true
     }
 
-    fn known_hop(&self, member: u32) -> Option<RefMut<'_, KnownHop>> {
+    fn cached_hop(&self, member: u32) -> Option<RefMut<'_, CachedHop>> {
         Some(lend(&self.hops, member))
     }
 
@@ -376,9 +376,9 @@ impl World for Model {
         self.routes.get(to).copied().unwrap_or(Route::None)
     }
 
-    fn tell_neighbour(&self, _: bool) {}
+    fn resolve_neighbour(&self, _: bool) {}
 
-    fn asks(&self) -> bool {
+    fn sends_challenges(&self) -> bool {
         true
     }
 

@@ -56,7 +56,7 @@ pub struct Timestamps {
 
 /// Offsets to add to the options of a connection that began with a SYN cookie. 0 leaves a value unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Shifts {
+pub struct Deltas {
     /// Added to TSval.
     pub value: u32,
     /// Added to TSecr, unless TSecr is 0, which means that no timestamp has been received yet.
@@ -131,21 +131,21 @@ pub fn write(options: &SynOptions) -> [u8; WRITTEN_BYTES] {
 
 /// Translates the timestamps and SACK blocks in `length` bytes of options at offset `at`. Returns the checksum delta.
 #[inline(always)]
-pub fn translate(frame: &mut impl Frame, at: usize, length: usize, by: &Shifts) -> Sum {
+pub fn translate(frame: &mut impl Frame, at: usize, length: usize, by: &Deltas) -> Sum {
     // Locate the options first and modify them afterwards. The verifier simulates every iteration, so keep the loop
     // small.
-    let nowhere = frame.veiled(0);
+    let nowhere = frame.barrier_var(0);
     let (mut times_at, mut blocks_at, mut blocks_bytes) = (nowhere, nowhere, nowhere);
     let mut place = 0;
     for _ in 0..MAX_BYTES {
         let Some((kind, size)) = option(frame, at + place, length.saturating_sub(place)) else {
             break;
         };
-        let content = frame.veiled(place as u32 + 2);
+        let content = frame.barrier_var(place as u32 + 2);
         if kind == kind::TIMESTAMPS && size == 10 {
             times_at = content;
         } else if kind == kind::SACK {
-            (blocks_at, blocks_bytes) = (content, frame.veiled(size as u32 - 2));
+            (blocks_at, blocks_bytes) = (content, frame.barrier_var(size as u32 - 2));
         }
         place = next(place, size);
     }
@@ -165,7 +165,7 @@ pub fn translate(frame: &mut impl Frame, at: usize, length: usize, by: &Shifts) 
 /// Adjusts a checksum delta for its offset. Options need not be aligned, and at an odd offset the sum is byte-swapped.
 #[inline(always)]
 const fn in_place(change: Sum, at: u32) -> Sum {
-    if at & 1 == 0 { change } else { change.at_odd_place() }
+    if at & 1 == 0 { change } else { change.at_odd_offset() }
 }
 
 /// Rescales a window for a receiver whose scale is `shift` bits less than the sender's. The result is rounded down and
@@ -217,7 +217,7 @@ fn content_of<const N: usize>(frame: &impl Frame, at: usize) -> [u8; N] {
 
 /// Translates TSval and TSecr at offset `at`.
 #[inline(always)]
-fn translate_timestamps(frame: &mut impl Frame, at: usize, by: &Shifts) -> Sum {
+fn translate_timestamps(frame: &mut impl Frame, at: usize, by: &Deltas) -> Sum {
     let Some(bytes) = frame.bytes_mut::<8>(at) else { return Sum::default() };
     let [a, b, c, d, e, f, g, h] = *bytes;
     let (value, value_change) = add([a, b, c, d], by.value);

@@ -42,9 +42,9 @@ pub mod tcp_flags {
 }
 
 /// The flags of which only some combinations are valid.
-const FLAGS_THAT_EXCLUDE: u8 = tcp_flags::FIN | tcp_flags::SYN | tcp_flags::RST | tcp_flags::ACK;
+const CONTROL_FLAGS: u8 = tcp_flags::FIN | tcp_flags::SYN | tcp_flags::RST | tcp_flags::ACK;
 /// Bitmap of the valid combinations: bit N is set if the combination with value N is valid.
-const SOUND_FLAGS: u32 = 1 << tcp_flags::SYN
+const VALID_FLAG_COMBINATIONS: u32 = 1 << tcp_flags::SYN
     | 1 << (tcp_flags::SYN | tcp_flags::ACK)
     | 1 << tcp_flags::ACK
     | 1 << (tcp_flags::FIN | tcp_flags::ACK)
@@ -60,7 +60,7 @@ pub(crate) mod ether_type {
 }
 
 /// Length of an Ethernet header without VLAN tags.
-pub(crate) const LINK_BYTES: usize = 14;
+pub(crate) const ETHERNET_BYTES: usize = 14;
 /// Length of an IPv4 header without options.
 pub(crate) const IPV4_BYTES: usize = 20;
 /// Length of an IPv6 header.
@@ -79,13 +79,13 @@ pub mod marks {
     pub const IPV4: u32 = 1;
     /// A checksum covers the whole IP payload: the packet is TCP, or UDP with a checksum and no surplus area
     /// (RFC 9868).
-    pub const IS_SUMMED: u32 = 1 << 1;
+    pub const HAS_CHECKSUM: u32 = 1 << 1;
     /// The packet has inconsistent lengths or an illegal combination of TCP flags.
     pub const MALFORMED: u32 = 1 << 2;
     /// The packet is a first fragment, which carries the ports.
-    pub const FIRST_PART: u32 = 1 << 3;
+    pub const FIRST_FRAGMENT: u32 = 1 << 3;
     /// The packet is a non-first fragment.
-    pub const LATER_PART: u32 = 1 << 4;
+    pub const LATER_FRAGMENT: u32 = 1 << 4;
 }
 
 /// The parsed headers of a frame. Offsets are in bytes from the start of the frame.
@@ -108,7 +108,7 @@ pub struct Packet {
     /// The TCP flags.
     pub tcp_flags: u8,
     /// The TTL or hop limit, as received.
-    pub hops_left: u8,
+    pub ttl: u8,
     /// Bits of [`marks`]. They share one integer, because the verifier would explore each combination of separate
     /// `bool`s.
     pub marks: u32,
@@ -119,10 +119,10 @@ impl Packet {
     #[inline(always)]
     pub(crate) fn plain_ipv4(header: &[u8; IPV4_BYTES]) -> Self {
         let mut packet = Self {
-            network_at: LINK_BYTES,
-            transport_at: LINK_BYTES + IPV4_BYTES,
+            network_at: ETHERNET_BYTES,
+            transport_at: ETHERNET_BYTES + IPV4_BYTES,
             length: u16::from_be(half::<2, _>(header)).into(),
-            hops_left: header[8],
+            ttl: header[8],
             protocol: header[9],
             marks: marks::IPV4,
             ..Self::default()
@@ -136,11 +136,11 @@ impl Packet {
     #[inline(always)]
     pub(crate) fn plain_ipv6(header: &[u8; IPV6_BYTES]) -> Self {
         let mut packet = Self {
-            network_at: LINK_BYTES,
-            transport_at: LINK_BYTES + IPV6_BYTES,
+            network_at: ETHERNET_BYTES,
+            transport_at: ETHERNET_BYTES + IPV6_BYTES,
             length: IPV6_BYTES + usize::from(u16::from_be(half::<4, _>(header))),
             protocol: header[6],
-            hops_left: header[7],
+            ttl: header[7],
             ..Self::default()
         };
         packet.set_ipv6_addresses(header);
@@ -150,14 +150,14 @@ impl Packet {
     /// Parses the Ethernet and IP headers into a default-initialized packet.
     #[inline(always)]
     pub fn read(&mut self, frame: &mut impl Frame) -> Option<()> {
-        let link = frame.bytes::<LINK_BYTES>(0)?;
+        let link = frame.bytes::<ETHERNET_BYTES>(0)?;
         let mut ether_type = half::<12, _>(link);
-        self.network_at = LINK_BYTES;
+        self.network_at = ETHERNET_BYTES;
         for index in 0..2 {
             if ether_type != ether_type::VLAN && ether_type != ether_type::OUTER_VLAN {
                 break;
             }
-            let tag = frame.bytes::<6>(LINK_BYTES - 2 + 4 * index)?;
+            let tag = frame.bytes::<6>(ETHERNET_BYTES - 2 + 4 * index)?;
             self.tags[index] = word::<0, _>(tag);
             ether_type = half::<4, _>(tag);
             self.network_at += 4;
@@ -167,7 +167,7 @@ impl Packet {
             ether_type::IPV6 => self.read_ipv6(frame)?,
             _ => return None,
         }
-        self.veil(frame);
+        self.hide_from_verifier(frame);
         Some(())
     }
 
@@ -182,14 +182,14 @@ impl Packet {
         self.marks |= marks::IPV4;
         self.transport_at = self.network_at + header_bytes;
         self.length = usize::from(u16::from_be(half::<2, _>(header)));
-        self.hops_left = header[8];
+        self.ttl = header[8];
         self.protocol = header[9];
         self.key.source = Address::ipv4(word::<12, _>(header));
         self.key.destination = Address::ipv4(word::<16, _>(header));
         let fragment = u16::from_be(half::<6, _>(header)) & 0x3fff;
         if fragment != 0 {
             self.id = u32::from(half::<4, _>(header));
-            self.marks |= part(fragment & 0x1fff);
+            self.marks |= fragment_mark(fragment & 0x1fff);
         }
         Some(())
     }
@@ -203,7 +203,7 @@ impl Packet {
         }
         self.length = IPV6_BYTES + usize::from(u16::from_be(half::<4, _>(header)));
         self.protocol = header[6];
-        self.hops_left = header[7];
+        self.ttl = header[7];
         self.set_ipv6_addresses(header);
         self.transport_at = self.network_at + IPV6_BYTES;
         if is_extension(self.protocol) { self.skip_extensions(frame) } else { Some(()) }
@@ -236,14 +236,14 @@ impl Packet {
                 // An atomic fragment is treated as a whole packet (RFC 6946).
                 if fragment != 0 {
                     self.id = word::<4, _>(extension);
-                    self.marks |= part(fragment & 0xfff8);
+                    self.marks |= fragment_mark(fragment & 0xfff8);
                 }
                 self.transport_at += 8;
             } else {
                 self.transport_at += 8 + 8 * usize::from(extension[1]);
             }
             self.protocol = extension[0];
-            if self.has(marks::LATER_PART) || !is_extension(self.protocol) {
+            if self.has(marks::LATER_FRAGMENT) || !is_extension(self.protocol) {
                 return Some(());
             }
         }
@@ -254,10 +254,10 @@ impl Packet {
     #[inline(always)]
     pub fn read_ports(&mut self, frame: &mut impl Frame) -> Option<()> {
         self.read_transport(frame)?;
-        frame.forget_checks();
-        self.marks = frame.veiled(self.marks);
-        self.protocol = frame.veiled(self.protocol.into()) as u8;
-        self.tcp_flags = frame.veiled(self.tcp_flags.into()) as u8;
+        frame.forget_bounds_checks();
+        self.marks = frame.barrier_var(self.marks);
+        self.protocol = frame.barrier_var(self.protocol.into()) as u8;
+        self.tcp_flags = frame.barrier_var(self.tcp_flags.into()) as u8;
         Some(())
     }
 
@@ -269,9 +269,9 @@ impl Packet {
                 let header = frame.bytes::<TCP_BYTES>(self.transport_at)?;
                 self.set_ports(header);
                 self.tcp_flags = header[13];
-                self.marks |= marks::IS_SUMMED;
+                self.marks |= marks::HAS_CHECKSUM;
                 let header_bytes = usize::from(header[12] >> 4) * 4;
-                SOUND_FLAGS >> (header[13] & FLAGS_THAT_EXCLUDE) & 1 != 0
+                VALID_FLAG_COMBINATIONS >> (header[13] & CONTROL_FLAGS) & 1 != 0
                     && header_bytes >= TCP_BYTES
                     && self.transport_at + header_bytes <= self.network_at + self.length
             }
@@ -281,10 +281,10 @@ impl Packet {
                 let length = usize::from(u16::from_be(half::<4, _>(header)));
                 let content = self.transport_bytes();
                 if half::<6, _>(header) != 0 && length == content {
-                    self.marks |= marks::IS_SUMMED;
+                    self.marks |= marks::HAS_CHECKSUM;
                 }
                 // In a first fragment, the UDP length covers the whole datagram.
-                length >= UDP_BYTES && (length <= content || self.has(marks::FIRST_PART))
+                length >= UDP_BYTES && (length <= content || self.has(marks::FIRST_FRAGMENT))
             }
             _ => return None,
         };
@@ -296,16 +296,16 @@ impl Packet {
 
     /// Hides the parsed values from the verifier, which would otherwise explore each kind of packet separately.
     #[inline(always)]
-    fn veil(&mut self, frame: &mut impl Frame) {
-        frame.forget_checks();
-        self.marks = frame.veiled(self.marks);
-        self.protocol = frame.veiled(self.protocol.into()) as u8;
-        self.tags = [frame.veiled(self.tags[0]), frame.veiled(self.tags[1])];
-        self.network_at = frame.veiled(self.network_at as u32) as usize & 0x1f;
-        self.transport_at = frame.veiled(self.transport_at as u32) as usize & 0x3fff;
+    fn hide_from_verifier(&mut self, frame: &mut impl Frame) {
+        frame.forget_bounds_checks();
+        self.marks = frame.barrier_var(self.marks);
+        self.protocol = frame.barrier_var(self.protocol.into()) as u8;
+        self.tags = [frame.barrier_var(self.tags[0]), frame.barrier_var(self.tags[1])];
+        self.network_at = frame.barrier_var(self.network_at as u32) as usize & 0x1f;
+        self.transport_at = frame.barrier_var(self.transport_at as u32) as usize & 0x3fff;
         for address in [&mut self.key.source, &mut self.key.destination] {
             let [a, b, c, d] = address.0;
-            address.0 = [frame.veiled(a), frame.veiled(b), frame.veiled(c), d];
+            address.0 = [frame.barrier_var(a), frame.barrier_var(b), frame.barrier_var(c), d];
         }
     }
 
@@ -335,7 +335,7 @@ impl Packet {
 
     /// Whether FIN or RST is set.
     #[inline(always)]
-    pub const fn is_last(&self) -> bool {
+    pub const fn is_fin_or_rst(&self) -> bool {
         self.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0
     }
 
@@ -354,8 +354,8 @@ impl Packet {
 
 /// The mark for a fragment with this fragment offset.
 #[inline(always)]
-const fn part(at: u16) -> u32 {
-    if at == 0 { marks::FIRST_PART } else { marks::LATER_PART }
+const fn fragment_mark(at: u16) -> u32 {
+    if at == 0 { marks::FIRST_FRAGMENT } else { marks::LATER_FRAGMENT }
 }
 
 /// Whether this is a Hop-by-Hop Options, Routing, Fragment or Destination Options header.

@@ -5,7 +5,7 @@
 //! `budget_per_s` responses in a second.
 
 use crate::bytes::word;
-use crate::carry::served;
+use crate::forward::served;
 use crate::choice::pool_of;
 use crate::frame::Frame;
 use crate::guard;
@@ -16,7 +16,7 @@ use crate::packet::{Packet, TCP_BYTES, marks, tcp_flags};
 use crate::segment::{Options, Segment};
 use crate::too_big;
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 use crate::world::World;
 
 /// Responds to a packet that was counted as dropped for `reason`, a [`Drop`].
@@ -31,12 +31,12 @@ fn respond<W: World>(frame: &mut W::Frame, world: &W, has_no_member: bool) -> Op
     let settings = world.settings()?;
     let mut packet = Packet::default();
     packet.read(frame)?;
-    if packet.has(marks::LATER_PART) {
+    if packet.has(marks::LATER_FRAGMENT) {
         return None;
     }
     packet.read_ports(frame)?;
     let (client, server) = (&packet.key.source, &packet.key.destination);
-    if packet.tcp_flags & tcp_flags::RST != 0 || guard::is_nobody(client, server) {
+    if packet.tcp_flags & tcp_flags::RST != 0 || guard::is_martian(client, server) {
         return None;
     }
     if has_no_member {
@@ -48,14 +48,14 @@ fn respond<W: World>(frame: &mut W::Frame, world: &W, has_no_member: bool) -> Op
     if !world.spend_on_rejection(settings.budget_per_s) {
         return None;
     }
-    let hop = way::back(frame, &packet)?;
+    let hop = next_hop::return_hop(frame, &packet)?;
     if has_no_member && packet.is_tcp() {
         return reset(frame, &packet, &hop);
     }
     let is_ipv4 = packet.has(marks::IPV4);
     let kind =
         if has_no_member { icmp::port_unreachable(is_ipv4) } else { icmp::time_exceeded(is_ipv4) };
-    let [a, b] = kind.map(|byte| frame.veiled(byte.into()) as u8);
+    let [a, b] = kind.map(|byte| frame.barrier_var(byte.into()) as u8);
     too_big::send_error(frame, &packet, &hop, |sum, quoted_bytes| {
         icmp::error([a, b], server, client, sum, quoted_bytes)
     })
@@ -66,7 +66,7 @@ pub fn reset_client(frame: &mut impl Frame) -> Option<()> {
     let mut packet = Packet::default();
     packet.read(frame)?;
     packet.read_ports(frame)?;
-    let hop = way::back(frame, &packet)?;
+    let hop = next_hop::return_hop(frame, &packet)?;
     reset(frame, &packet, &hop).map(drop)
 }
 
@@ -83,7 +83,7 @@ fn reset(frame: &mut impl Frame, packet: &Packet, hop: &Hop) -> Option<Verdict> 
         (0, next, tcp_flags::RST | tcp_flags::ACK)
     };
     let options = Options::new(frame, &SynOptions::default());
-    let key = packet.key.answer();
+    let key = packet.key.reversed();
     Segment { key, sequence, acknowledgement, flags, window: 0, options }
         .write(frame, packet, hop)?;
     Some(Verdict::send(hop.interface))

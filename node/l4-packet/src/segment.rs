@@ -9,10 +9,10 @@ use crate::header::{Header, header_bytes};
 use crate::layout::{FlowKey, Hop};
 use crate::options::{self, SynOptions, WRITTEN_BYTES};
 use crate::packet::{Packet, TCP_BYTES, marks, protocol};
-use crate::way;
+use crate::next_hop;
 
 /// The fields of a TCP header, in host byte order.
-pub(crate) struct Numbers {
+pub(crate) struct TcpFields {
     pub(crate) sequence: u32,
     pub(crate) acknowledgement: u32,
     pub(crate) window: u16,
@@ -22,13 +22,13 @@ pub(crate) struct Numbers {
     pub(crate) options_bytes: usize,
 }
 
-impl Numbers {
+impl TcpFields {
     /// Parses all headers of a TCP segment, and fills in `packet`. Returns `None` for a fragment or a malformed packet.
     #[inline(always)]
     pub(crate) fn read(frame: &mut impl Frame, packet: &mut Packet) -> Option<Self> {
         packet.read(frame)?;
         packet.read_ports(frame)?;
-        if packet.has(marks::FIRST_PART | marks::LATER_PART | marks::MALFORMED) {
+        if packet.has(marks::FIRST_FRAGMENT | marks::LATER_FRAGMENT | marks::MALFORMED) {
             return None;
         }
         let header = frame.bytes::<TCP_BYTES>(packet.transport_at)?;
@@ -64,7 +64,7 @@ impl Options {
     pub(crate) fn new(frame: &impl Frame, options: &SynOptions) -> Self {
         let bytes = options::write(options);
         let (words, _) = bytes.as_chunks::<4>();
-        Self(core::array::from_fn(|at| frame.veiled(u32::from_ne_bytes(words[at]))))
+        Self(core::array::from_fn(|at| frame.barrier_var(u32::from_ne_bytes(words[at]))))
     }
 }
 
@@ -76,7 +76,7 @@ impl Segment {
         let bytes = header_bytes(&self.key.destination) + content;
         // Resize only at the head. There is always headroom, but some drivers have no tailroom after a short frame.
         let grown = bytes as i32 - (frame.length() - packet.network_at) as i32;
-        let at = way::write(frame, packet, hop, grown, packet.ether_type())?;
+        let at = next_hop::write(frame, packet, hop, grown, packet.ether_type())?;
         let header = Header {
             source: &self.key.source,
             destination: &self.key.destination,

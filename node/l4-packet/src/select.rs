@@ -5,7 +5,7 @@
 //!
 //! Invariant: without a server ID, a persistence entry or a less loaded member, the flow gets the member of the lookup table.
 
-use crate::carry::{Scene, Served, counted, limit, served};
+use crate::forward::{Context, Served, counted, limit, served};
 use crate::choice::{choose_in, pool_of};
 use crate::frame::Frame;
 use crate::layout::{
@@ -15,7 +15,7 @@ use crate::layout::{
 use crate::packet::{Packet, UDP_BYTES, marks};
 use crate::verdict::{Fate, Verdict};
 use crate::world::World;
-use crate::{part, quic};
+use crate::{fragment, quic};
 
 /// A client that keeps opening connections is synced once in 2³ s.
 const SYNC_SHIFT: u32 = 3;
@@ -33,13 +33,13 @@ pub fn select<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     }
     let Some(served) = served(world, settings, &packet) else { return Verdict::PASS };
     if served.service.flags & service_flags::SELECTS == 0 {
-        return Verdict::of(Fate::Part);
+        return Verdict::of(Fate::Fragment);
     }
-    let server_id = frame.veiled(server_id(frame, &packet, served.service).into()) as u16;
+    let server_id = frame.barrier_var(server_id(frame, &packet, served.service).into()) as u16;
     let verdict =
-        member_for(&Scene::new(world, settings), &packet, served, server_id).map(|member| {
+        member_for(&Context::new(world, settings), &packet, served, server_id).map(|member| {
             world.set_selected(member);
-            Verdict::of(Fate::Part)
+            Verdict::of(Fate::Fragment)
         });
     counted(world, served.at, verdict)
 }
@@ -69,7 +69,7 @@ pub(crate) fn names_another_member(
     service: &Service,
     member: u32,
 ) -> bool {
-    let server_id = frame.veiled(server_id(frame, packet, service).into()) as u16;
+    let server_id = frame.barrier_var(server_id(frame, packet, service).into()) as u16;
     server_id != 0
         && named_member(world, pool_of(world, service, &packet.key.source), server_id)
             .is_some_and(|named| named != member)
@@ -77,10 +77,10 @@ pub(crate) fn names_another_member(
 
 #[inline(always)]
 fn read_ports<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) -> Option<()> {
-    if !packet.has(marks::LATER_PART) {
+    if !packet.has(marks::LATER_FRAGMENT) {
         return packet.read_ports(frame);
     }
-    let ports = world.fragment(&part::key_of(packet))?;
+    let ports = world.fragment(&fragment::key_of(packet))?;
     (packet.key.source_port, packet.key.destination_port) =
         (ports.source_port, ports.destination_port);
     Some(())
@@ -89,7 +89,7 @@ fn read_ports<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) ->
 /// The QUIC server that a packet names; 0 if none.
 #[inline(always)]
 fn server_id(frame: &impl Frame, packet: &Packet, service: &Service) -> u16 {
-    if service.flags & service_flags::QUIC_LB == 0 || packet.has(marks::LATER_PART) {
+    if service.flags & service_flags::QUIC_LB == 0 || packet.has(marks::LATER_FRAGMENT) {
         return 0;
     }
     frame.bytes(packet.transport_at + UDP_BYTES).map_or(0, quic::server_id)
@@ -105,14 +105,14 @@ fn named_member(world: &impl World, pool_at: u32, server_id: u16) -> Option<u32>
 
 #[inline(always)]
 fn member_for<W: World>(
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     served: Served<'_>,
     server_id: u16,
 ) -> Result<u32, Verdict> {
     const NO_MEMBER: Verdict = Verdict::reject(Drop::NoMember);
-    let (world, service) = (scene.world, served.service);
-    limit(scene, packet, served, true)?;
+    let (world, service) = (context.world, served.service);
+    limit(context, packet, served, true)?;
     let pool_at = pool_of(world, service, &packet.key.source);
     if server_id != 0
         && let Some(member) = named_member(world, pool_at, server_id)
@@ -120,7 +120,7 @@ fn member_for<W: World>(
         return Ok(member);
     }
     let pool = world.pool(pool_at).ok_or(NO_MEMBER)?;
-    let hashed = choose_in(world, scene.settings, service, pool, &packet.key, 0).unwrap_or(0);
+    let hashed = choose_in(world, context.settings, service, pool, &packet.key, 0).unwrap_or(0);
     let or_reject = |member: u32| if member == 0 { Err(NO_MEMBER) } else { Ok(member) };
     let Some(selection) = world.selection(Selection::key(pool_at, 0)) else {
         return or_reject(hashed);
@@ -128,7 +128,7 @@ fn member_for<W: World>(
     let key = client_key(service, selection, &packet.key.source);
     let persists = service.flags & service_flags::PERSISTS != 0;
     let before = if persists { world.client(&key) } else { None };
-    let seen = Client { service: served.at, seen_s: scene.now_s(), ..Client::default() };
+    let seen = Client { service: served.at, seen_s: context.now_s(), ..Client::default() };
     if let Some(before) = before.filter(|before| is_usable(world, before)) {
         let entry = Client { member: before.member, generation: before.generation, ..seen };
         world.renew_client(&key, &entry);
@@ -147,7 +147,7 @@ fn member_for<W: World>(
     }
     let generation = world.member(member).ok_or(NO_MEMBER)?.generation;
     let entry = Client { member, generation, ..seen };
-    if world.remember_client(&key, &entry, before.is_none()) {
+    if world.store_client(&key, &entry, before.is_none()) {
         sync(world, &key, &entry);
         return Ok(member);
     }
@@ -204,5 +204,5 @@ fn is_usable(world: &impl World, entry: &Client) -> bool {
 
 #[inline(always)]
 fn sync(world: &impl World, key: &ClientKey, entry: &Client) {
-    world.tell_flow(CLIENT_PROTOCOL, &key.to_flow(), &entry.to_flow());
+    world.report_flow(CLIENT_PROTOCOL, &key.to_flow(), &entry.to_flow());
 }

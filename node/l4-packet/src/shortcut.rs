@@ -7,17 +7,17 @@
 //! Invariant: a packet ends as it would on the long way, or it is left to that way before anything has changed.
 
 use crate::bytes::half;
-use crate::carry::{count_in, counted, is_answer};
+use crate::forward::{count_in, counted, may_be_reply};
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{Drop, FlowKey, ListenerKey, Mac, Service, Settings, service_flags};
 use crate::mac;
 use crate::packet::protocol::{TCP, UDP};
-use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, TCP_BYTES, UDP_BYTES, ether_type, marks};
+use crate::packet::{IPV4_BYTES, IPV6_BYTES, ETHERNET_BYTES, TCP_BYTES, UDP_BYTES, ether_type, marks};
 use crate::table::{Bucket, Place, Shape, Slot, Ways};
 use crate::verdict::Verdict;
 use crate::world::{Time, World};
-use crate::wrap;
+use crate::encap;
 
 mod client;
 mod head;
@@ -35,11 +35,11 @@ pub trait Shortcuts: World {
     type Word: Word;
 
     /// What this CPU has at hand.
-    fn memo(&self) -> Option<Self::Lent<'_, Self::Memo>>;
+    fn memo(&self) -> Option<Self::MutRef<'_, Self::Memo>>;
     /// A bucket of the flow table.
     fn bucket(&self, at: u32) -> Option<&Self::Word>;
     /// A slot of the flow table.
-    fn flow_slot(&self, at: u32) -> Option<Self::Lent<'_, Slot>>;
+    fn flow_slot(&self, at: u32) -> Option<Self::MutRef<'_, Slot>>;
     /// Writes a slot by as few instructions as can be: the CPU goes on only while it has room for writes that wait.
     fn fill(&self, slot: &mut Slot, new: Slot);
 }
@@ -69,21 +69,21 @@ pub trait Word {
 /// Decides about a frame that has just come. Nothing where it has to take the long way.
 #[inline(always)]
 pub fn shortcut<W: Shortcuts>(frame: &mut W::Frame, world: &W) -> Option<Verdict> {
-    const IPV4_END: usize = LINK_BYTES + IPV4_BYTES;
-    const IPV6_END: usize = LINK_BYTES + IPV6_BYTES;
+    const IPV4_END: usize = ETHERNET_BYTES + IPV4_BYTES;
+    const IPV6_END: usize = ETHERNET_BYTES + IPV6_BYTES;
     let start = frame.bytes::<IPV4_END>(0)?;
     let ether_type = half::<12, _>(start);
     if ether_type == ether_type::IPV4 {
-        if start[LINK_BYTES] != 0x45 || half::<20, _>(start) & 0x3fff_u16.to_be() != 0 {
+        if start[ETHERNET_BYTES] != 0x45 || half::<20, _>(start) & 0x3fff_u16.to_be() != 0 {
             return None;
         }
-        match start[LINK_BYTES + 9] {
+        match start[ETHERNET_BYTES + 9] {
             TCP => decide::<W, true, TCP, { IPV4_END + TCP_BYTES }>(frame, world),
             UDP => decide::<W, true, UDP, { IPV4_END + UDP_BYTES }>(frame, world),
             _ => None,
         }
-    } else if frame.veiled(ether_type.into()) == ether_type::IPV6.into() {
-        match start[LINK_BYTES + 6] {
+    } else if frame.barrier_var(ether_type.into()) == ether_type::IPV6.into() {
+        match start[ETHERNET_BYTES + 6] {
             TCP => decide::<W, false, TCP, { IPV6_END + TCP_BYTES }>(frame, world),
             UDP => decide::<W, false, UDP, { IPV6_END + UDP_BYTES }>(frame, world),
             _ => None,
@@ -111,7 +111,7 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
     let settings = world.settings()?;
     let packet = head.packet();
     if !settings.may_serve(&packet.key.destination) {
-        if !is_answer(settings, &packet) {
+        if !may_be_reply(settings, &packet) {
             return Some(Verdict::PASS);
         }
         return member::from_member(&mut head, world, settings, &mut *world.memo()?);
@@ -121,12 +121,12 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
     let at = memo.listener(&ListenerKey::of(&packet), settings.listeners_epoch)?;
     if at == 0 {
         // Members answer to addresses of full NAT, which virtual servers may have too.
-        if !is_answer(settings, &packet) {
+        if !may_be_reply(settings, &packet) {
             return Some(Verdict::PASS);
         }
         return member::from_member(&mut head, world, settings, &mut *memo);
     }
-    // The highest bit is `LISTENER_LEAVES`.
+    // The highest bit is `LISTENER_DRAINING`.
     if at.cast_signed() < 0
         || at == settings.sampled_service
         || !memo.is_own_mac(mac::destination(&head))
@@ -143,16 +143,16 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
         return None;
     }
     if service.deny_list | service.allow_list != 0
-        && !guard::lets_in_by_block(world, service, &head.packet().key.source)?
+        && !guard::is_allowed_by_block(world, service, &head.packet().key.source)?
     {
         return Some(counted(world, at, Err(Drop::Denied.into())));
     }
     match client::from_client(&mut head, world, Target { settings, at, service }, &mut *memo)? {
         Sent::Decided(verdict) => Some(verdict),
-        Sent::Unwrapped { member_at, member, hop, wrapping } => {
+        Sent::Unwrapped { member_at, member, hop, encapsulation } => {
             let packet = head.packet();
-            frame.forget_checks();
-            let wrapped = wrap::wrap(frame, &packet, member, &hop, wrapping).map(|()| {
+            frame.forget_bounds_checks();
+            let wrapped = encap::encapsulate(frame, &packet, member, &hop, encapsulation).map(|()| {
                 count_in(world, at, member_at, &packet);
                 Verdict::send(hop.interface)
             });
@@ -180,7 +180,7 @@ impl<'a, W: Shortcuts> Spot<'a, W> {
 /// What the flow table has in the place of a packet's flow.
 enum Found<'a, W: Shortcuts + 'a> {
     /// Its slot.
-    Flow(W::Lent<'a, Slot>),
+    Flow(W::MutRef<'a, Slot>),
     /// Nothing, not even in the overflow.
     Nothing,
 }

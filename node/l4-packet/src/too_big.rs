@@ -2,7 +2,7 @@
 //!
 //! Invariant: each CPU sends at most `budget_per_s` errors per second.
 
-use crate::carry::Scene;
+use crate::forward::Context;
 use crate::checksum::Sum;
 use crate::frame::Frame;
 use crate::header::{Header, header_bytes};
@@ -12,7 +12,7 @@ use crate::icmp::{
 use crate::layout::{Drop, Hop};
 use crate::packet::{Packet, marks, protocol};
 use crate::verdict::Verdict;
-use crate::way;
+use crate::next_hop;
 use crate::world::World;
 
 /// Sends an ICMP error to the sender of a packet that exceeds the MTU.
@@ -23,23 +23,23 @@ pub fn too_big<W: World>(frame: &mut W::Frame, world: &W, mtu: u32, service: u32
     if packet.read(frame).is_none() {
         return Verdict::PASS;
     }
-    let scene = Scene::new(world, settings);
+    let context = Context::new(world, settings);
     world.count_drop(service, Drop::TooBig as u32);
-    way::back(frame, &packet)
-        .and_then(|hop| answer(frame, &scene, &packet, mtu, &hop))
+    next_hop::return_hop(frame, &packet)
+        .and_then(|hop| send_too_big(frame, &context, &packet, mtu, &hop))
         .unwrap_or(Drop::TooBig.into())
 }
 
 /// Turns the packet into an ICMP error that reports `mtu`. Returns `None` if this second's budget is exhausted.
 #[inline(always)]
-pub(crate) fn answer<W: World>(
+pub(crate) fn send_too_big<W: World>(
     frame: &mut W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     mtu: u32,
     hop: &Hop,
 ) -> Option<Verdict> {
-    if !scene.world.spend(scene.settings.budget_per_s) {
+    if !context.world.spend(context.settings.budget_per_s) {
         return None;
     }
     send_error(frame, packet, hop, |sum, quoted_bytes| {
@@ -69,7 +69,7 @@ pub(crate) fn send_error(
     let sum = Sum::default().add_u16(frame.sum(packet.network_at, quoted)?);
     let (from, to) = (&packet.key.destination, &packet.key.source);
     let added = header_bytes(to) + HEADER_BYTES;
-    let at = way::write(frame, packet, hop, added as i32, packet.ether_type())?;
+    let at = next_hop::write(frame, packet, hop, added as i32, packet.ether_type())?;
     let header = Header {
         source: from,
         destination: to,

@@ -18,8 +18,8 @@ pub(crate) fn translate(
     to: &FlowKey,
     change: Sum,
 ) -> Option<()> {
-    let addresses = readdress(frame, packet, &to.source, &to.destination)?;
-    if packet.has(marks::LATER_PART) {
+    let addresses = rewrite_addresses(frame, packet, &to.source, &to.destination)?;
+    if packet.has(marks::LATER_FRAGMENT) {
         return Some(());
     }
     let ports = Sum::default()
@@ -42,7 +42,7 @@ pub(crate) fn translate(
 
 /// Rewrites the addresses and decrements the TTL. Returns the delta for checksums that cover a pseudo-header.
 #[inline(always)]
-pub(crate) fn readdress(
+pub(crate) fn rewrite_addresses(
     frame: &mut impl Frame,
     packet: &Packet,
     source: &Address,
@@ -53,7 +53,7 @@ pub(crate) fn readdress(
         let change = Sum::default()
             .replace_u32(packet.key.source.0[3], source.0[3])
             .replace_u32(packet.key.destination.0[3], destination.0[3]);
-        age_ipv4(header, 1, change);
+        decrement_ipv4_ttl(header, 1, change);
         set_word::<12, _>(header, source.0[3]);
         set_word::<16, _>(header, destination.0[3]);
         return Some(change);
@@ -67,9 +67,9 @@ pub(crate) fn readdress(
 
 /// Decrements the TTL or hop limit by `hops`.
 #[inline(always)]
-pub(crate) fn age(frame: &mut impl Frame, packet: &Packet, hops: u8) -> Option<()> {
+pub(crate) fn decrement_ttl(frame: &mut impl Frame, packet: &Packet, hops: u8) -> Option<()> {
     if packet.has(marks::IPV4) {
-        age_ipv4(frame.bytes_mut::<IPV4_BYTES>(packet.network_at)?, hops, Sum::default());
+        decrement_ipv4_ttl(frame.bytes_mut::<IPV4_BYTES>(packet.network_at)?, hops, Sum::default());
     } else {
         let header = frame.bytes_mut::<8>(packet.network_at)?;
         header[7] = header[7].wrapping_sub(hops);
@@ -79,7 +79,7 @@ pub(crate) fn age(frame: &mut impl Frame, packet: &Packet, hops: u8) -> Option<(
 
 /// Decrements the TTL and updates the header checksum. `change` is the delta of any other changes to the header.
 #[inline(always)]
-fn age_ipv4(header: &mut [u8; IPV4_BYTES], hops: u8, change: Sum) {
+fn decrement_ipv4_ttl(header: &mut [u8; IPV4_BYTES], hops: u8, change: Sum) {
     let old = half::<8, _>(header);
     header[8] = header[8].wrapping_sub(hops);
     let change = change.replace_u16(old, half::<8, _>(header));

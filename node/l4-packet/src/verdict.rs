@@ -29,7 +29,7 @@ pub enum Fate {
     /// Transmit the frame on an interface.
     Send,
     /// Tail call for fragments, and for packets that need the full parser or a checksum over their payload.
-    Part,
+    Fragment,
     /// Tail call for ICMP errors.
     Error,
     /// Tail call for ICMP errors that may be about encapsulated packets.
@@ -37,9 +37,9 @@ pub enum Fate {
     /// Tail call for packets that exceed the MTU, whose sender gets an ICMP error.
     TooBig,
     /// Tail call for SYNs that get a SYN cookie or a challenge.
-    Question,
+    SynChallenge,
     /// Tail call for segments that may be the response to a SYN cookie or a challenge.
-    Answer,
+    ChallengeResponse,
     /// Tail call for connections that began with a SYN cookie.
     Spliced,
     /// Tail call for new flows with source persistence or least connections.

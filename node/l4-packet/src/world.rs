@@ -9,7 +9,7 @@ use crate::flow::Draft;
 use crate::frame::Frame;
 use crate::layout::{
     Address, Client, ClientKey, Counts, Flow, FlowKey, FragmentKey, FragmentPorts, FrameEvent, Hop,
-    KnownHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, Proof, Rate,
+    CachedHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, Proof, Rate,
     RateKey, Selection, Service, Settings, SourceAddress,
 };
 
@@ -53,7 +53,7 @@ pub trait World {
     /// The frame type.
     type Frame: Frame;
     /// A mutable borrow of a map element.
-    type Lent<'a, T: 'a>: DerefMut<Target = T>
+    type MutRef<'a, T: 'a>: DerefMut<Target = T>
     where
         Self: 'a;
 
@@ -65,7 +65,7 @@ pub trait World {
     fn random(&self) -> u32;
 
     /// The index into `SERVICES` for this address and port, possibly with the flag
-    /// [`LISTENER_LEAVES`](crate::layout::LISTENER_LEAVES). Returns 0 if there is no listener.
+    /// [`LISTENER_DRAINING`](crate::layout::LISTENER_DRAINING). Returns 0 if there is no listener.
     fn listener(&self, key: &ListenerKey, epoch: u32) -> u32;
     /// Looks up an address of a list in `NETWORKS`.
     fn network(&self, network: &NetworkData) -> Option<u32>;
@@ -94,7 +94,7 @@ pub trait World {
     /// An entry of the persistence table.
     fn client(&self, key: &ClientKey) -> Option<Client>;
     /// Writes a persistence entry. Returns false if the table is full, or if `is_new` is set and the entry exists.
-    fn remember_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool;
+    fn store_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool;
     /// Updates an entry in place after it was used.
     fn renew_client(&self, key: &ClientKey, client: &Client);
     /// The member that [`select`](crate::select) chose for the current packet; 0: none.
@@ -105,26 +105,26 @@ pub trait World {
     fn clear_selected(&self);
 
     /// Looks up a TCP or UDP flow.
-    fn flow(&self, protocol: u8, key: &FlowKey) -> Option<Self::Lent<'_, Flow>>;
+    fn flow(&self, protocol: u8, key: &FlowKey) -> Option<Self::MutRef<'_, Flow>>;
     /// Scratch space for a new flow.
-    fn draft(&self) -> Option<Self::Lent<'_, Draft>>;
+    fn draft(&self) -> Option<Self::MutRef<'_, Draft>>;
     /// Inserts a flow. Returns false if the table is full, or if `is_new` is set and the key exists.
-    fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool;
+    fn insert_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool;
     /// Makes the gate scan a connection from this sequence number on. Returns false if it cannot.
     fn start_scan(&self, key: &FlowKey, first_sequence: u32) -> bool;
     /// Reports the original direction of a flow to the node.
-    fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow);
+    fn report_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow);
 
     /// The ports of a fragmented packet.
     fn fragment(&self, key: &FragmentKey) -> Option<FragmentPorts>;
     /// Stores the ports of a fragmented packet.
-    fn remember_fragment(&self, key: &FragmentKey, ports: &FragmentPorts);
+    fn store_fragment(&self, key: &FragmentKey, ports: &FragmentPorts);
     /// The token buckets of a source. A new source starts with `fresh`.
-    fn rate(&self, key: &RateKey, fresh: &Rate) -> Option<Self::Lent<'_, Rate>>;
+    fn rate(&self, key: &RateKey, fresh: &Rate) -> Option<Self::MutRef<'_, Rate>>;
     /// The record that a client has answered a challenge, if there is one.
     fn proof(&self, client: &Address) -> Option<Proof>;
     /// Records that a client has answered a challenge.
-    fn remember_proof(&self, client: &Address, proof: &Proof);
+    fn store_proof(&self, client: &Address, proof: &Proof);
     /// Charges this CPU's budget for ICMP errors and fragments. Returns false if this second's budget is exhausted.
     fn spend(&self, budget_per_s: u32) -> bool;
     /// Charges the budget for rejections. It is separate, so that rejections cannot starve path MTU discovery.
@@ -133,23 +133,23 @@ pub trait World {
     fn hand_over(&self, frame: &Self::Frame, event: FrameEvent) -> bool;
 
     /// This CPU's cached next hop to a member.
-    fn known_hop(&self, member: u32) -> Option<Self::Lent<'_, KnownHop>>;
+    fn cached_hop(&self, member: u32) -> Option<Self::MutRef<'_, CachedHop>>;
     /// Looks up an interface in `LINKS`.
     fn link(&self, interface: u32) -> Option<&Link>;
     /// Performs a FIB lookup for a source and a destination address.
     fn route(&self, from: &Address, to: &Address) -> Route;
     /// Asks the node to resolve the next hop for which the last [`World::route`] found no MAC address. Requests for
     /// clients are rate-limited, because every packet may trigger one.
-    fn tell_neighbour(&self, is_for_client: bool);
+    fn resolve_neighbour(&self, is_for_client: bool);
     /// Whether SYN cookies and challenges are actually sent. A dry run continues as if the client had answered.
-    fn asks(&self) -> bool;
+    fn sends_challenges(&self) -> bool;
     /// Whether this TCP segment belongs to a connection of a local socket.
     fn has_connection(&self, key: &FlowKey) -> bool;
 
     /// The counters of a virtual server.
-    fn counts(&self, service: u32) -> Option<Self::Lent<'_, Counts>>;
+    fn counts(&self, service: u32) -> Option<Self::MutRef<'_, Counts>>;
     /// The counters of a member.
-    fn member_counts(&self, member: u32) -> Option<Self::Lent<'_, MemberCounts>>;
+    fn member_counts(&self, member: u32) -> Option<Self::MutRef<'_, MemberCounts>>;
     /// Counts a dropped packet: `reason` is a [`Drop`](crate::layout::Drop).
     fn count_drop(&self, service: u32, reason: u32);
     /// Captures the packet as it was received.

@@ -52,7 +52,7 @@ impl<const SUMS: bool> KernelFrame<SUMS> {
     /// The address of `length` bytes at offset `at`, if they are within the frame.
     #[inline(always)]
     fn place(&self, at: usize, length: usize) -> Option<usize> {
-        let start = same(self.data + at);
+        let start = barrier(self.data + at);
         if start + length > self.end {
             return None;
         }
@@ -65,7 +65,7 @@ impl<const SUMS: bool> KernelFrame<SUMS> {
 /// Returns `number` unchanged, but hides it from the compiler. The verifier requires an access to use the same pointer
 /// that was compared with the end of the frame.
 #[inline(always)]
-pub fn same(mut number: usize) -> usize {
+pub fn barrier(mut number: usize) -> usize {
     // SAFETY: the assembly contains no instruction.
     unsafe {
         core::arch::asm!("/* {0} */", inout(reg) number, options(pure, nomem, nostack));
@@ -98,12 +98,12 @@ impl<const SUMS: bool> Frame for KernelFrame<SUMS> {
     }
 
     #[inline(always)]
-    fn forget_checks(&mut self) {
+    fn forget_bounds_checks(&mut self) {
         self.locate();
     }
 
     #[inline(always)]
-    fn veiled(&self, number: u32) -> u32 {
+    fn barrier_var(&self, number: u32) -> u32 {
         let mut number = u64::from(number);
         // SAFETY: the two XORs cancel out, and affect only a register.
         unsafe {
@@ -171,7 +171,7 @@ impl<const SUMS: bool> Rest<'_, SUMS> {
     #[inline(always)]
     fn add<const N: usize>(&mut self) -> Option<()> {
         // Hide the offset from the verifier, which would otherwise explore each combination of block sizes separately.
-        let at = self.frame.veiled(self.at as u32) as usize & 0x3fff;
+        let at = self.frame.barrier_var(self.at as u32) as usize & 0x3fff;
         let bytes = self.frame.bytes::<N>(at)?;
         // SAFETY: the helper reads only the `N` borrowed bytes.
         let sum = unsafe {

@@ -6,7 +6,7 @@ use aya_ebpf::bindings::xdp_md;
 use aya_ebpf::helpers::bpf_xdp_load_bytes;
 use ballast_l4_packet::layout::{FrameEvent, frame_event};
 
-use crate::frame::same;
+use crate::frame::barrier;
 use crate::maps::FRAMES;
 
 /// The verifier needs the size of a record to be constant. `N` is a power of two.
@@ -39,7 +39,7 @@ fn copy_into<const N: usize>(context: *mut xdp_md, event: FrameEvent) -> bool {
     let is_copied = unsafe {
         (*start).event = event;
         // Linux 6.1 forgets the bounds of a number that was on the stack meanwhile.
-        let length = (same((event.length as usize).wrapping_sub(1)) % N + 1) as u32;
+        let length = (barrier((event.length as usize).wrapping_sub(1)) % N + 1) as u32;
         bpf_xdp_load_bytes(context, 0, (&raw mut (*start).bytes).cast(), length) == 0
     };
     if is_copied {

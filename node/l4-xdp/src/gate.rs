@@ -8,12 +8,12 @@ use ballast_l4_packet::layout::{FlowKey, ListenerKey, NetworkData, RangeData};
 use ballast_l4_packet::shortcut::Shortcuts;
 
 use crate::maps::{BANS, GATE_COUNTS, GATED, NAMES, NEW_SCAN, SCANS, TARGETS};
-use crate::world::{Kernel, own};
+use crate::world::{Kernel, per_cpu};
 
 /// Fails closed if the node could not set up the gate.
 #[inline(always)]
 pub fn start_scan(world: &impl Gate, key: &FlowKey, first_sequence: u32) -> bool {
-    let Some(scan) = own(&NEW_SCAN, 0) else { return false };
+    let Some(scan) = per_cpu(&NEW_SCAN, 0) else { return false };
     scan.first_sequence = first_sequence;
     SCANS.insert(key, &*scan, BPF_ANY.into()).is_ok() && world.may_guard(&key.destination)
 }
@@ -56,7 +56,7 @@ impl<const LIVE: bool, const SUMS: bool> Gate for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn count(&self, number: u32, count: GateCount) {
-        if let Some(counts) = own(&GATE_COUNTS, number) {
+        if let Some(counts) = per_cpu(&GATE_COUNTS, number) {
             counts[count as usize] += 1;
         }
     }

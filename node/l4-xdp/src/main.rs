@@ -26,7 +26,7 @@ use ballast_l4_packet::verdict::{Fate, Verdict};
 use ballast_l4_packet::world::World;
 
 use crate::frame::KernelFrame;
-use crate::maps::{EXPLAINED, NOTE, Note, TAILS};
+use crate::maps::{EXPLAINED, NOTE, TailCallArgs, TAILS};
 use crate::world::Kernel;
 
 /// Defines one XDP program for each entry: its name, whether it has side effects, whether it sums bytes, and its
@@ -49,7 +49,7 @@ macro_rules! programs {
 #[unsafe(no_mangle)]
 #[unsafe(link_section = "xdp")]
 extern "C" fn ballast(context: *mut xdp_md) -> u32 {
-    go_on::<{ tail::GATE }>(context);
+    tail_call::<{ tail::GATE }>(context);
     forward(context)
 }
 
@@ -74,8 +74,8 @@ extern "C" fn ballast_scan(context: *mut xdp_md) -> u32 {
 #[inline(always)]
 fn leave_gate(context: *mut xdp_md, next: Next) -> u32 {
     match next {
-        Next::Forward => go_on::<{ tail::FORWARD }>(context),
-        Next::Scan => go_on::<{ tail::SCAN }>(context),
+        Next::Forward => tail_call::<{ tail::FORWARD }>(context),
+        Next::Scan => tail_call::<{ tail::SCAN }>(context),
         Next::Drop => XDP_DROP,
     }
 }
@@ -89,18 +89,18 @@ fn forward(context: *mut xdp_md) -> u32 {
     let context = unsafe { (&raw const context).read_volatile() };
     match verdict {
         Some(verdict) => act::<true>(context, verdict),
-        None => go_on::<{ tail::RECEIVE }>(context),
+        None => tail_call::<{ tail::RECEIVE }>(context),
     }
 }
 
 programs! {
     ballast_receive(true, false) = ballast_l4_packet::receive;
-    ballast_fragment(true, true) = ballast_l4_packet::part;
+    ballast_fragment(true, true) = ballast_l4_packet::fragment;
     ballast_error(true, true) = ballast_l4_packet::error;
     ballast_relay(true, true) = ballast_l4_packet::relay;
     ballast_too_big(true, true) = too_big;
-    ballast_question(true, false) = ballast_l4_packet::question;
-    ballast_answer(true, false) = ballast_l4_packet::answer;
+    ballast_question(true, false) = ballast_l4_packet::syn_challenge;
+    ballast_answer(true, false) = ballast_l4_packet::challenge_response;
     ballast_spliced(true, false) = ballast_l4_packet::spliced;
     ballast_select(true, false) = ballast_l4_packet::select;
     ballast_reject(true, true) = reject;
@@ -132,7 +132,7 @@ fn oversized<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
 #[inline(always)]
 fn explain<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     ballast_l4_packet::select(frame, world);
-    frame.forget_checks();
+    frame.forget_bounds_checks();
     match ballast_l4_packet::receive(frame, world) {
         Verdict { fate: Fate::Select, .. } => Drop::NoMember.into(),
         verdict => verdict,
@@ -141,7 +141,7 @@ fn explain<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
 
 /// The arguments that the previous program stored before its tail call.
 #[inline(always)]
-fn note() -> Option<Note> {
+fn note() -> Option<TailCallArgs> {
     // SAFETY: only this CPU writes its element.
     NOTE.get_ptr(0).map(|note| unsafe { *note })
 }
@@ -165,9 +165,9 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
                 && let Some(note) = NOTE.get_ptr_mut(0)
             {
                 // SAFETY: only this CPU writes its element.
-                unsafe { *note = Note { detail: verdict.detail, service: verdict.service } };
+                unsafe { *note = TailCallArgs { detail: verdict.detail, service: verdict.service } };
             }
-            return go_on_by(context, next);
+            return tail_call_for(context, next);
         }
         // A dry run makes no tail calls. It has already found the packet's virtual server, which is what the caller
         // needs.
@@ -188,25 +188,25 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
 
 /// Tail-calls the program that handles `next`.
 #[inline(always)]
-fn go_on_by(context: *mut xdp_md, next: Fate) -> u32 {
+fn tail_call_for(context: *mut xdp_md, next: Fate) -> u32 {
     match next {
-        Fate::Part => go_on::<{ tail::FRAGMENT }>(context),
-        Fate::Error => go_on::<{ tail::ERROR }>(context),
-        Fate::TooBig => go_on::<{ tail::TOO_BIG }>(context),
-        Fate::Relay => go_on::<{ tail::RELAY }>(context),
-        Fate::Question => go_on::<{ tail::QUESTION }>(context),
-        Fate::Answer => go_on::<{ tail::ANSWER }>(context),
-        Fate::Select => go_on::<{ tail::SELECT }>(context),
-        Fate::Reject => go_on::<{ tail::REJECT }>(context),
-        Fate::Oversized => go_on::<{ tail::OVERSIZED }>(context),
-        Fate::VirtualMac => go_on::<{ tail::VIRTUAL_MAC }>(context),
-        _ => go_on::<{ tail::SPLICED }>(context),
+        Fate::Fragment => tail_call::<{ tail::FRAGMENT }>(context),
+        Fate::Error => tail_call::<{ tail::ERROR }>(context),
+        Fate::TooBig => tail_call::<{ tail::TOO_BIG }>(context),
+        Fate::Relay => tail_call::<{ tail::RELAY }>(context),
+        Fate::SynChallenge => tail_call::<{ tail::SYN_CHALLENGE }>(context),
+        Fate::ChallengeResponse => tail_call::<{ tail::CHALLENGE_RESPONSE }>(context),
+        Fate::Select => tail_call::<{ tail::SELECT }>(context),
+        Fate::Reject => tail_call::<{ tail::REJECT }>(context),
+        Fate::Oversized => tail_call::<{ tail::OVERSIZED }>(context),
+        Fate::VirtualMac => tail_call::<{ tail::VIRTUAL_MAC }>(context),
+        _ => tail_call::<{ tail::SPLICED }>(context),
     }
 }
 
 /// Tail-calls the program at an index of `TAILS`. It returns only if the node has not installed that program.
 #[inline(always)]
-fn go_on<const PLACE: u32>(context: *mut xdp_md) -> u32 {
+fn tail_call<const PLACE: u32>(context: *mut xdp_md) -> u32 {
     // SAFETY: no live value needs to be dropped, and the assembly contains no instruction. It stops the compiler from
     // merging the calls: the kernel turns a tail call into a direct jump only if its index is constant.
     unsafe {

@@ -11,7 +11,7 @@ use ballast_l4_packet::layout::gate::{
 };
 use ballast_l4_packet::layout::{
     Address, BLOCK_MAX_COUNT, Block, CHUNK_MAX_COUNT, Client, ClientKey, Counts, Drops, Explained,
-    Flow, FlowKey, FragmentKey, FragmentPorts, KnownHop, LINK_MAX_COUNT, LISTENER_MAX_COUNT, Link,
+    Flow, FlowKey, FragmentKey, FragmentPorts, CachedHop, LINK_MAX_COUNT, LISTENER_MAX_COUNT, Link,
     ListenerKey, MEMBER_MAX_COUNT, Mac, Member, MemberCounts, NETWORK_MAX_COUNT, NetworkData,
     POOL_MAX_COUNT, Pool, Proof, RANGE_MAX_COUNT, RangeData, Rate, RateKey, SERVICE_MAX_COUNT,
     SOURCE_MAX_COUNT, Selection, Service, Settings, SlotChunk, SourceAddress, program::tail,
@@ -41,14 +41,14 @@ const FRAME_BYTES: usize = 2 << 20;
 /// Scratch copies that a dry run modifies instead of the real map elements.
 #[repr(C)]
 pub struct Copies {
-    pub known_hop: KnownHop,
+    pub cached_hop: CachedHop,
     pub flow: Flow,
 }
 
 /// The parameters of a verdict, which one program passes to the next across a tail call.
 #[repr(C)]
 #[derive(Clone, Copy)]
-pub struct Note {
+pub struct TailCallArgs {
     pub detail: u32,
     pub service: u32,
 }
@@ -76,7 +76,7 @@ pub static BLOCKS: Array<Block, { BLOCK_MAX_COUNT as usize }> = Array::new();
 #[btf_map]
 pub static LINKS: HashMap<u32, Link, { LINK_MAX_COUNT as usize }> = HashMap::new();
 #[btf_map]
-pub static HOPS: PerCpuArray<KnownHop, { MEMBER_MAX_COUNT as usize }> = PerCpuArray::new();
+pub static HOPS: PerCpuArray<CachedHop, { MEMBER_MAX_COUNT as usize }> = PerCpuArray::new();
 #[btf_map]
 pub static FLOW_BUCKETS: Array<u64, SIZED_BY_NODE, SHARED> = Array::new();
 #[btf_map]
@@ -150,7 +150,7 @@ pub static DRAFT: PerCpuArray<Draft, 1> = PerCpuArray::new();
 #[btf_map]
 pub static COPIES: PerCpuArray<Copies, 2> = PerCpuArray::new();
 #[btf_map]
-pub static NOTE: PerCpuArray<Note, 1> = PerCpuArray::new();
+pub static NOTE: PerCpuArray<TailCallArgs, 1> = PerCpuArray::new();
 /// Scratch space, because a `Scan` does not fit on the BPF stack.
 #[btf_map]
 pub static NEW_SCAN: PerCpuArray<Scan, 1> = PerCpuArray::new();

@@ -20,7 +20,7 @@ use ballast_l4_packet::flow::Draft;
 use ballast_l4_packet::frame::Frame;
 use ballast_l4_packet::layout::{
     Address, Client, ClientKey, Counts, Flow, FlowEvent, FlowKey, FragmentKey, FragmentPorts,
-    FrameEvent, Hop, KEPT_TAGS, KnownHop, Link, ListenerKey, Mac, Member, MemberCounts,
+    FrameEvent, Hop, KEPT_TAGS, CachedHop, Link, ListenerKey, Mac, Member, MemberCounts,
     NeighbourEvent, NetworkData, Pool, Proof, RangeData, Rate, RateKey, SAMPLE_MAX_BYTES,
     SLOTS_PER_CHUNK, SampleEvent, Selection, Service, Settings, SourceAddress, event, flow_flags,
 };
@@ -29,7 +29,7 @@ use ballast_l4_packet::table::Slot;
 use ballast_l4_packet::world::{Route, Time, World};
 
 use crate::flows::{self, SharedWord};
-use crate::frame::{KernelFrame, same};
+use crate::frame::{KernelFrame, barrier};
 use crate::frames;
 use crate::maps::{
     BLOCKS, BUDGET, CLIENTS, COPIES, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FLOW_SLOTS,
@@ -50,7 +50,7 @@ const TCP_TIME_WAIT: u32 = 6;
 /// Per-CPU limit on requests to resolve a next hop to a client, per second.
 const SEEKS_PER_S: u32 = 1_000;
 /// `BPF_F_CURRENT_NETNS`: the network namespace in which the program runs.
-const HERE: u64 = u64::MAX;
+const CURRENT_NETNS: u64 = u64::MAX;
 
 /// The kernel's implementation of [`World`]. Without `LIVE` it is a dry run, whose only output is `EXPLAINED`.
 pub struct Kernel<const LIVE: bool, const SUMS: bool> {
@@ -72,7 +72,7 @@ fn element<T, const N: usize, const F: usize>(array: &Array<T, N, F>, at: u32) -
 
 /// This CPU's element of an array.
 #[inline(always)]
-pub fn own<'a, T, const N: usize, const F: usize>(
+pub fn per_cpu<'a, T, const N: usize, const F: usize>(
     array: &PerCpuArray<T, N, F>,
     at: u32,
 ) -> Option<&'a mut T> {
@@ -106,7 +106,7 @@ impl<const LIVE: bool, const SUMS: bool> Shortcuts for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn memo(&self) -> Option<&mut CpuMemo> {
-        own(&MEMO, 0)
+        per_cpu(&MEMO, 0)
     }
 
     #[inline(always)]
@@ -135,7 +135,7 @@ impl<const LIVE: bool, const SUMS: bool> Shortcuts for Kernel<LIVE, SUMS> {
 
 impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     type Frame = KernelFrame<SUMS>;
-    type Lent<'a, T: 'a> = &'a mut T;
+    type MutRef<'a, T: 'a> = &'a mut T;
 
     #[inline(always)]
     fn settings(&self) -> Option<&Settings> {
@@ -188,7 +188,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn service(&self, at: u32) -> Option<&Service> {
-        if !LIVE && let Some(explained) = own(&EXPLAINED, 0) {
+        if !LIVE && let Some(explained) = per_cpu(&EXPLAINED, 0) {
             explained.service = at;
         }
         element(&SERVICES, at)
@@ -196,7 +196,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn pool(&self, at: u32) -> Option<&Pool> {
-        if !LIVE && let Some(explained) = own(&EXPLAINED, 0) {
+        if !LIVE && let Some(explained) = per_cpu(&EXPLAINED, 0) {
             explained.pool = at;
         }
         element(&POOLS, at)
@@ -210,7 +210,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn member(&self, at: u32) -> Option<&Member> {
-        if !LIVE && let Some(explained) = own(&EXPLAINED, 0) {
+        if !LIVE && let Some(explained) = per_cpu(&EXPLAINED, 0) {
             explained.member = at;
         }
         element(&MEMBERS, at)
@@ -236,7 +236,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     fn load(&self, member: u32) -> u32 {
         let load = load(member).map_or(0, |load| load.get().0);
         // Races can make it negative until the node recounts. A mask spares the verifier a branch.
-        (load & !same((load.cast_signed() >> 63) as usize) as u64) as u32
+        (load & !barrier((load.cast_signed() >> 63) as usize) as u64) as u32
     }
 
     #[inline(always)]
@@ -253,7 +253,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn remember_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool {
+    fn store_client(&self, key: &ClientKey, client: &Client, is_new: bool) -> bool {
         let flags = if is_new { BPF_NOEXIST } else { BPF_ANY };
         !LIVE || CLIENTS.insert(key, client, flags.into()).is_ok()
     }
@@ -261,7 +261,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     #[inline(always)]
     fn renew_client(&self, key: &ClientKey, client: &Client) {
         if !LIVE {
-            if let Some(explained) = own(&EXPLAINED, 0) {
+            if let Some(explained) = per_cpu(&EXPLAINED, 0) {
                 explained.is_persistent = 1;
             }
         } else if let Some(entry) = CLIENTS.get_ptr_mut(key) {
@@ -276,12 +276,12 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn selected(&self) -> u32 {
-        own(&SELECTED, LIVE.into()).map_or(0, |selected| *selected)
+        per_cpu(&SELECTED, LIVE.into()).map_or(0, |selected| *selected)
     }
 
     #[inline(always)]
     fn set_selected(&self, member: u32) {
-        if let Some(selected) = own(&SELECTED, LIVE.into()) {
+        if let Some(selected) = per_cpu(&SELECTED, LIVE.into()) {
             *selected = member;
         }
     }
@@ -302,20 +302,20 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         if LIVE {
             return Some(flow);
         }
-        own(&EXPLAINED, 0)?.has_flow = 1;
+        per_cpu(&EXPLAINED, 0)?.has_flow = 1;
         // Work on a copy. The real flow would treat the dry run as a client packet, and change its return hop.
-        let copy = &mut own(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?.flow;
+        let copy = &mut per_cpu(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?.flow;
         *copy = *flow;
         Some(copy)
     }
 
     #[inline(always)]
     fn draft(&self) -> Option<&mut Draft> {
-        own(&DRAFT, 0)
+        per_cpu(&DRAFT, 0)
     }
 
     #[inline(always)]
-    fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
+    fn insert_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
         !LIVE || flows::enter(protocol, key, flow, is_new)
     }
 
@@ -325,7 +325,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
+    fn report_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
         if LIVE && let Some(mut record) = EVENTS.reserve_untyped::<FlowEvent>(0) {
             let record_of = record.as_mut_ptr();
             // SAFETY: the record was reserved for this type, and every field is written.
@@ -347,7 +347,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn remember_fragment(&self, key: &FragmentKey, ports: &FragmentPorts) {
+    fn store_fragment(&self, key: &FragmentKey, ports: &FragmentPorts) {
         if LIVE {
             let _ = FRAGMENTS.insert(key, ports, BPF_ANY.into());
         }
@@ -373,7 +373,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn remember_proof(&self, client: &Address, proof: &Proof) {
+    fn store_proof(&self, client: &Address, proof: &Proof) {
         if LIVE {
             let _ = PROVEN.insert(client, proof, BPF_ANY.into());
         }
@@ -381,12 +381,12 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn spend(&self, budget_per_s: u32) -> bool {
-        !LIVE || own(&BUDGET, 0).is_some_and(|budget| budget.spend(self.now().ns, budget_per_s))
+        !LIVE || per_cpu(&BUDGET, 0).is_some_and(|budget| budget.spend(self.now().ns, budget_per_s))
     }
 
     #[inline(always)]
     fn spend_on_rejection(&self, budget_per_s: u32) -> bool {
-        own(&REJECT_BUDGET, 0).is_some_and(|budget| budget.spend(self.now().ns, budget_per_s))
+        per_cpu(&REJECT_BUDGET, 0).is_some_and(|budget| budget.spend(self.now().ns, budget_per_s))
     }
 
     #[inline(always)]
@@ -396,12 +396,12 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn known_hop(&self, member: u32) -> Option<&mut KnownHop> {
-        let known = own(&HOPS, member)?;
+    fn cached_hop(&self, member: u32) -> Option<&mut CachedHop> {
+        let known = per_cpu(&HOPS, member)?;
         if LIVE {
             return Some(known);
         }
-        let copy = &mut own(&COPIES, 0)?.known_hop;
+        let copy = &mut per_cpu(&COPIES, 0)?.cached_hop;
         *copy = *known;
         Some(copy)
     }
@@ -415,7 +415,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     #[inline(always)]
     fn route(&self, from: &Address, to: &Address) -> Route {
         // The parameters live in a map, because the BPF stack has no room for them.
-        let Some(asked) = own(&ROUTE, 0) else { return Route::None };
+        let Some(asked) = per_cpu(&ROUTE, 0) else { return Route::None };
         // SAFETY: all zeros is a valid value of this type.
         *asked = unsafe { core::mem::zeroed() };
         asked.ifindex = LOOPBACK;
@@ -446,12 +446,12 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn tell_neighbour(&self, is_for_client: bool) {
+    fn resolve_neighbour(&self, is_for_client: bool) {
         let has_budget =
-            || own(&SEEK_BUDGET, 0).is_some_and(|it| it.spend(self.now().ns, SEEKS_PER_S));
+            || per_cpu(&SEEK_BUDGET, 0).is_some_and(|it| it.spend(self.now().ns, SEEKS_PER_S));
         if LIVE
             && (!is_for_client || has_budget())
-            && let Some(asked) = own(&ROUTE, 0)
+            && let Some(asked) = per_cpu(&ROUTE, 0)
             && let Some(mut record) = EVENTS.reserve_untyped::<NeighbourEvent>(0)
         {
             let (interface, address) = (asked.ifindex, next_hop(asked));
@@ -461,8 +461,8 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn asks(&self) -> bool {
-        if !LIVE && let Some(explained) = own(&EXPLAINED, 0) {
+    fn sends_challenges(&self) -> bool {
+        if !LIVE && let Some(explained) = per_cpu(&EXPLAINED, 0) {
             explained.is_asked = 1;
         }
         LIVE
@@ -487,7 +487,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         };
         // SAFETY: the tuple has at least `size` bytes, and the socket is read before it is released.
         unsafe {
-            let socket = bpf_skc_lookup_tcp(self.context.cast(), &raw mut tuple, size, HERE, 0);
+            let socket = bpf_skc_lookup_tcp(self.context.cast(), &raw mut tuple, size, CURRENT_NETNS, 0);
             if socket.is_null() {
                 return false;
             }
@@ -499,21 +499,21 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn counts(&self, service: u32) -> Option<&mut Counts> {
-        if LIVE { own(&COUNTS, service) } else { None }
+        if LIVE { per_cpu(&COUNTS, service) } else { None }
     }
 
     #[inline(always)]
     fn member_counts(&self, member: u32) -> Option<&mut MemberCounts> {
-        if LIVE { own(&MEMBER_COUNTS, member) } else { None }
+        if LIVE { per_cpu(&MEMBER_COUNTS, member) } else { None }
     }
 
     #[inline(always)]
     fn count_drop(&self, service: u32, reason: u32) {
         if !LIVE {
-            if let Some(explained) = own(&EXPLAINED, 0) {
+            if let Some(explained) = per_cpu(&EXPLAINED, 0) {
                 explained.reason = reason;
             }
-        } else if let Some(drops) = own(&DROPS, service)
+        } else if let Some(drops) = per_cpu(&DROPS, service)
             && let Some(count) = drops.0.get_mut(reason as usize)
         {
             *count += 1;
@@ -537,7 +537,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
             (*sample).service = service;
             let bytes = &raw mut (*sample).bytes;
             // The verifier of Linux 6.1 loses the bounds of a value that was spilled to the stack.
-            let copied = (same(wanted as usize - 1) % SAMPLE_MAX_BYTES + 1) as u32;
+            let copied = (barrier(wanted as usize - 1) % SAMPLE_MAX_BYTES + 1) as u32;
             let failed = bpf_xdp_load_bytes(self.context, 0, bytes.cast(), copied) != 0;
             (*sample).copied = if failed { 0 } else { copied };
         }

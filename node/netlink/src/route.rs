@@ -16,11 +16,11 @@ const ROUTE_HEADER_BYTES: usize = 12;
 /// `RTAX_MTU` (linux/rtnetlink.h), within the route's metrics.
 const METRIC_MTU: u16 = 2;
 /// Maximum number of requests in one datagram. All their responses must fit in the socket's receive buffer.
-const QUESTION_MAX_COUNT: usize = 64;
+const REQUEST_MAX_COUNT: usize = 64;
 // rtnetlink(7): `RTMGRP_IPV4_ROUTE` and `RTMGRP_IPV6_ROUTE`.
 const GROUPS: u32 = 0x40 | 0x400;
 /// Maximum number of notifications to read in one call, so that other work is not starved.
-const NOTICE_MAX_COUNT: usize = 1_024;
+const NOTIFICATION_MAX_COUNT: usize = 1_024;
 
 /// The route to an address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl Netlink {
     /// Fails if the kernel does not respond.
     pub fn routes_to(&mut self, addresses: &[IpAddr]) -> io::Result<Vec<io::Result<Route>>> {
         let mut routes = Vec::with_capacity(addresses.len());
-        for some in addresses.chunks(QUESTION_MAX_COUNT) {
+        for some in addresses.chunks(REQUEST_MAX_COUNT) {
             self.ask_for_routes(some, &mut routes)?;
         }
         Ok(routes)
@@ -59,7 +59,7 @@ impl Netlink {
         let mut questions = Vec::new();
         for address in addresses {
             self.sequence = self.sequence.wrapping_add(1);
-            let mut message = NetlinkMessage::from(question(*address));
+            let mut message = NetlinkMessage::from(route_request(*address));
             message.header.flags = NLM_F_REQUEST;
             message.header.sequence_number = self.sequence;
             message.finalize();
@@ -95,7 +95,7 @@ impl Netlink {
     }
 }
 
-fn question(address: IpAddr) -> RouteNetlinkMessage {
+fn route_request(address: IpAddr) -> RouteNetlinkMessage {
     let mut message = RouteMessage::default();
     let (family, bits) =
         if address.is_ipv4() { (AddressFamily::Inet, 32) } else { (AddressFamily::Inet6, 128) };
@@ -151,7 +151,7 @@ impl RouteMonitor {
     /// Returns the kernel's error.
     pub fn drain(&mut self) -> io::Result<bool> {
         let mut is_news = false;
-        for _ in 0..NOTICE_MAX_COUNT {
+        for _ in 0..NOTIFICATION_MAX_COUNT {
             let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
             match self.0.recv(&mut buffer, 0) {
                 Ok(_) => is_news = true,

@@ -7,7 +7,7 @@ use crate::maps::flows::tests::table;
 
 fn lasting(state: u8, flags: u8) -> u32 {
     let service = Service { idle_s: 3_600, unanswered_s: 30, ..Service::default() };
-    lasts_s(&Flow { state, flags, ..Flow::default() }, &service, || true)
+    idle_timeout_s(&Flow { state, flags, ..Flow::default() }, &service, || true)
 }
 
 #[test]
@@ -15,25 +15,25 @@ fn idle_timeout_depends_on_flow_state() {
     assert_eq!(lasting(flow_state::OPENING, 0), 30);
     assert_eq!(lasting(flow_state::OPEN, 0), 3_600);
     assert_eq!(lasting(flow_state::CLOSING, 0), CLOSING_S);
-    assert_eq!((lasting(flow_state::CLOSED, 0), lasting(flow_state::ASKING, 0)), (10, 10));
+    assert_eq!((lasting(flow_state::CLOSED, 0), lasting(flow_state::CONNECTING, 0)), (10, 10));
 }
 
 #[test]
 fn nat_flow_half_closed_by_the_client_keeps_the_full_idle_timeout() {
-    let closing = |flags| lasting(flow_state::CLOSING, flags | flow_flags::ENDED);
+    let closing = |flags| lasting(flow_state::CLOSING, flags | flow_flags::FIN_SEEN);
     assert_eq!(closing(flow_flags::TRANSLATED), 3_600);
     // The member has sent its FIN and the client may be gone, or the member's FIN bypasses the node.
     assert_eq!(closing(flow_flags::TRANSLATED | flow_flags::TO_CLIENT), CLOSING_S);
     assert_eq!(closing(0), CLOSING_S);
     // Clients give up on a member that is down.
-    let (state, flags) = (flow_state::CLOSING, flow_flags::TRANSLATED | flow_flags::ENDED);
+    let (state, flags) = (flow_state::CLOSING, flow_flags::TRANSLATED | flow_flags::FIN_SEEN);
     let service = Service { idle_s: 3_600, ..Service::default() };
-    assert_eq!(lasts_s(&Flow { state, flags, ..Flow::default() }, &service, || false), CLOSING_S);
+    assert_eq!(idle_timeout_s(&Flow { state, flags, ..Flow::default() }, &service, || false), CLOSING_S);
 }
 
 #[test]
 fn peer_and_worker_flows_have_longer_timeouts() {
-    assert_eq!(lasting(flow_state::OPEN, flow_flags::HEARD), 3_600 + HEARD_GRACE_S);
+    assert_eq!(lasting(flow_state::OPEN, flow_flags::FROM_PEER), 3_600 + PEER_GRACE_S);
     assert_eq!(lasting(flow_state::OPENING, flow_flags::LOCAL), 3_600);
 }
 
@@ -48,8 +48,8 @@ fn large_table_is_scanned_less_often_unless_nearly_full_or_awaited() {
 fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
     let key =
         FlowKey { source: Address::ipv4(7), destination: Address::ipv4(10), ..FlowKey::default() };
-    let becomes = FlowKey { destination: Address::ipv4(21), ..key };
-    let flow = Flow { becomes, seen_s, flags: flow_flags::TRANSLATED, ..Flow::default() };
+    let translated_key = FlowKey { destination: Address::ipv4(21), ..key };
+    let flow = Flow { translated_key, seen_s, flags: flow_flags::TRANSLATED, ..Flow::default() };
     let both = [(key, flow), reverse(&key, &flow)];
     assert!(both.iter().all(|(key, flow)| flows.enter(TCP, key, flow, false)));
     both
@@ -97,7 +97,7 @@ fn open_connections_are_synced_once_and_datagram_flows_after_a_table_change() {
     };
     assert!(synced(TCP, flow_state::OPEN, 0, 7));
     assert!(!synced(TCP, flow_state::OPENING, 0, 6), "it may be forged");
-    for flags in [flow_flags::TOLD, flow_flags::HEARD, flow_flags::LOCAL] {
+    for flags in [flow_flags::SYNCED, flow_flags::FROM_PEER, flow_flags::LOCAL] {
         assert!(!synced(TCP, flow_state::OPEN, flags, 6));
     }
     for (protocol, state) in [(UDP, flow_state::OPEN), (TCP, flow_state::CLOSING)] {
@@ -111,5 +111,5 @@ fn a_closing_flow_whose_end_is_not_seen_is_in_flight_only_while_packets_pass() {
         is_in_flight(&Flow { state: flow_state::CLOSING, flags, seen_s, ..Flow::default() }, 100)
     };
     assert!(closing(0, 99) && closing(flow_flags::TRANSLATED, 0));
-    assert!(!closing(0, 90) && !closing(flow_flags::TRANSLATED | flow_flags::HEARD, 90));
+    assert!(!closing(0, 90) && !closing(flow_flags::TRANSLATED | flow_flags::FROM_PEER, 90));
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use ballast_l4_packet::layout::FlowKey;
 
 use super::Adopted;
-use super::wire::{Progress, ToldFlow};
+use super::wire::{Progress, SyncedFlow};
 
 /// Maximum number of queued flows.
 pub(crate) const WAITING_MAX_COUNT: usize = 64 * 1024;
@@ -26,15 +26,15 @@ pub(crate) struct Inbox {
     /// Such nodes from which a full sync is now requested, because the names have changed.
     asked: BTreeSet<u64>,
     /// The queued flows, each with its arrival time.
-    waiting: HashMap<(u8, FlowKey), (ToldFlow, u32)>,
+    waiting: HashMap<(u8, FlowKey), (SyncedFlow, u32)>,
     /// The version of the names against which the queued flows were last resolved.
     names_version: u64,
-    pub(crate) counts: HeardCounts,
+    pub(crate) counts: ReceiveCounts,
 }
 
 /// Counters of the flows received from peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HeardCounts {
+pub struct ReceiveCounts {
     /// Flows received, including close events.
     pub heard_count: u64,
     /// Flows that were applied to the flow table.
@@ -52,7 +52,7 @@ impl Inbox {
     pub(crate) fn note(&mut self, node_id: u64, progress: Progress) {
         match progress {
             Progress::None => return,
-            Progress::UnderWay => self.complete.remove(&node_id),
+            Progress::InProgress => self.complete.remove(&node_id),
             Progress::Done => self.complete.insert(node_id),
         };
         // The requested full sync has started.
@@ -77,12 +77,12 @@ impl Inbox {
         match adopted {
             Adopted::Taken => self.counts.taken_count += 1,
             Adopted::NoRoom => self.counts.no_room_count += 1,
-            Adopted::Known | Adopted::Unnamed => {}
+            Adopted::Known | Adopted::Unresolved => {}
         }
     }
 
     /// Queues a flow until the names change.
-    pub(crate) fn wait(&mut self, node_id: u64, flow: ToldFlow, now_s: u32) {
+    pub(crate) fn wait(&mut self, node_id: u64, flow: SyncedFlow, now_s: u32) {
         let place = (flow.protocol, flow.key);
         if self.waiting.len() < WAITING_MAX_COUNT || self.waiting.contains_key(&place) {
             self.waiting.insert(place, (flow, now_s));
@@ -100,7 +100,7 @@ impl Inbox {
     }
 
     /// Takes the queued flows with their arrival times, if the names have changed since they were last resolved.
-    pub(crate) fn take_waiting(&mut self, names_version: u64, now_s: u32) -> Vec<(ToldFlow, u32)> {
+    pub(crate) fn take_waiting(&mut self, names_version: u64, now_s: u32) -> Vec<(SyncedFlow, u32)> {
         let waiting_count = self.waiting.len();
         self.waiting.retain(|_, (_, since_s)| now_s.saturating_sub(*since_s) <= WAITING_MAX_S);
         self.counts.unknown_count += (waiting_count - self.waiting.len()) as u64;
@@ -113,7 +113,7 @@ impl Inbox {
     }
 
     /// Requeues a flow whose names still cannot be resolved.
-    pub(crate) fn wait_on(&mut self, (flow, since_s): (ToldFlow, u32)) {
+    pub(crate) fn wait_on(&mut self, (flow, since_s): (SyncedFlow, u32)) {
         // A newer update may have arrived in the meantime.
         self.waiting.entry((flow.protocol, flow.key)).or_insert((flow, since_s));
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::table::FlowCursor;
-use super::wire::{PartWriter, Progress, ToldFlow};
+use super::wire::{MessageWriter, Progress, SyncedFlow};
 
 /// Maximum number of flows pending for one node. An overflow starts a full sync.
 pub(crate) const PENDING_MAX_COUNT: usize = 256 * 1024;
@@ -25,9 +25,9 @@ pub(crate) struct Outboxes {
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     /// Batches of flows, oldest first. They are shared with the other peers' outboxes.
-    pending: VecDeque<Arc<[ToldFlow]>>,
+    pending: VecDeque<Arc<[SyncedFlow]>>,
     /// Number of flows in the first batch that have already been sent.
-    told_of_first: usize,
+    sent_of_first: usize,
     pending_count: usize,
     /// The peer's process, or 0 if it is not known yet.
     process: u64,
@@ -61,7 +61,7 @@ pub(crate) enum Next {
 
 /// A message that the outbox has started. It is completed without holding the lock, because reading flows takes time.
 pub(crate) struct Draft {
-    pub(crate) writer: PartWriter,
+    pub(crate) writer: MessageWriter,
     /// The position at which the full sync continues.
     pub(crate) walk: Option<FlowCursor>,
     process: u64,
@@ -89,7 +89,7 @@ impl Outboxes {
             let is_older = self.older.contains(node_id);
             if std::mem::replace(&mut outbox.skips_persistence, is_older) != is_older {
                 // The node has rejected messages, or is missing the persistence entries.
-                outbox.tell_all();
+                outbox.start_full_sync();
             }
         }
     }
@@ -104,10 +104,10 @@ impl Outboxes {
     }
 
     /// Queues flows for every node, and returns the total number of flows pushed so far.
-    pub(crate) fn push(&mut self, flows: Vec<ToldFlow>) -> u64 {
+    pub(crate) fn push(&mut self, flows: Vec<SyncedFlow>) -> u64 {
         if !flows.is_empty() {
             self.pushed_count += flows.len() as u64;
-            let flows: Arc<[ToldFlow]> = flows.into();
+            let flows: Arc<[SyncedFlow]> = flows.into();
             self.by_node.values_mut().for_each(|outbox| outbox.push(&flows));
         }
         self.pushed_count
@@ -133,28 +133,28 @@ impl Outboxes {
 }
 
 impl Outbox {
-    fn push(&mut self, flows: &Arc<[ToldFlow]>) {
+    fn push(&mut self, flows: &Arc<[SyncedFlow]>) {
         // A node that has never responded gets a full sync when it does.
         if self.process == 0 {
             return;
         }
         if self.pending_count + flows.len() > PENDING_MAX_COUNT {
-            return self.tell_all();
+            return self.start_full_sync();
         }
         self.pending.push_back(Arc::clone(flows));
         self.pending_count += flows.len();
     }
 
     /// Starts a full sync, which supersedes all pending flows.
-    pub(crate) fn tell_all(&mut self) {
+    pub(crate) fn start_full_sync(&mut self) {
         self.pending.clear();
-        (self.told_of_first, self.pending_count) = (0, 0);
+        (self.sent_of_first, self.pending_count) = (0, 0);
         self.walk = Some(FlowCursor::default());
         self.full_count += 1;
     }
 
     /// Whether a full sync is in progress.
-    pub(crate) fn is_telling_all(&self) -> bool {
+    pub(crate) fn is_full_sync_running(&self) -> bool {
         self.walk.is_some()
     }
 
@@ -170,25 +170,25 @@ impl Outbox {
             // A new process has none of the flows that were sent to the previous one.
             self.process = process;
             self.in_flight = None;
-            self.tell_all();
+            self.start_full_sync();
         }
         if let Some(in_flight) = &self.in_flight {
             return Next::Again(Arc::clone(&in_flight.part));
         }
-        let mut writer = PartWriter::new(now_s);
+        let mut writer = MessageWriter::new(now_s);
         writer.skips_persistence = self.skips_persistence;
         let mut pending_count = 0;
         while let Some(first) = self.pending.front()
             && writer.room_count() > 0
         {
-            let rest = &first[self.told_of_first..];
+            let rest = &first[self.sent_of_first..];
             let count = rest.len().min(writer.room_count());
             rest[..count].iter().for_each(|flow| writer.push(flow));
             pending_count += count;
-            self.told_of_first += count;
-            if self.told_of_first == first.len() {
+            self.sent_of_first += count;
+            if self.sent_of_first == first.len() {
                 self.pending.pop_front();
-                self.told_of_first = 0;
+                self.sent_of_first = 0;
             }
         }
         self.pending_count -= pending_count;
@@ -206,7 +206,7 @@ impl Outbox {
         let progress = match (before, self.walk) {
             (None, None) => Progress::None,
             (Some(_), None) => Progress::Done,
-            (_, Some(_)) => Progress::UnderWay,
+            (_, Some(_)) => Progress::InProgress,
         };
         let flow_count = writer.flow_count();
         let part = writer.finish(process, progress);

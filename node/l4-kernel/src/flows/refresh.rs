@@ -55,7 +55,7 @@ impl Refresh {
     }
 
     /// Advances the scan to `cursor`, or ends it if that is `None`.
-    pub(crate) fn go_on(&mut self, cursor: Option<FlowCursor>) {
+    pub(crate) fn advance(&mut self, cursor: Option<FlowCursor>) {
         self.round = self.round.zip(cursor).map(|(round, cursor)| Round { cursor, ..round });
     }
 }
@@ -64,24 +64,24 @@ impl Round {
     /// Whether this scan must sync a flow. `epoch` is the epoch of its virtual server.
     pub(crate) fn concerns(&self, event: &FlowEvent, epoch: u32) -> bool {
         let flow = &event.flow;
-        if flow.flags & flow_flags::HEARD != 0 || !lasts(flow) {
+        if flow.flags & flow_flags::FROM_PEER != 0 || !is_live(flow) {
             return false;
         }
-        let is_told = flow.flags & flow_flags::TOLD != 0;
+        let is_told = flow.flags & flow_flags::SYNCED != 0;
         is_told && flow.seen_s >= self.since_s
-            || self.has_new_tables && may_be_strange(event, epoch)
+            || self.has_new_tables && may_differ_from_table(event, epoch)
     }
 }
 
 /// Whether a full sync includes a flow. It omits flows whose member the peer can derive from its own lookup table.
-pub(crate) fn concerns_newcomers(event: &FlowEvent, epoch: u32) -> bool {
-    let is_told = event.flow.flags & (flow_flags::TOLD | flow_flags::HEARD) != 0;
-    lasts(&event.flow) && (is_told || may_be_strange(event, epoch))
+pub(crate) fn is_in_full_sync(event: &FlowEvent, epoch: u32) -> bool {
+    let is_told = event.flow.flags & (flow_flags::SYNCED | flow_flags::FROM_PEER) != 0;
+    is_live(&event.flow) && (is_told || may_differ_from_table(event, epoch))
 }
 
 /// Whether the current lookup table may select another member, because the flow was never checked against it. Half-open
 /// TCP connections are excluded, because they may be spoofed.
-fn may_be_strange(event: &FlowEvent, epoch: u32) -> bool {
+fn may_differ_from_table(event: &FlowEvent, epoch: u32) -> bool {
     let flow = &event.flow;
     let is_answered = event.protocol == UDP || flow.state != flow_state::OPENING;
     let is_guessed =
@@ -90,7 +90,7 @@ fn may_be_strange(event: &FlowEvent, epoch: u32) -> bool {
 }
 
 /// Whether this is the original direction of a flow that the XDP program forwards and that is not closed.
-fn lasts(flow: &Flow) -> bool {
+fn is_live(flow: &Flow) -> bool {
     flow.flags & (flow_flags::LOCAL | flow_flags::TO_CLIENT) == 0
         && flow.state != flow_state::CLOSED
 }

@@ -69,5 +69,5 @@ pub struct FlowCursor {
     /// The table being scanned: 0 for TCP flows, 1 for UDP flows, 2 for the persistence table.
     pub map: u8,
     /// The position within that table.
-    pub place: u32,
+    pub position: u32,
 }

@@ -76,14 +76,14 @@ impl Fake {
 
     /// A full NAT flow, as the XDP program creates it.
     fn flow(&self, client_port: u16, state: u8) -> Flow {
-        let becomes = FlowKey {
+        let translated_key = FlowKey {
             source: address("10.0.0.1"),
             destination: member().ip().into(),
             source_port: client_port.to_be(),
             destination_port: member().port().to_be(),
         };
         Flow {
-            becomes,
+            translated_key,
             member: self.first,
             generation: 1,
             service: self.first,
@@ -91,7 +91,7 @@ impl Fake {
             seen_s: self.now_s(),
             sequence_delta: u32::from(client_port),
             state,
-            flags: flow_flags::TRANSLATED | flow_flags::TOLD | flow_flags::SPLICED,
+            flags: flow_flags::TRANSLATED | flow_flags::SYNCED | flow_flags::SPLICED,
             mode: mode::NAT,
             ..Flow::default()
         }
@@ -130,17 +130,17 @@ impl FlowTable for Fake {
             let is_wanted = (*protocol == CLIENT_PROTOCOL) == (from.map == CLIENTS_MAP);
             is_wanted && flow.flags & flow_flags::TO_CLIENT == 0
         });
-        let mut left = all.skip(from.place as usize);
+        let mut left = all.skip(from.position as usize);
         out.extend(left.by_ref().take(max_count).map(|((protocol, key), flow)| {
             let (protocol, key, flow) = (u32::from(*protocol), *key, *flow);
             FlowEvent { kind: event::FLOW, protocol, key, flow }
         }));
-        let place = from.place + max_count as u32;
-        left.next().map(|_| FlowCursor { place, ..from })
+        let position = from.position + max_count as u32;
+        left.next().map(|_| FlowCursor { position, ..from })
     }
 
     fn read_clients(&self, from: u32, max_count: usize, out: &mut Vec<FlowEvent>) -> Option<u32> {
-        self.read(FlowCursor { map: CLIENTS_MAP, place: from }, max_count, out).map(|it| it.place)
+        self.read(FlowCursor { map: CLIENTS_MAP, position: from }, max_count, out).map(|it| it.position)
     }
 
     fn find(&self, protocol: u8, key: &FlowKey) -> Option<Flow> {
@@ -158,7 +158,7 @@ impl FlowTable for Fake {
 
     fn sync(&self, protocol: u8, key: &FlowKey) {
         let mut flow = self.find(protocol, key).unwrap();
-        flow.flags |= flow_flags::TOLD;
+        flow.flags |= flow_flags::SYNCED;
         self.insert(protocol, key, &flow);
         let event = FlowEvent { kind: event::FLOW, protocol: protocol.into(), key: *key, flow };
         self.events.lock().unwrap().push(event);
@@ -228,11 +228,11 @@ fn synced_flow_has_both_directions_and_the_peers_own_indexes() {
     let told = one.client_flow(4_000).unwrap();
     let heard = other.client_flow(4_000).expect("it was told");
     assert_eq!((heard.service, heard.member, heard.epoch), (500, 500, 0));
-    assert_eq!((heard.becomes, heard.sequence_delta), (told.becomes, told.sequence_delta));
+    assert_eq!((heard.translated_key, heard.sequence_delta), (told.translated_key, told.sequence_delta));
     assert_eq!(heard.seen_s, 9_995, "as long ago as there, by the clock here");
-    assert_eq!(heard.flags & (flow_flags::HEARD | flow_flags::TOLD), flow_flags::HEARD);
-    let back = other.table.find(TCP, &heard.becomes.answer()).expect("the member's direction");
-    assert_eq!(back.becomes, key(4_000).answer());
+    assert_eq!(heard.flags & (flow_flags::FROM_PEER | flow_flags::SYNCED), flow_flags::FROM_PEER);
+    let back = other.table.find(TCP, &heard.translated_key.reversed()).expect("the member's direction");
+    assert_eq!(back.translated_key, key(4_000).reversed());
     assert_eq!(back.flags, heard.flags | flow_flags::TO_CLIENT);
 }
 

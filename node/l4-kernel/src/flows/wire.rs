@@ -1,7 +1,7 @@
 //! The wire format of flow sync messages.
 //!
 //! ```text
-//! part     version u8 = 1 │ progress u8: 1 full sync in progress, 2 this part completes it │ process u64
+//! message  version u8 = 1 │ progress u8: 1 full sync in progress, 2 this message completes it │ process u64
 //!          │ count u16 │ virtual servers… │ count u16 │ members… │ count u32 │ flows…
 //! server   length u8 │ uid
 //! member   4 or 6 u8 │ address │ port u16
@@ -11,13 +11,13 @@
 //!          │ if it began with a SYN cookie: sequence u32 │ time u32 │ window i8
 //! client, destination, source    address │ port u16
 //! ```
-//! A message is called a part. Integers are big-endian. Flows refer to virtual servers and members by their index
-//! within the part. A node discards a part with an unknown version.
+//! Integers are big-endian. Flows refer to virtual servers and members by their index within the message. A node
+//! discards a message with an unknown version.
 //!
 //! A node announces support for persistence entries with an extra name among the virtual servers, which older nodes
-//! ignore. Older nodes would reject a whole part that has such an entry, so they are sent none.
+//! ignore. Older nodes would reject a whole message that has such an entry, so they are sent none.
 //!
-//! Invariant: decoding untrusted input returns a part or an error, and allocates memory in proportion to the input
+//! Invariant: decoding untrusted input returns a message or an error, and allocates memory in proportion to the input
 //! size.
 
 use std::collections::HashMap;
@@ -26,9 +26,9 @@ use std::sync::Arc;
 
 use ballast_l4_packet::layout::{Address, CLIENT_PROTOCOL, FlowKey, flow_state, mode};
 
-/// Maximum size of a part, in bytes.
+/// Maximum size of a message, in bytes.
 pub(crate) const PART_MAX_BYTES: usize = 1024 * 1024;
-/// Maximum encoded size of a flow, including a virtual server and a member that are new to the part.
+/// Maximum encoded size of a flow, including a virtual server and a member that are new to the message.
 pub(crate) const FLOW_MAX_BYTES: usize = 1 + 4 + 18 + 18 + 6 + 20 + 9 + 256 + 19;
 
 const VERSION: u8 = 1;
@@ -74,7 +74,7 @@ pub enum FlowWireError {
 
 /// A flow as it is synced to peers, without any node-local index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ToldFlow {
+pub(crate) struct SyncedFlow {
     /// The IP protocol number.
     pub(crate) protocol: u8,
     /// The addresses and ports of the client's packets.
@@ -82,12 +82,12 @@ pub(crate) struct ToldFlow {
     /// Arrival time of the latest packet, in seconds since this machine booted.
     pub(crate) seen_s: u32,
     /// The state of the flow, or `None` if it has ended.
-    pub(crate) lasting: Option<Lasting>,
+    pub(crate) live: Option<LiveFlow>,
 }
 
 /// The synced state of a flow that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Lasting {
+pub(crate) struct LiveFlow {
     /// The UID of the virtual server.
     pub(crate) service: Arc<str>,
     /// The member's configured address and port.
@@ -115,7 +115,7 @@ pub(crate) struct Translation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Splice {
     pub(crate) sequence_delta: u32,
-    pub(crate) time_delta: u32,
+    pub(crate) timestamp_delta: u32,
     pub(crate) window_shift: i8,
 }
 
@@ -125,25 +125,25 @@ pub(crate) enum Progress {
     /// No full sync is in progress.
     #[default]
     None,
-    /// More parts of the full sync follow.
-    UnderWay,
-    /// This part completes the full sync.
+    /// More messages of the full sync follow.
+    InProgress,
+    /// This message completes the full sync.
     Done,
 }
 
 /// One flow sync message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Part {
+pub(crate) struct SyncMessage {
     /// The process that the message is addressed to.
     pub(crate) process: u64,
     pub(crate) progress: Progress,
-    pub(crate) flows: Vec<ToldFlow>,
+    pub(crate) flows: Vec<SyncedFlow>,
     /// Whether its sender understands persistence entries.
     pub(crate) has_persistence: bool,
 }
 
-/// Encodes a part, one flow at a time.
-pub(crate) struct PartWriter {
+/// Encodes a message, one flow at a time.
+pub(crate) struct MessageWriter {
     now_s: u32,
     /// Whether persistence entries are left out.
     pub(crate) skips_persistence: bool,
@@ -155,7 +155,7 @@ pub(crate) struct PartWriter {
     flow_bytes: Vec<u8>,
 }
 
-impl PartWriter {
+impl MessageWriter {
     /// Creates an empty writer. `now_s` is the current time on the clock of `seen_s`.
     pub(crate) fn new(now_s: u32) -> Self {
         Self {
@@ -179,14 +179,14 @@ impl PartWriter {
     }
 
     /// Adds a flow. The caller must have checked that there is room.
-    pub(crate) fn push(&mut self, flow: &ToldFlow) {
+    pub(crate) fn push(&mut self, flow: &SyncedFlow) {
         debug_assert!(self.room_count() > 0);
-        let ToldFlow { protocol, key, seen_s, lasting } = flow;
+        let SyncedFlow { protocol, key, seen_s, live } = flow;
         if self.skips_persistence && *protocol == CLIENT_PROTOCOL {
             return;
         }
-        let translation = lasting.as_ref().and_then(|lasting| lasting.translation);
-        let splice = lasting.as_ref().and_then(|lasting| lasting.splice);
+        let translation = live.as_ref().and_then(|live| live.translation);
+        let splice = live.as_ref().and_then(|live| live.splice);
         let is_ipv4 = key.source.is_ipv4()
             && key.destination.is_ipv4()
             && translation.is_none_or(|translation| translation.source.is_ipv4());
@@ -194,7 +194,7 @@ impl PartWriter {
             (*protocol == UDP, form::IS_UDP),
             (*protocol == CLIENT_PROTOCOL, form::IS_PERSISTENCE),
             (is_ipv4, form::IS_IPV4),
-            (lasting.is_none(), form::HAS_ENDED),
+            (live.is_none(), form::HAS_ENDED),
             (translation.is_some(), form::IS_TRANSLATED),
             (splice.is_some(), form::IS_SPLICED),
         ];
@@ -203,18 +203,18 @@ impl PartWriter {
         self.flow_bytes.extend(self.now_s.saturating_sub(*seen_s).to_be_bytes());
         self.place(is_ipv4, &key.source, key.source_port);
         self.place(is_ipv4, &key.destination, key.destination_port);
-        let Some(lasting) = lasting else { return };
-        let (service, member) = (self.service(&lasting.service), self.member(lasting.member));
-        self.flow_bytes.extend([lasting.state, lasting.mode]);
+        let Some(live) = live else { return };
+        let (service, member) = (self.service(&live.service), self.member(live.member));
+        self.flow_bytes.extend([live.state, live.mode]);
         self.flow_bytes.extend(service.to_be_bytes());
         self.flow_bytes.extend(member.to_be_bytes());
         if let Some(Translation { source, source_port, member_port }) = translation {
             self.place(is_ipv4, &source, source_port);
             self.flow_bytes.extend(member_port.to_ne_bytes());
         }
-        if let Some(Splice { sequence_delta, time_delta, window_shift }) = splice {
+        if let Some(Splice { sequence_delta, timestamp_delta, window_shift }) = splice {
             self.flow_bytes.extend(sequence_delta.to_be_bytes());
-            self.flow_bytes.extend(time_delta.to_be_bytes());
+            self.flow_bytes.extend(timestamp_delta.to_be_bytes());
             self.flow_bytes.extend(window_shift.to_be_bytes());
         }
     }
@@ -224,12 +224,12 @@ impl PartWriter {
         self.flow_count as usize
     }
 
-    /// Returns the encoded part, addressed to `process`.
+    /// Returns the encoded message, addressed to `process`.
     pub(crate) fn finish(mut self, process: u64, progress: Progress) -> Arc<[u8]> {
         self.service(&HAS_PERSISTENCE.into());
         let progress = match progress {
             Progress::None => 0,
-            Progress::UnderWay => 1,
+            Progress::InProgress => 1,
             Progress::Done => 2,
         };
         let mut bytes = vec![VERSION, progress];
@@ -286,11 +286,11 @@ impl PartWriter {
     }
 }
 
-impl Part {
-    /// Decodes a part. `now_s` is the current time on the local clock of `seen_s`.
+impl SyncMessage {
+    /// Decodes a message. `now_s` is the current time on the local clock of `seen_s`.
     ///
     /// # Errors
-    /// Fails if the bytes are not a valid part.
+    /// Fails if the bytes are not a valid message.
     pub(crate) fn decode(bytes: &[u8], now_s: u32) -> Result<Self, FlowWireError> {
         let mut reader = Reader(bytes);
         match reader.take()? {
@@ -299,7 +299,7 @@ impl Part {
         }
         let progress = match reader.take()? {
             [0] => Progress::None,
-            [1] => Progress::UnderWay,
+            [1] => Progress::InProgress,
             [2] => Progress::Done,
             [_] => return Err(FlowWireError::Unknown("sync progress value")),
         };
@@ -362,7 +362,7 @@ impl Reader<'_> {
         now_s: u32,
         services: &[Arc<str>],
         members: &[SocketAddr],
-    ) -> Result<ToldFlow, FlowWireError> {
+    ) -> Result<SyncedFlow, FlowWireError> {
         let [bits] = self.take()?;
         if bits & !form::ALL != 0 {
             return Err(FlowWireError::Unknown("flow encoding"));
@@ -371,11 +371,11 @@ impl Reader<'_> {
         let silent_s = u32::from_be_bytes(self.take()?);
         let (source, source_port) = self.place(is(form::IS_IPV4))?;
         let (destination, destination_port) = self.place(is(form::IS_IPV4))?;
-        let lasting = if is(form::HAS_ENDED) {
+        let live = if is(form::HAS_ENDED) {
             None
         } else {
             let [state, mode] = self.take()?;
-            let is_known = state <= flow_state::ASKING
+            let is_known = state <= flow_state::CONNECTING
                 && state != flow_state::CLOSED
                 && (mode::NAT..=mode::GUE_TUNNEL).contains(&mode);
             let named = |places: [u8; 2]| usize::from(u16::from_be_bytes(places));
@@ -394,16 +394,16 @@ impl Reader<'_> {
             let splice = if is(form::IS_SPLICED) {
                 Some(Splice {
                     sequence_delta: u32::from_be_bytes(self.take()?),
-                    time_delta: u32::from_be_bytes(self.take()?),
+                    timestamp_delta: u32::from_be_bytes(self.take()?),
                     window_shift: i8::from_be_bytes(self.take()?),
                 })
             } else {
                 None
             };
             let (service, member) = (Arc::clone(service), *member);
-            Some(Lasting { service, member, state, mode, translation, splice })
+            Some(LiveFlow { service, member, state, mode, translation, splice })
         };
-        Ok(ToldFlow {
+        Ok(SyncedFlow {
             protocol: match bits & (form::IS_UDP | form::IS_PERSISTENCE) {
                 0 => TCP,
                 form::IS_UDP => UDP,
@@ -411,7 +411,7 @@ impl Reader<'_> {
             },
             key: FlowKey { source, destination, source_port, destination_port },
             seen_s: now_s.saturating_sub(silent_s),
-            lasting,
+            live,
         })
     }
 }

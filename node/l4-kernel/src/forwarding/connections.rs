@@ -29,18 +29,18 @@ pub(crate) struct Listing {
 impl Forwarding {
     /// What is needed to list connections on another thread.
     pub(crate) fn listing(&self) -> Listing {
-        let services = self.image.served().filter(|served| !self.image.is_doomed(served.place));
+        let services = self.image.served().filter(|served| !self.image.is_deleted(served.index));
         let pools = self.image.pools();
         let members = pools.all().flat_map(|(uid, pool, _)| {
-            pools.members_of(uid).map(|(member, place, generation)| {
+            pools.members_of(uid).map(|(member, index, generation)| {
                 let names = (pool.name().to_owned(), member.name.to_string(), member.address);
-                ((place, generation), names)
+                ((index, generation), names)
             })
         });
         Listing {
             maps: Arc::clone(&self.maps),
             ownership: self.ownership.clone(),
-            services: services.map(|it| (it.place, it.resource.name.clone())).collect(),
+            services: services.map(|it| (it.index, it.resource.name.clone())).collect(),
             members: members.collect(),
         }
     }
@@ -88,10 +88,10 @@ impl Listing {
         connection.pool = named.map(|(pool, ..)| pool.clone());
         connection.member = named.map(|(_, name, _)| name.clone());
         if flow.flags & flow_flags::TRANSLATED != 0 {
-            let source = socket(flow.becomes.source, flow.becomes.source_port);
+            let source = socket(flow.translated_key.source, flow.translated_key.source_port);
             connection.snat_address = (source != client).then_some(source);
             connection.member_address =
-                Some(socket(flow.becomes.destination, flow.becomes.destination_port));
+                Some(socket(flow.translated_key.destination, flow.translated_key.destination_port));
         } else {
             connection.mode = if flow.mode == mode::DR { Mode::Dr } else { Mode::Tunnel };
             // The map still has a member that was removed from its pool.
@@ -109,7 +109,7 @@ fn socket(address: Address, port: u16) -> SocketAddr {
 
 fn state(flow: &Flow) -> ConnectionState {
     match flow.state {
-        flow_state::OPENING | flow_state::ASKING => ConnectionState::Opening,
+        flow_state::OPENING | flow_state::CONNECTING => ConnectionState::Opening,
         flow_state::CLOSING => ConnectionState::Closing,
         flow_state::CLOSED => ConnectionState::Closed,
         _ => ConnectionState::Established,

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use ballast_model::Message;
 use ballast_netlink::Netlink;
 
-use super::{Forwarding, LOOK_INTERVAL, LOOK_SHARE, Order};
-use crate::attach::{self, Places, offloads};
+use super::{Forwarding, POLL_INTERVAL, POLL_SHARE, ApplyContext};
+use crate::attach::{self, AttachTargets, offloads};
 use crate::obstacles::Obstacles;
 use crate::pins::Hook;
 use crate::vlan;
@@ -33,9 +33,9 @@ pub(super) struct Recovery {
 
 impl Forwarding {
     /// Attaches the XDP program where it should be.
-    pub(super) fn attach(&mut self, order: Order<'_>) {
-        let (Order { options, snapshot, turn, .. }, began) = (order, Instant::now());
-        let (mut used, elsewhere) = (self.network.used(), self.network.elsewhere());
+    pub(super) fn attach(&mut self, context: ApplyContext<'_>) {
+        let (ApplyContext { options, snapshot, turn, .. }, began) = (context, Instant::now());
+        let (mut used, default_interfaces) = (self.network.used(), self.network.default_interfaces());
         // Announced addresses are on the loopback interface, but their packets come from the routers.
         let peers = snapshot.state.config.bgp_peers.iter().filter(|it| it.spec.enabled);
         used.extend(self.network.toward(&peers.map(|it| it.spec.address).collect::<Vec<_>>()));
@@ -47,17 +47,17 @@ impl Forwarding {
             devices: &self.network.devices,
             served: &served,
             used: &used,
-            elsewhere: &elsewhere,
+            default_interfaces: &default_interfaces,
         };
-        let places = Places::wanted(&options.interfaces, network);
+        let targets = AttachTargets::wanted(&options.interfaces, network);
         let spare = attach::Spare::of(options, network);
         let (program, pins) = (self.program.entry(), self.pins.as_ref());
-        let means = attach::Means { program, driver: options.driver, pins };
+        let means = attach::AttachOptions { program, driver: options.driver, pins };
         let mut is_requested = false;
         let mut may_reset = || {
             is_requested = true;
             // A node that has just started owns no address.
-            if order.is_starting {
+            if context.is_starting {
                 turn.seize();
             }
             let is_granted = turn.request();
@@ -68,13 +68,13 @@ impl Forwarding {
             }
             is_granted
         };
-        self.attachments.follow((&places, &spare), means, network, &mut may_reset);
+        self.attachments.follow((&targets, &spare), means, network, &mut may_reset);
         if !is_requested && self.recovery.is_none() {
             turn.release();
         }
         // Turning rxvlan off resets some NICs too.
         let is_queued = self.attachments.is_queued();
-        let mut hidden = if is_queued { HashMap::new() } else { vlan::show_all(network, &places) };
+        let mut hidden = if is_queued { HashMap::new() } else { vlan::show_all(network, &targets) };
         let (faults, is_any_stacked) = self.check_devices();
         hidden.extend(network.links.iter().filter_map(|link| {
             let below = attach::below(link.index, network.links)?;
@@ -82,22 +82,22 @@ impl Forwarding {
         }));
         let missing = self.attachments.missing();
         // The process before may hold the interfaces for a moment still.
-        let is_waiting = options.is_successor && missing.len() > places.refused.len();
-        let mut obstacles = Obstacles::new(network, &self.network.ways);
+        let is_waiting = options.is_successor && missing.len() > targets.refused.len();
+        let mut obstacles = Obstacles::new(network, &self.network.routes);
         obstacles.note_hidden(&hidden);
         obstacles.note_missing(missing, self.attachments.has(Hook::Native));
         let changes = self.image.obstruct(&obstacles);
-        self.write_and_tell(&changes);
+        self.write_and_report(&changes);
         self.device_errors = faults.into_values().collect();
         self.device_errors.sort_by(|one, other| one.text.cmp(&other.text));
         self.renew_sysctls();
         let least = match () {
-            () if is_waiting || is_requested => LOOK_INTERVAL,
+            () if is_waiting || is_requested => POLL_INTERVAL,
             () if is_any_stacked => OFFLOAD_INTERVAL,
             () => ATTACH_INTERVAL,
         };
         // The time that a NIC's reset took says nothing about the cost of the next pass.
-        let cost = if is_requested { Duration::ZERO } else { began.elapsed() * LOOK_SHARE };
+        let cost = if is_requested { Duration::ZERO } else { began.elapsed() * POLL_SHARE };
         self.due.attach = Instant::now() + cost.clamp(least, ATTACH_INTERVAL);
         if let Some(recovery) = self.recovery.as_mut().filter(|_| is_requested) {
             recovery.up_since = Instant::now();
@@ -105,12 +105,12 @@ impl Forwarding {
     }
 
     /// Whether removing the XDP program would reset a NIC, or it is to stay for another reason.
-    pub(crate) fn stays_attached(&self, order: Order<'_>) -> bool {
-        order.options.attach_at_start || self.attachments.has(Hook::Native)
+    pub(crate) fn stays_attached(&self, context: ApplyContext<'_>) -> bool {
+        context.options.attach_at_start || self.attachments.has(Hook::Native)
     }
 
     /// Ends this node's turn once it could take over from the next node.
-    pub(super) fn recover(&mut self, order: Order<'_>) {
+    pub(super) fn recover(&mut self, context: ApplyContext<'_>) {
         let is_ready = self.is_ready();
         let Some(recovery) = &mut self.recovery else { return };
         let mut down = self.network.devices.iter().filter(|device| !device.up);
@@ -120,7 +120,7 @@ impl Forwarding {
         let is_stable = recovery.up_since.elapsed() >= LINK_STABLE_TIME;
         if is_ready && (is_stable || recovery.began.elapsed() >= LINK_LIMIT) {
             self.recovery = None;
-            order.turn.release();
+            context.turn.release();
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ballast_l4_packet::layout::flow_state;
 use ballast_l4_packet::packet::protocol::TCP;
 
-use super::{Forwarding, Order};
+use super::{Forwarding, ApplyContext};
 use crate::gate::{Gate, Inputs};
 use crate::maps::gate::Content;
 use crate::store::monotonic_s;
@@ -30,7 +30,7 @@ pub(super) struct Gating {
 
 impl Forwarding {
     /// Does what is due.
-    pub(super) fn maintain_gate(&mut self, order: Order<'_>) {
+    pub(super) fn maintain_gate(&mut self, context: ApplyContext<'_>) {
         let began = Instant::now();
         if self.gating.paused_until.is_some_and(|until| began < until) {
             return;
@@ -41,27 +41,27 @@ impl Forwarding {
             self.gating.swept_at = Some(began);
             self.gating.version.take_if(|_| self.gating.problem.is_some());
             if let Err(error) =
-                self.gating.gate.collect(&self.maps.gate, order.options.defenses.as_deref())
+                self.gating.gate.collect(&self.maps.gate, context.options.defenses.as_deref())
             {
                 tracing::debug!(%error, "cannot read the counters of bans and server names");
             }
             self.sweep_scans();
         }
-        self.update_gate(order);
+        self.update_gate(context);
         self.gating.paused_until =
             Some(Instant::now() + (began.elapsed() * TIME_SHARE).min(SWEEP_INTERVAL));
     }
 
     /// Writes the maps, if their inputs have changed.
-    pub(super) fn update_gate(&mut self, order: Order<'_>) {
-        let defenses = order.options.defenses.as_ref();
+    pub(super) fn update_gate(&mut self, context: ApplyContext<'_>) {
+        let defenses = context.options.defenses.as_ref();
         let (bans, unbound) = defenses.map(|it| (it.version(), it.unbound())).unwrap_or_default();
-        let version = (order.snapshot.index, bans, unbound);
+        let version = (context.snapshot.index, bans, unbound);
         if self.gating.version.as_ref() == Some(&version) {
             return;
         }
         let content = self.gating.gate.content(&Inputs {
-            config: &order.snapshot.state.config,
+            config: &context.snapshot.state.config,
             bans: defenses.map(|it| it.bans()).unwrap_or_default(),
             unbound: &version.2,
             own_addresses: self
@@ -104,11 +104,11 @@ impl Forwarding {
         let filtered = self.image.served().filter(|it| {
             it.left.is_none() && it.resource.spec.packet_settings().server_names.is_some()
         });
-        let (places, now_s) = (filtered.map(|it| it.place).collect::<HashSet<_>>(), monotonic_s());
+        let (indexes, now_s) = (filtered.map(|it| it.index).collect::<HashSet<_>>(), monotonic_s());
         let swept = self.maps.gate.retain_scans(|key| {
             self.maps.flows.get(TCP, key).ok().flatten().is_some_and(|flow| {
                 flow_state::is_active(flow.state)
-                    && places.contains(&flow.service)
+                    && indexes.contains(&flow.service)
                     && !self.ownership.is_elsewhere(key, &flow, now_s)
             })
         });

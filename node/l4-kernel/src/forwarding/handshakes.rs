@@ -66,7 +66,7 @@ struct Counted {
 /// A TCP virtual server, or one address family of it.
 #[derive(Debug)]
 pub(crate) struct Service<'a> {
-    pub(crate) place: u32,
+    pub(crate) index: u32,
     /// Changes with the virtual server's settings, which discards what is known.
     pub(crate) revision: u64,
     /// Packets from members to clients.
@@ -78,7 +78,7 @@ pub(crate) struct Service<'a> {
 /// A member that is up.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Member<'a> {
-    pub(crate) place: u32,
+    pub(crate) index: u32,
     pub(crate) generation: u32,
     /// The uid of its pool.
     pub(crate) pool: &'a str,
@@ -133,7 +133,7 @@ impl Census {
         if silent_s > SAMPLED_S || self.sample_count >= SAMPLE_TOTAL_MAX_COUNT {
             return;
         }
-        let is_confirmed = flow.state == flow_state::ASKING && silent_s >= STALLED_S
+        let is_confirmed = flow.state == flow_state::CONNECTING && silent_s >= STALLED_S
             || self.watched.get(key).is_some_and(|seen_s| *seen_s != flow.seen_s);
         let list = if is_confirmed { &mut counted.confirmed } else { &mut counted.sample };
         if list.len() < SAMPLE_MAX_COUNT {
@@ -167,7 +167,7 @@ impl Handshakes {
         for service in services {
             for member in &service.members {
                 let (pair, identity) =
-                    ((service.place, member.place), (service.revision, member.generation));
+                    ((service.index, member.index), (service.revision, member.generation));
                 let counted = census.members.remove(&pair);
                 let known = before.remove(&pair).filter(|record| record.identity == identity);
                 if counted.is_none() && known.is_none() {
@@ -182,7 +182,7 @@ impl Handshakes {
         }
         let activity = std::mem::take(&mut self.activity);
         for service in services {
-            self.judge(service, activity.get(&service.place).copied(), now_s);
+            self.judge(service, activity.get(&service.index).copied(), now_s);
         }
         self.eject(services, now_s)
     }
@@ -208,7 +208,7 @@ impl Handshakes {
     }
 
     fn judge(&mut self, service: &Service<'_>, activity: Option<(u32, u64)>, now_s: u32) {
-        let pairs = || service.members.iter().map(|member| (member, (service.place, member.place)));
+        let pairs = || service.members.iter().map(|member| (member, (service.index, member.index)));
         let records = || pairs().filter_map(|(_, pair)| self.records.get(&pair));
         let does_any_well = records().any(|record| record.completed > record.stalled_count as u64);
         let active_s = match activity {
@@ -220,7 +220,7 @@ impl Handshakes {
             }
             _ => now_s,
         };
-        self.activity.insert(service.place, (active_s, service.packets_out));
+        self.activity.insert(service.index, (active_s, service.packets_out));
         for (member, pair) in pairs() {
             let Some(record) = self.records.get_mut(&pair) else { continue };
             let is_outage = now_s.saturating_sub(active_s.max(record.first_evidence_s)) >= OUTAGE_S;
@@ -244,24 +244,24 @@ impl Handshakes {
             // Untried members count: persistence or priorities may have kept all clients away from them.
             let others = service.members.iter().filter(|member| {
                 member.takes_clients
-                    && !broken.contains(&member.place)
-                    && !self.is_failing((service.place, member.place))
+                    && !broken.contains(&member.index)
+                    && !self.is_failing((service.index, member.index))
             });
             let others: HashSet<_> = others.map(|member| member.pool).collect();
             for member in &service.members {
-                let record = self.records.get_mut(&(service.place, member.place));
+                let record = self.records.get_mut(&(service.index, member.index));
                 let Some(record) = record.filter(|record| record.is_failing) else { continue };
-                let may_eject = broken.contains(&member.place) && others.contains(member.pool);
+                let may_eject = broken.contains(&member.index) && others.contains(member.pool);
                 if record.stays_out(may_eject, member, now_s) {
-                    ejected.insert(member.place, member.pool.to_owned());
+                    ejected.insert(member.index, member.pool.to_owned());
                 } else if may_eject && record.ejection_s > 0 {
-                    self.on_trial.insert(member.place);
+                    self.on_trial.insert(member.index);
                 }
             }
         }
         let before = std::mem::replace(&mut self.ejected, ejected);
-        let added = self.ejected.iter().filter(|(place, _)| !before.contains_key(place));
-        let removed = before.iter().filter(|(place, _)| !self.ejected.contains_key(place));
+        let added = self.ejected.iter().filter(|(index, _)| !before.contains_key(index));
+        let removed = before.iter().filter(|(index, _)| !self.ejected.contains_key(index));
         added.chain(removed).map(|(_, pool)| pool.clone()).collect()
     }
 }
@@ -330,12 +330,12 @@ impl Record {
 
 /// The counts for a flow's member; none for flows that this node does not forward.
 fn counted<'a>(members: &'a mut FxHashMap<Pair, Counted>, flow: &Flow) -> Option<&'a mut Counted> {
-    let is_own = flow.flags & (flow_flags::TO_CLIENT | flow_flags::HEARD | flow_flags::LOCAL) == 0;
+    let is_own = flow.flags & (flow_flags::TO_CLIENT | flow_flags::FROM_PEER | flow_flags::LOCAL) == 0;
     is_own.then(|| members.entry((flow.service, flow.member)).or_default())
 }
 
 fn is_half_open(flow: &Flow) -> bool {
-    matches!(flow.state, flow_state::OPENING | flow_state::ASKING)
+    matches!(flow.state, flow_state::OPENING | flow_state::CONNECTING)
 }
 
 /// The stalled flows that look like those of real clients.

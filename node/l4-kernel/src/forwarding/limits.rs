@@ -13,28 +13,28 @@ const REPORTED_FOR: Duration = Duration::from_secs(60);
 impl Forwarding {
     /// Records which virtual servers have dropped new clients since the last call.
     pub(super) fn note_limit_drops(&mut self, drops: &[Drops]) {
-        for (drops, place) in drops.iter().zip(0_u32..) {
+        for (drops, index) in drops.iter().zip(0_u32..) {
             let (count, seen) = (drops.0[Drop::NoMember as usize], &mut self.watch.no_member_drops);
             if count == 0 {
-                seen.remove(&place);
-            } else if seen.get(&place).is_none_or(|(known, _)| *known != count) {
-                seen.insert(place, (count, Instant::now()));
+                seen.remove(&index);
+            } else if seen.get(&index).is_none_or(|(known, _)| *known != count) {
+                seen.insert(index, (count, Instant::now()));
             }
         }
     }
 
     /// Whether a virtual server is at a limit, and clients have recently run into it.
     pub(super) fn drops_at_limit(&self, served: &Served) -> bool {
-        let dropped = self.watch.no_member_drops.get(&served.place);
+        let dropped = self.watch.no_member_drops.get(&served.index);
         dropped.is_some_and(|(_, at)| at.elapsed() < REPORTED_FOR)
-            && (served.standing.is_full || self.full_pools(served).next().is_some())
+            && (served.runtime_state.is_full || self.full_pools(served).next().is_some())
     }
 
     /// Whether an explained packet was dropped because of a limit.
     pub(super) fn is_dropped_at_limit(&self, explained: &Explained) -> bool {
         let is_its = |served: &Served| {
-            served.place == explained.service
-                && (served.standing.is_full
+            served.index == explained.service
+                && (served.runtime_state.is_full
                     || self.full_pools(served).any(|it| it == explained.pool))
         };
         explained.verdict == verdict::DROPPED
@@ -46,11 +46,11 @@ impl Forwarding {
     fn full_pools<'a>(&'a self, served: &'a Served) -> impl Iterator<Item = u32> + 'a {
         let (pools, reach) = (self.image.pools(), served.part.reach(&served.resource.spec));
         let is_at_limit =
-            |place| self.watch.full.contains(&place) && !self.watch.ejected.contains(&place);
+            |index| self.watch.full.contains(&index) && !self.watch.ejected.contains(&index);
         let full = served.pools.iter().filter(move |uid| {
             pools.is_full(uid, reach)
-                && pools.members_of(uid).any(|(_, place, _)| is_at_limit(place))
+                && pools.members_of(uid).any(|(_, index, _)| is_at_limit(index))
         });
-        full.filter_map(move |uid| pools.place(uid, reach))
+        full.filter_map(move |uid| pools.index(uid, reach))
     }
 }

@@ -13,9 +13,9 @@ use ballast_l4_packet::packet::protocol::{TCP, UDP};
 use ballast_model::{Message, message};
 use tokio::runtime::Handle;
 
-use super::{BUDGET_PER_S, Due, Forwarding, Gating, Handshakes, Needs, Order, Sysctls};
+use super::{BUDGET_PER_S, Due, Forwarding, Gating, Handshakes, Needs, ApplyContext, Sysctls};
 use crate::attach::Attachments;
-use crate::events::{self, Listeners};
+use crate::events::{self, Consumers};
 use crate::image::Image;
 use crate::maps::fit;
 use crate::maps::flows::{self, Flows};
@@ -23,23 +23,23 @@ use crate::network::Network;
 use crate::ownership::Ownership;
 use crate::pins::{self, NoPins, Pins};
 use crate::program::{Loaded, Program};
-use crate::rights;
+use crate::requirements;
 use crate::tally::Tally;
 use crate::upkeep::Upkeep;
 use crate::watch::Watch;
 
 /// Why the XDP program cannot be loaded.
 #[derive(Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct LoadError {
     pub(crate) why: Message,
     /// Whether the error is transient, because another process is about to release the XDP program.
-    pub(crate) is_passing: bool,
+    pub(crate) is_transient: bool,
 }
 
-impl From<String> for Refusal {
+impl From<String> for LoadError {
     fn from(error: String) -> Self {
         let why = message!("kernel.load_failed", "cannot load the XDP program: {error}", error);
-        Self { why, is_passing: false }
+        Self { why, is_transient: false }
     }
 }
 
@@ -49,14 +49,14 @@ pub(super) type SetAside = Option<Flows>;
 impl Forwarding {
     /// Loads the XDP program, reusing any pinned maps. Nothing is forwarded until [`follow`](Self::follow) is called.
     pub(crate) fn load(
-        order: Order<'_>,
-        listeners: Listeners,
+        context: ApplyContext<'_>,
+        consumers: Consumers,
         runtime: &Handle,
-    ) -> Result<Self, Refusal> {
-        if let Some(missing) = rights::missing() {
-            return Err(Refusal { why: missing, is_passing: false });
+    ) -> Result<Self, LoadError> {
+        if let Some(missing) = requirements::missing() {
+            return Err(LoadError { why: missing, is_transient: false });
         }
-        let options = order.options;
+        let options = context.options;
         let (pins, notes) = open_pins(options.pin_dir.as_deref())?;
         let (loaded, set_aside) = load(options.flow_max_count, pins.as_ref())?;
         let (program, mut maps, ring) = loaded;
@@ -65,14 +65,14 @@ impl Forwarding {
             kept.map_err(|error| format!("cannot pin the name map: {error}"))?;
         }
         let read = |error: io::Error| format!("cannot read the eBPF maps: {error}");
-        let image = Image::new(maps.read_before().map_err(read)?);
+        let image = Image::new(maps.read_previous().map_err(read)?);
         let mut settings = maps.settings().map_err(read)?;
         settings.cookie_key = options.cookie_key;
         settings.budget_per_s = BUDGET_PER_S;
         settings.sampled_service = 0;
         let network =
             Network::open().map_err(|error| format!("cannot open a netlink socket: {error}"))?;
-        let events = events::listen(runtime, ring, listeners);
+        let events = events::listen(runtime, ring, consumers);
         let events =
             events.map_err(|error| format!("cannot read the event ring buffer: {error}"))?;
         let now = Instant::now();
@@ -105,7 +105,7 @@ impl Forwarding {
             notes,
             port_shortages: HashMap::new(),
             due: Due {
-                look: now,
+                poll: now,
                 ageing: now,
                 urgent_ageing: now,
                 neighbours: now,
@@ -114,19 +114,19 @@ impl Forwarding {
             },
             has_predecessor: false,
             set_aside,
-            is_whole: false,
+            is_fully_loaded: false,
         };
-        forwarding.renew_network(order);
+        forwarding.renew_network(context);
         forwarding.set_clock();
         forwarding.take_over();
-        order.store.set_maps(Some(Arc::clone(&forwarding.maps)));
+        context.store.set_maps(Some(Arc::clone(&forwarding.maps)));
         Ok(forwarding)
     }
 
     /// Takes over another process's links. Its program keeps running on the shared maps until ours is fully loaded.
     fn take_over(&mut self) {
         let Some(pins) = &self.pins else { return };
-        self.set_aside.iter().for_each(|old| carry(old, &self.maps.flows, false));
+        self.set_aside.iter().for_each(|old| copy_flows(old, &self.maps.flows, false));
         self.attachments.take_over(pins, &self.network.links);
         self.has_predecessor = self.attachments.is_any();
     }
@@ -138,14 +138,14 @@ impl Forwarding {
 
     /// Replaces the previous process's program, once all tail call programs of this one are loaded.
     pub(super) fn complete(&mut self) -> Result<(), String> {
-        let state = if self.is_whole { None } else { self.program.state() };
+        let state = if self.is_fully_loaded { None } else { self.program.state() };
         let Some(state) = state else { return Ok(()) };
         state?;
-        self.is_whole = true;
+        self.is_fully_loaded = true;
         let Some(pins) = &self.pins else { return Ok(()) };
         self.attachments.renew(self.program.entry(), pins);
         // Copy the flows that were created in the meantime.
-        self.set_aside.take().iter().for_each(|old| carry(old, &self.maps.flows, true));
+        self.set_aside.take().iter().for_each(|old| copy_flows(old, &self.maps.flows, true));
         pins.remove_maps(false);
         self.program.drop_others(&pins.maps());
         Ok(())
@@ -204,18 +204,18 @@ pub(crate) fn sweep(directory: &Path) {
     }
 }
 
-fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), Refusal> {
+fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), LoadError> {
     let Some(directory) = directory else { return Ok((None, Vec::new())) };
     match Pins::open(directory) {
         Ok(pins) => Ok((Some(pins), Vec::new())),
-        Err(NoPins::Taken) => Err(Refusal {
+        Err(NoPins::Taken) => Err(LoadError {
             why: message!(
                 "kernel.held_by_other_process",
                 "another process is using the XDP program pinned in {directory}; this process takes over when \
                  that one exits",
                 directory = directory.display()
             ),
-            is_passing: true,
+            is_transient: true,
         }),
         Err(NoPins::Impossible(why)) => {
             let note = format!(
@@ -249,7 +249,7 @@ fn load(flow_max_count: u32, pins: Option<&Pins>) -> Result<(Loaded, SetAside), 
 }
 
 /// Copies flows into a table of a different size. With `missing`, it skips flows that the new table already has.
-fn carry(old: &Flows, new: &Flows, missing: bool) {
+fn copy_flows(old: &Flows, new: &Flows, missing: bool) {
     for protocol in [TCP, UDP] {
         let copied = old.for_each(protocol, |key, flow| {
             if !missing || new.get(protocol, &key).is_ok_and(|known| known.is_none()) {

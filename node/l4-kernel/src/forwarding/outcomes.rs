@@ -11,7 +11,7 @@ use super::sysctls::{Family, Needs};
 use crate::image::Served;
 use crate::maps::ByMember;
 use crate::store::monotonic_s;
-use crate::ways::Reached;
+use crate::routes::Reachability;
 
 impl Forwarding {
     /// Why another node should own the floating addresses.
@@ -37,8 +37,8 @@ impl Forwarding {
             for address in addresses.filter(|address| served.part.has(*address)) {
                 let family = Family::of(address.is_ipv4());
                 needs.lookups.insert(family);
-                if let (true, Reached::By(way)) = (is_gateway, self.network.ways.to(address)) {
-                    gateways.insert((family, way.interface));
+                if let (true, Reachability::Via(route)) = (is_gateway, self.network.routes.to(address)) {
+                    gateways.insert((family, route.interface));
                 }
             }
             needs.gateways.extend(gateways.into_iter().filter_map(|(family, interface)| {
@@ -60,26 +60,26 @@ impl Forwarding {
         let served = self.image.served().filter(|served| {
             served.left.is_none()
                 && served.resource.spec.protocol.transport() == Transport::Tcp
-                && services.get(served.place as usize).is_some_and(|counts| counts.flows > 0)
+                && services.get(served.index as usize).is_some_and(|counts| counts.flows > 0)
         });
         let services = served.map(|served| {
             let all =
                 unique_pools(served).flat_map(|uid| pools.members_of(uid).map(move |it| (uid, it)));
-            let up = all.filter(|(_, (member, place, _))| {
-                *place != 0
+            let up = all.filter(|(_, (member, index, _))| {
+                *index != 0
                     && served.part.has(member.address.ip())
                     && member.state.is_available(now_ms)
             });
-            let up = up.map(|(pool, (member, place, generation))| {
+            let up = up.map(|(pool, (member, index, generation))| {
                 let reach = served.part.reach(&served.resource.spec);
                 let takes_clients = member.state.admin.takes_new()
-                    && reach.has(member.address.ip(), &self.network.ways);
-                Member { place, generation, pool, takes_clients, counts: members.of(place) }
+                    && reach.has(member.address.ip(), &self.network.routes);
+                Member { index, generation, pool, takes_clients, counts: members.of(index) }
             });
             Service {
-                place: served.place,
+                index: served.index,
                 revision: served.resource.revision,
-                packets_out: services.get(served.place as usize).map_or(0, |it| it.packets_out),
+                packets_out: services.get(served.index as usize).map_or(0, |it| it.packets_out),
                 members: up.collect(),
             }
         });
@@ -87,9 +87,9 @@ impl Forwarding {
         let changed =
             self.handshakes.evaluate(census, &services.collect::<Vec<_>>(), monotonic_s());
         for uid in &changed {
-            for (member, place, _) in pools.members_of(uid) {
+            for (member, index, _) in pools.members_of(uid) {
                 let (pool, member) = (pools.name_of(uid), &*member.name);
-                match (before.contains(&place), self.handshakes.is_ejected(place)) {
+                match (before.contains(&index), self.handshakes.is_ejected(index)) {
                     (false, true) => tracing::warn!(
                         pool,
                         member,

@@ -17,10 +17,10 @@ use crate::explain;
 use crate::image::Served;
 use crate::maps::ByMember;
 use crate::watch::open_flows;
-use crate::ways::Reached;
+use crate::routes::Reachability;
 
 /// How long port exhaustion stays in the status.
-const SHORTAGE_TOLD: Duration = Duration::from_secs(60);
+const SHORTAGE_REPORT_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of members listed across all virtual servers. Thousands of virtual servers may share one pool.
 const MEMBER_MAX_COUNT: usize = 200_000;
 /// Maximum number of problems in the status.
@@ -53,18 +53,18 @@ impl Forwarding {
                 server.reason = Some(obstacle.why.to_string());
                 server.reason_key.clone_from(&obstacle.why.key);
             }
-            let counts = services.get(served.place as usize).copied().unwrap_or_default();
+            let counts = services.get(served.index as usize).copied().unwrap_or_default();
             server.open_flows += open_flows(served, &self.image, &self.tally, &counts, &members);
-            self.add(server, served, &counts, drops.get(served.place as usize));
+            self.add(server, served, &counts, drops.get(served.index as usize));
             if !served.part.is_second && listed_count < MEMBER_MAX_COUNT {
                 server.members = self.members(served, &members);
                 listed_count += server.members.len();
             } else if !server.members.is_empty() {
                 // The second address family has the same members, in the same order.
-                let places =
+                let indexes =
                     unique_pools(served).flat_map(|uid| self.image.pools().members_of(uid));
-                for (member, (_, place, _)) in server.members.iter_mut().zip(places) {
-                    member.handshakes_failing |= self.handshakes.is_failing((served.place, place));
+                for (member, (_, index, _)) in server.members.iter_mut().zip(indexes) {
+                    member.handshakes_failing |= self.handshakes.is_failing((served.index, index));
                 }
             }
         }
@@ -122,7 +122,7 @@ impl Forwarding {
         let explained = explained.ok_or("the XDP program returned no verdict")?;
         let now_ms = ballast_clock::now_ms();
         let verdict = explain::verdict_of(&explained, tuple, &sent, &self.image, now_ms);
-        if let Some(served) = self.image.served().find(|it| it.place == explained.service)
+        if let Some(served) = self.image.served().find(|it| it.index == explained.service)
             && let Some(number) = self.gating.gate.number(&served.resource.uid)
             && self.maps.gate.is_banned(number, tuple.source.ip()).map_err(failed)?
         {
@@ -143,10 +143,10 @@ impl Forwarding {
         server.packets_out += counts.packets_out;
         server.bytes_out += counts.bytes_out;
         server.flows += counts.flows;
-        server.cookies |= served.standing.asks_cookies;
+        server.cookies |= served.runtime_state.asks_cookies;
         server.at_connection_limit |= self.drops_at_limit(served);
-        let shortage = self.port_shortages.get(&served.place);
-        server.out_of_ports |= shortage.is_some_and(|(_, at)| at.elapsed() < SHORTAGE_TOLD);
+        let shortage = self.port_shortages.get(&served.index);
+        server.out_of_ports |= shortage.is_some_and(|(_, at)| at.elapsed() < SHORTAGE_REPORT_TIME);
         let counted = drops.iter().flat_map(|drops| drops.0).zip(DropReason::ALL);
         for (count, reason) in counted.filter(|(count, _)| *count > 0) {
             *server.drops.entry(reason.as_str().to_owned()).or_default() += count;
@@ -158,20 +158,20 @@ impl Forwarding {
         let members = unique_pools(served).flat_map(|uid| {
             let pool = self.image.pools().name_of(uid).unwrap_or_default();
             let members = self.image.pools().members_of(uid);
-            members.map(move |(member, place, _)| {
-                let counted = counts.of(place);
-                let way = self.network.ways.to(member.address.ip());
+            members.map(move |(member, index, _)| {
+                let counted = counts.of(index);
+                let route = self.network.routes.to(member.address.ip());
                 KernelMember {
                     pool: pool.to_owned(),
                     member: member.name.to_string(),
                     packets_in: counted.packets_in,
                     bytes_in: counted.bytes_in,
                     flows: counted.flows,
-                    open_flows: self.tally.member(place, &counted),
-                    is_node: self.network.ways.is_local(member.address.ip()),
-                    off_link: is_direct && matches!(way, Reached::By(way) if !way.is_on_link),
-                    handshakes_failing: self.handshakes.is_failing((served.place, place)),
-                    ejected: self.handshakes.is_ejected_or_on_trial(place),
+                    open_flows: self.tally.member(index, &counted),
+                    is_node: self.network.routes.is_local(member.address.ip()),
+                    off_link: is_direct && matches!(route, Reachability::Via(route) if !route.is_on_link),
+                    handshakes_failing: self.handshakes.is_failing((served.index, index)),
+                    ejected: self.handshakes.is_ejected_or_on_trial(index),
                 }
             })
         });
@@ -194,11 +194,11 @@ impl Forwarding {
 
     /// Records when clients were last dropped because of port exhaustion.
     fn note_shortages(&mut self, drops: &[Drops]) {
-        for (drops, place) in drops.iter().zip(0_u32..) {
+        for (drops, index) in drops.iter().zip(0_u32..) {
             let count = drops.0[Drop::NoPort as usize];
-            let known = self.port_shortages.get(&place).map_or(0, |(count, _)| *count);
+            let known = self.port_shortages.get(&index).map_or(0, |(count, _)| *count);
             if count > known {
-                self.port_shortages.insert(place, (count, Instant::now()));
+                self.port_shortages.insert(index, (count, Instant::now()));
             }
         }
     }

@@ -56,9 +56,9 @@ impl Blocks {
     }
 
     /// Rebuilds all blocks, and returns the elements that changed.
-    pub(crate) fn reckon(&mut self, lists: &[(u32, Vec<Cidr>)]) -> Vec<(u32, Block)> {
+    pub(crate) fn rebuild(&mut self, lists: &[(u32, Vec<Cidr>)]) -> Vec<(u32, Block)> {
         self.is_stale = false;
-        let wanted = reckoned(lists);
+        let wanted = build_cells(lists);
         let pairs =
             self.written.chunks(ELEMENT_COUNT).zip(wanted.chunks(ELEMENT_COUNT)).zip(0_u32..);
         let differing = pairs.filter(|((old, new), _)| old != new);
@@ -84,7 +84,7 @@ fn covered(network: Cidr) -> Option<(usize, usize, bool)> {
     Some((first, 1 << 24_u32.saturating_sub(bits), bits <= 24))
 }
 
-fn reckoned(lists: &[(u32, Vec<Cidr>)]) -> Vec<u8> {
+fn build_cells(lists: &[(u32, Vec<Cidr>)]) -> Vec<u8> {
     let mut cells = vec![block::NOWHERE; COUNT];
     // Complete blocks come first, so that a longer prefix in the same list does not make them mixed.
     for wants_whole in [true, false] {

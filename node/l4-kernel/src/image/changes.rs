@@ -36,7 +36,7 @@ pub(crate) struct Changes {
     pub(crate) new_members: Vec<u32>,
     pub(crate) new_services: Vec<u32>,
     /// Whether the address bitmaps in `SETTINGS` must be updated.
-    pub(crate) has_other_addresses: bool,
+    pub(crate) has_address_changes: bool,
     /// The index assignments, for the next process.
     pub(crate) names: Names,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Names {
 
 impl Changes {
     /// Whether `LISTENERS` or `RANGES` changes.
-    pub(crate) fn has_other_listeners(&self) -> bool {
+    pub(crate) fn has_listener_changes(&self) -> bool {
         !(self.listeners.is_empty()
             && self.ranges.is_empty()
             && self.gone_listeners.is_empty()

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 use ballast_l4_packet::layout::{
-    Address, FlowKey, LISTENER_LEAVES, LISTENER_MAX_COUNT, ListenerKey, RANGE_MAX_COUNT, RangeData,
+    Address, FlowKey, LISTENER_DRAINING, LISTENER_MAX_COUNT, ListenerKey, RANGE_MAX_COUNT, RangeData,
 };
 use ballast_model::{Transport, VirtualServerSpec};
 
@@ -26,7 +26,7 @@ pub(crate) enum Entry {
 /// The contents of `LISTENERS` and `RANGES`.
 #[derive(Debug, Default)]
 pub(crate) struct Listeners {
-    /// The index into `SERVICES`, with [`LISTENER_LEAVES`] if only existing flows continue.
+    /// The index into `SERVICES`, with [`LISTENER_DRAINING`] if only existing flows continue.
     owners: HashMap<Entry, u32>,
     /// The draining entries, each with the ageing round in which it started draining.
     leaving: HashMap<Entry, u64>,
@@ -75,7 +75,7 @@ impl Listeners {
     ) {
         for entry in entries {
             if let Some(owner) = self.owners.get_mut(entry).filter(|owner| **owner == service) {
-                *owner |= LISTENER_LEAVES;
+                *owner |= LISTENER_DRAINING;
                 self.leaving.insert(*entry, round);
                 changes.enter(*entry, *owner);
             }
@@ -85,7 +85,7 @@ impl Listeners {
     /// Removes entries of a virtual server, whether or not they are draining.
     pub(crate) fn remove(&mut self, entries: &[Entry], service: u32, changes: &mut Changes) {
         for entry in entries {
-            if self.owners.get(entry).is_some_and(|owner| owner & !LISTENER_LEAVES == service) {
+            if self.owners.get(entry).is_some_and(|owner| owner & !LISTENER_DRAINING == service) {
                 self.forget(entry, changes);
             }
         }
@@ -132,9 +132,9 @@ impl Listeners {
     /// Starts draining the previous process's entries that this process has not added again.
     pub(crate) fn leave_unclaimed(&mut self, changes: &mut Changes) {
         for entry in self.leaving.keys() {
-            if let Some(owner) = self.owners.get_mut(entry).filter(|it| **it & LISTENER_LEAVES == 0)
+            if let Some(owner) = self.owners.get_mut(entry).filter(|it| **it & LISTENER_DRAINING == 0)
             {
-                *owner |= LISTENER_LEAVES;
+                *owner |= LISTENER_DRAINING;
                 changes.enter(*entry, *owner);
             }
         }
@@ -142,7 +142,7 @@ impl Listeners {
 
     /// The virtual servers that any entry maps to.
     pub(crate) fn services(&self) -> HashSet<u32> {
-        self.owners.values().map(|owner| owner & !LISTENER_LEAVES).collect()
+        self.owners.values().map(|owner| owner & !LISTENER_DRAINING).collect()
     }
 
     fn forget(&mut self, entry: &Entry, changes: &mut Changes) {

@@ -9,16 +9,16 @@ use std::collections::HashMap;
 use ballast_balance::{Member as PoolMember, hash_bytes};
 use ballast_l4_packet::layout::{Address, MEMBER_MAX_COUNT, Member, member_flags};
 
-use super::places::{Places, Taken};
-use crate::ways::{Reached, Ways};
+use super::indexes::{IndexAllocator, Taken};
+use crate::routes::{Reachability, RouteCache};
 
 /// The number of members that a 16-bit slot can address.
 const HALF_COUNT: u32 = 1 << 16;
 
 /// The index allocator for `MEMBERS`.
 #[derive(Debug)]
-pub(crate) struct MemberPlaces {
-    halves: [Places; 2],
+pub(crate) struct MemberIndexes {
+    halves: [IndexAllocator; 2],
     /// The generation of each index.
     generations: Vec<u32>,
     /// Removed members by index: the name hash, and the last ageing round that began before the removal.
@@ -27,8 +27,8 @@ pub(crate) struct MemberPlaces {
 
 /// The index allocated to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MemberPlace {
-    pub(crate) place: u32,
+pub(crate) struct MemberIndex {
+    pub(crate) index: u32,
     pub(crate) generation: u32,
     /// Whether the index was newly allocated.
     pub(crate) is_new: bool,
@@ -36,17 +36,17 @@ pub(crate) struct MemberPlace {
     pub(crate) is_reused: bool,
 }
 
-impl MemberPlaces {
+impl MemberIndexes {
     /// Restores a previous process's allocations from the name hash and generation at each index.
     pub(crate) fn new(names: &[u64], generations: Vec<u32>) -> Self {
         let restored = |first: u32, end: u32| {
-            let taken = names.iter().zip(0_u32..).map(|(name, place)| (place, *name));
-            Places::restored(first..end, taken)
+            let taken = names.iter().zip(0_u32..).map(|(name, index)| (index, *name));
+            IndexAllocator::restored(first..end, taken)
         };
         // Index 0 is reserved.
         let halves = [restored(1, HALF_COUNT), restored(HALF_COUNT, MEMBER_MAX_COUNT)];
-        let leaving = halves.iter().flat_map(Places::names);
-        let leaving = leaving.map(|(name, place)| (place, (name, 0))).collect();
+        let leaving = halves.iter().flat_map(IndexAllocator::names);
+        let leaving = leaving.map(|(name, index)| (index, (name, 0))).collect();
         Self { halves, generations, leaving }
     }
 
@@ -65,9 +65,9 @@ impl MemberPlaces {
         if half == 0 { 0 } else { HALF_COUNT }
     }
 
-    pub(crate) fn take(&mut self, half: usize, name: u64) -> Option<MemberPlace> {
+    pub(crate) fn take(&mut self, half: usize, name: u64) -> Option<MemberIndex> {
         let taken = self.halves[half].take(name)?;
-        let at = taken.place as usize;
+        let at = taken.index as usize;
         if self.generations.len() <= at {
             self.generations.resize(at + 1, 0);
         }
@@ -75,35 +75,35 @@ impl MemberPlaces {
             // Generation 0 is reserved for empty elements.
             self.generations[at] = self.generations[at].wrapping_add(1).max(1);
         }
-        self.leaving.remove(&taken.place);
+        self.leaving.remove(&taken.index);
         let generation = self.generations[at];
-        let Taken { place, is_new, is_reused } = taken;
-        Some(MemberPlace { place, generation, is_new, is_reused })
+        let Taken { index, is_new, is_reused } = taken;
+        Some(MemberIndex { index, generation, is_new, is_reused })
     }
 
     /// Records that a member was removed during this ageing round.
-    pub(crate) fn leave(&mut self, place: u32, name: u64, round: u64) {
-        self.leaving.insert(place, (name, round));
+    pub(crate) fn leave(&mut self, index: u32, name: u64, round: u64) {
+        self.leaving.insert(index, (name, round));
     }
 
     /// Releases and returns the indexes of members that were removed before `round` began and had no flows in it.
     pub(crate) fn release(&mut self, round: u64, has_flows: impl Fn(u32) -> bool) -> Vec<u32> {
         let ended =
-            self.leaving.iter().filter(|(place, (_, left))| *left < round && !has_flows(**place));
-        let ended: Vec<_> = ended.map(|(place, (name, _))| (*place, *name)).collect();
-        for (place, name) in &ended {
-            self.leaving.remove(place);
+            self.leaving.iter().filter(|(index, (_, left))| *left < round && !has_flows(**index));
+        let ended: Vec<_> = ended.map(|(index, (name, _))| (*index, *name)).collect();
+        for (index, name) in &ended {
+            self.leaving.remove(index);
             self.halves.iter_mut().for_each(|half| {
                 half.release(*name);
             });
         }
-        ended.into_iter().map(|(place, _)| place).collect()
+        ended.into_iter().map(|(index, _)| index).collect()
     }
 
     /// Whether this member was removed but still holds its index.
-    pub(crate) fn is_leaving(&self, place: u32, generation: u32) -> bool {
-        self.leaving.contains_key(&place)
-            && self.generations.get(place as usize) == Some(&generation)
+    pub(crate) fn is_leaving(&self, index: u32, generation: u32) -> bool {
+        self.leaving.contains_key(&index)
+            && self.generations.get(index as usize) == Some(&generation)
     }
 
     /// Whether any removed member may still have flows.
@@ -124,12 +124,12 @@ pub(crate) fn element(
     member: &PoolMember,
     generation: u32,
     takes_new: bool,
-    ways: &Ways,
+    routes: &RouteCache,
     now_ms: u64,
 ) -> Member {
-    let way = match ways.to(member.address.ip()) {
-        Reached::By(way) => Some(way),
-        Reached::Never | Reached::Unknown => None,
+    let route = match routes.to(member.address.ip()) {
+        Reachability::Via(route) => Some(route),
+        Reachability::Unreachable | Reachability::Unknown => None,
     };
     let state = &member.state;
     let mut flags = 0;
@@ -141,11 +141,11 @@ pub(crate) fn element(
     }
     Member {
         address: Address::from(member.address.ip()),
-        node_address: way.and_then(|way| way.source).map(Address::from).unwrap_or_default(),
+        node_address: route.and_then(|route| route.source).map(Address::from).unwrap_or_default(),
         generation,
         port: member.address.port().to_be(),
         flags,
-        mtu: way.map_or(1_500, |way| way.mtu),
+        mtu: route.map_or(1_500, |route| route.mtu),
         zero: 0,
     }
 }

@@ -13,10 +13,10 @@ use ballast_l4_packet::layout::{
 };
 
 use super::changes::Changes;
-use super::members::{self, MemberPlaces};
-use super::places::Places;
+use super::members::{self, MemberIndexes};
+use super::indexes::IndexAllocator;
 use super::spans::{Span, Spans};
-use crate::ways::{Reached, Ways};
+use crate::routes::{Reachability, RouteCache};
 
 mod selection;
 
@@ -47,15 +47,15 @@ fn table_name(pool_uid: &str, reach: Reach) -> u64 {
 
 impl Reach {
     /// Whether a member is reachable. A member whose route has not been looked up yet counts as reachable.
-    pub(crate) fn has(self, address: std::net::IpAddr, ways: &Ways) -> bool {
-        let way = ways.to(address);
+    pub(crate) fn has(self, address: std::net::IpAddr, routes: &RouteCache) -> bool {
+        let route = routes.to(address);
         let is_there =
-            way != Reached::Never && !matches!(way, Reached::By(way) if !way.is_ethernet);
+            route != Reachability::Unreachable && !matches!(route, Reachability::Via(route) if !route.is_ethernet);
         match self {
             Self::Anywhere => is_there,
             Self::Family { is_ipv4 } => is_there && address.is_ipv4() == is_ipv4,
             Self::OnLink { is_ipv4 } => {
-                let is_on_link = !matches!(way, Reached::By(way) if !way.is_on_link);
+                let is_on_link = !matches!(route, Reachability::Via(route) if !route.is_on_link);
                 is_there && is_on_link && address.is_ipv4() == is_ipv4
             }
         }
@@ -68,7 +68,7 @@ pub(crate) type Wanted = BTreeMap<Arc<str>, (Arc<Pool>, BTreeSet<Reach>)>;
 /// The runtime state that the lookup tables depend on, besides the pools themselves.
 #[derive(Clone, Copy)]
 pub(crate) struct Conditions<'a> {
-    pub(crate) ways: &'a Ways,
+    pub(crate) routes: &'a RouteCache,
     /// The indexes of members that are at their connection limit.
     pub(crate) full: &'a HashSet<u32>,
     /// The indexes of ejected members. They count as down, so that persistent clients leave them.
@@ -82,8 +82,8 @@ pub(crate) struct Conditions<'a> {
 #[derive(Debug)]
 pub(crate) struct Pools {
     entries: HashMap<Arc<str>, Entry>,
-    places: Places,
-    members: MemberPlaces,
+    indexes: IndexAllocator,
+    members: MemberIndexes,
     chunks: Spans,
     /// The slots of replaced tables, each with the time of replacement.
     retired: VecDeque<(u64, Span)>,
@@ -108,7 +108,7 @@ struct Entry {
 /// A member's index and its last written element. The index is 0 if the array was full.
 #[derive(Clone, Copy, Debug, Default)]
 struct Placed {
-    place: u32,
+    index: u32,
     name: u64,
     written: Member,
 }
@@ -116,7 +116,7 @@ struct Placed {
 #[derive(Debug)]
 struct Table {
     reach: Reach,
-    place: u32,
+    index: u32,
     declared: Option<Arc<LookupTable>>,
     shares: Shares,
     span: Option<Span>,
@@ -130,7 +130,7 @@ struct Table {
 
 /// The contents of the pool maps when a process starts.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct PreviousPools {
     pub(crate) pool_names: Vec<u64>,
     pub(crate) pools: Vec<PoolElement>,
     pub(crate) member_names: Vec<u64>,
@@ -138,8 +138,8 @@ pub(crate) struct Found {
 }
 
 impl Pools {
-    pub(crate) fn new(found: Found) -> Self {
-        let names = found.pool_names.iter().zip(0_u32..).map(|(name, place)| (place, *name));
+    pub(crate) fn new(found: PreviousPools) -> Self {
+        let names = found.pool_names.iter().zip(0_u32..).map(|(name, index)| (index, *name));
         let mut chunks = Spans::new(0..CHUNK_MAX_COUNT);
         let mut retired = VecDeque::new();
         for (pool, name) in found.pools.iter().zip(&found.pool_names) {
@@ -151,8 +151,8 @@ impl Pools {
         }
         Self {
             entries: HashMap::new(),
-            places: Places::restored(1..POOL_MAX_COUNT, names),
-            members: MemberPlaces::new(&found.member_names, found.generations),
+            indexes: IndexAllocator::restored(1..POOL_MAX_COUNT, names),
+            members: MemberIndexes::new(&found.member_names, found.generations),
             chunks,
             retired,
             has_unclaimed: true,
@@ -172,7 +172,7 @@ impl Pools {
         for (uid, (pool, reaches)) in wanted {
             let is_same = self.entries.get(uid).is_some_and(|entry| Arc::ptr_eq(&entry.pool, pool));
             if !is_same {
-                problems.extend(self.place_members(uid, pool, conditions.round, changes));
+                problems.extend(self.allocate_members(uid, pool, conditions.round, changes));
             }
             let Some(entry) = self.entries.get_mut(uid) else { continue };
             let has_all = reaches.iter().all(|reach| entry.table(*reach).is_some());
@@ -182,10 +182,10 @@ impl Pools {
             let new = reaches.iter().filter(|reach| entry.table(**reach).is_none());
             for reach in new.copied().collect::<Vec<_>>() {
                 let name = table_name(uid, reach);
-                match self.places.take(name) {
+                match self.indexes.take(name) {
                     Some(taken) => {
-                        changes.names.pools.push((taken.place, name));
-                        entry.tables.push(Table::new(reach, taken.place));
+                        changes.names.pools.push((taken.index, name));
+                        entry.tables.push(Table::new(reach, taken.index));
                     }
                     None => problems.push(format!(
                         "pool {}: more than {POOL_MAX_COUNT} lookup tables are needed",
@@ -228,7 +228,7 @@ impl Pools {
     }
 
     /// Allocates indexes for the members of a new or changed pool.
-    fn place_members(
+    fn allocate_members(
         &mut self,
         uid: &Arc<str>,
         pool: &Arc<Pool>,
@@ -243,7 +243,7 @@ impl Pools {
         let (before, mut tables) =
             previous.map(|entry| (entry.members, entry.tables)).unwrap_or_default();
         let written: HashMap<u32, Member> =
-            before.iter().map(|member| (member.place, member.written)).collect();
+            before.iter().map(|member| (member.index, member.written)).collect();
         let mut without_place = 0;
         let mut placed = Vec::with_capacity(names.len());
         for name in &names {
@@ -253,21 +253,21 @@ impl Pools {
                 continue;
             };
             if taken.is_reused {
-                changes.new_members.push(taken.place);
+                changes.new_members.push(taken.index);
             }
             if taken.is_new {
-                changes.names.members.push((taken.place, *name));
+                changes.names.members.push((taken.index, *name));
             }
             let nothing = Member { generation: taken.generation, ..Member::default() };
-            let written = written.get(&taken.place).copied().unwrap_or(nothing);
-            placed.push(Placed { place: taken.place, name: *name, written });
+            let written = written.get(&taken.index).copied().unwrap_or(nothing);
+            placed.push(Placed { index: taken.index, name: *name, written });
         }
         // Slots hold member indexes, so they must be rewritten if a member's index changed, even if the table did not.
-        let places = |members: &[Placed]| members.iter().map(|it| it.place).collect::<Vec<_>>();
-        let has_moved = places(&before) != places(&placed);
+        let indexes = |members: &[Placed]| members.iter().map(|it| it.index).collect::<Vec<_>>();
+        let has_moved = indexes(&before) != indexes(&placed);
         tables.iter_mut().for_each(|table| table.is_stale |= has_moved);
-        let stays: HashSet<u32> = placed.iter().map(|member| member.place).collect();
-        for left in before.iter().filter(|member| !stays.contains(&member.place)) {
+        let stays: HashSet<u32> = placed.iter().map(|member| member.index).collect();
+        for left in before.iter().filter(|member| !stays.contains(&member.index)) {
             self.leave(*left, round, changes);
         }
         let entry = Entry {
@@ -288,12 +288,12 @@ impl Pools {
 
     /// Drains a removed member: its TCP connections continue, and its UDP flows move to other members.
     fn leave(&mut self, member: Placed, round: u64, changes: &mut Changes) {
-        if member.place == 0 {
+        if member.index == 0 {
             return;
         }
-        self.members.leave(member.place, member.name, round);
+        self.members.leave(member.index, member.name, round);
         let flags = member.written.flags & member_flags::SERVES;
-        changes.members.push((member.place, Member { flags, ..member.written }));
+        changes.members.push((member.index, Member { flags, ..member.written }));
     }
 
     fn refresh_one(
@@ -304,35 +304,35 @@ impl Pools {
         touched: &mut HashSet<u32>,
     ) {
         let Some(entry) = self.entries.get_mut(uid) else { return };
-        let Conditions { ways, full, ejected, now_ms, .. } = conditions;
+        let Conditions { routes, full, ejected, now_ms, .. } = conditions;
         // Read the counter first, so that concurrent changes are picked up next time.
         entry.seen_changes = entry.pool.member_changes();
         let takers = entry.pool.shares(now_ms, |_| false);
         let members = entry.pool.members().iter().zip(&mut entry.members).zip(&takers.parts);
         for ((member, placed), part) in members {
             let generation = placed.written.generation;
-            let mut element = members::element(member, generation, *part > 0, ways, now_ms);
-            if ejected.contains(&placed.place) {
+            let mut element = members::element(member, generation, *part > 0, routes, now_ms);
+            if ejected.contains(&placed.index) {
                 element.flags &= !member_flags::IS_UP;
             }
-            if placed.place != 0 && element != placed.written {
+            if placed.index != 0 && element != placed.written {
                 placed.written = element;
-                changes.members.push((placed.place, element));
+                changes.members.push((placed.index, element));
             }
         }
         entry.until_ms = None;
         entry.has_local_member =
-            entry.pool.members().iter().any(|it| ways.is_local(it.address.ip()));
-        let mut places = entry.members.iter().zip(&takers.parts);
-        let is_any_full = places.any(|(placed, part)| *part > 0 && full.contains(&placed.place));
+            entry.pool.members().iter().any(|it| routes.is_local(it.address.ip()));
+        let mut indexes = entry.members.iter().zip(&takers.parts);
+        let is_any_full = indexes.any(|(placed, part)| *part > 0 && full.contains(&placed.index));
         for table in &mut entry.tables {
             let declared = LookupTable::of(&entry.pool, table.declared.as_ref());
             let shares = entry.pool.shares(now_ms, |index| {
                 let (member, placed) =
                     (&entry.pool.members()[index as usize], entry.members[index as usize]);
-                placed.place == 0
-                    || full.contains(&placed.place)
-                    || !table.reach.has(member.address.ip(), ways)
+                placed.index == 0
+                    || full.contains(&placed.index)
+                    || !table.reach.has(member.address.ip(), routes)
             });
             entry.until_ms = entry.until_ms.into_iter().chain(shares.until_ms).min();
             let is_same = table.declared == declared && table.shares.parts == shares.parts;
@@ -342,16 +342,16 @@ impl Pools {
                 continue;
             }
             (table.declared, table.shares) = (declared, shares);
-            let first = MemberPlaces::first_of(entry.half);
+            let first = MemberIndexes::first_of(entry.half);
             let slots =
                 table.declared.as_ref().map(|it| it.slots(&table.shares)).unwrap_or_default();
             let distances = slots.iter().map(|index| {
                 let placed = entry.members.get(usize::from(*index)).copied().unwrap_or_default();
-                (placed.place - first.min(placed.place)) as u16
+                (placed.index - first.min(placed.index)) as u16
             });
             let distances: Vec<u16> = distances.collect();
             table.write(&distances, first, (&mut self.chunks, &mut self.retired, now_ms), changes);
-            touched.insert(table.place);
+            touched.insert(table.index);
         }
     }
 
@@ -389,18 +389,18 @@ impl Pools {
     fn release_unclaimed(&mut self, now_ms: u64, changes: &mut Changes) {
         self.retired.iter_mut().for_each(|(at_ms, _)| *at_ms = now_ms.min(*at_ms));
         let tables = self.entries.values().flat_map(|entry| &entry.tables);
-        let claimed: HashSet<u32> = tables.map(|table| table.place).collect();
-        let unclaimed = self.places.names().filter(|(_, place)| !claimed.contains(place));
-        for (name, place) in unclaimed.collect::<Vec<_>>() {
-            self.places.release(name);
-            changes.names.pools.push((place, 0));
+        let claimed: HashSet<u32> = tables.map(|table| table.index).collect();
+        let unclaimed = self.indexes.names().filter(|(_, index)| !claimed.contains(index));
+        for (name, index) in unclaimed.collect::<Vec<_>>() {
+            self.indexes.release(name);
+            changes.names.pools.push((index, 0));
         }
     }
 
     fn drop_table(&mut self, uid: &str, table: &Table, now_ms: u64, changes: &mut Changes) {
         let reach = table.reach;
-        self.places.release(table_name(uid, reach));
-        changes.names.pools.push((table.place, 0));
+        self.indexes.release(table_name(uid, reach));
+        changes.names.pools.push((table.index, 0));
         self.retired.extend(table.span.map(|span| (now_ms, span)));
     }
 
@@ -419,8 +419,8 @@ impl Pools {
         has_flows: impl Fn(u32) -> bool,
         changes: &mut Changes,
     ) {
-        for place in self.members.release(round, has_flows) {
-            changes.names.members.push((place, 0));
+        for index in self.members.release(round, has_flows) {
+            changes.names.members.push((index, 0));
         }
     }
 
@@ -430,13 +430,13 @@ impl Pools {
     }
 
     /// Whether this member was removed but still holds its index.
-    pub(crate) fn is_leaving(&self, place: u32, generation: u32) -> bool {
-        self.members.is_leaving(place, generation)
+    pub(crate) fn is_leaving(&self, index: u32, generation: u32) -> bool {
+        self.members.is_leaving(index, generation)
     }
 
     /// The index of a pool's table in `POOLS`.
-    pub(crate) fn place(&self, uid: &str, reach: Reach) -> Option<u32> {
-        self.entries.get(uid)?.table(reach).map(|table| table.place)
+    pub(crate) fn index(&self, uid: &str, reach: Reach) -> Option<u32> {
+        self.entries.get(uid)?.table(reach).map(|table| table.index)
     }
 
     /// Whether a pool's table is empty only because its members are at their limits or ejected.
@@ -451,9 +451,9 @@ impl Pools {
     }
 
     /// The pool at an index of `POOLS`.
-    pub(crate) fn pool_at(&self, place: u32) -> Option<&Arc<Pool>> {
+    pub(crate) fn pool_at(&self, index: u32) -> Option<&Arc<Pool>> {
         let mut entries = self.entries.values();
-        let has = |entry: &&Entry| entry.tables.iter().any(|table| table.place == place);
+        let has = |entry: &&Entry| entry.tables.iter().any(|table| table.index == index);
         entries.find(has).map(|entry| &entry.pool)
     }
 
@@ -470,7 +470,7 @@ impl Pools {
         let entry = self.entries.get(uid).into_iter();
         entry
             .flat_map(|entry| entry.pool.members().iter().zip(&entry.members))
-            .map(|(member, placed)| (member, placed.place, placed.written.generation))
+            .map(|(member, placed)| (member, placed.index, placed.written.generation))
     }
 
     /// Every pool with its UID, and its lookup table as configured.
@@ -491,10 +491,10 @@ impl Entry {
 }
 
 impl Table {
-    fn new(reach: Reach, place: u32) -> Self {
+    fn new(reach: Reach, index: u32) -> Self {
         Self {
             reach,
-            place,
+            index,
             declared: None,
             shares: Shares::default(),
             span: None,
@@ -536,7 +536,7 @@ impl Table {
         }
         let slot_count = if span.is_some() { distances.len() as u32 } else { 0 };
         let chunk_at = span.map_or(if self.is_down { POOL_IS_DOWN } else { 0 }, |span| span.at);
-        changes.pools.push((self.place, PoolElement { chunk_at, slot_count, member_at: first }));
+        changes.pools.push((self.index, PoolElement { chunk_at, slot_count, member_at: first }));
         let before = std::mem::replace(&mut self.span, span);
         retired
             .extend(before.filter(|before| Some(*before) != span).map(|before| (now_ms, before)));

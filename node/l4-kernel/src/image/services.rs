@@ -29,7 +29,7 @@ pub(crate) struct Part {
 
 /// The indexes of the pool, lists and SNAT addresses that a virtual server uses.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Places {
+pub(crate) struct Indexes {
     pub(crate) pool: u32,
     pub(crate) deny_list: u32,
     pub(crate) allow_list: u32,
@@ -39,7 +39,7 @@ pub(crate) struct Places {
 
 /// The runtime state of a virtual server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct RuntimeState {
     /// Whether SYN cookies are on.
     pub(crate) asks_cookies: bool,
     /// Whether it is at its connection limit.
@@ -89,7 +89,7 @@ pub(crate) fn listed(regions: &[String]) -> Content {
     Content::Plain(sorted.into_iter().cloned().collect())
 }
 
-impl Standing {
+impl RuntimeState {
     /// Applies the runtime state to a configured element of `SERVICES`.
     pub(crate) fn apply(self, declared: Service) -> Service {
         let mut service = declared;
@@ -105,16 +105,16 @@ impl Standing {
 }
 
 /// Builds the configured element of `SERVICES`, except for its epoch.
-pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Places) -> Service {
+pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, indexes: Indexes) -> Service {
     let packets = spec.packet_settings();
     let limits = &spec.source_limits;
     let mut service = Service {
-        pool: places.pool,
-        deny_list: places.deny_list,
-        allow_list: places.allow_list,
-        region_list: places.region_list,
-        source_at: places.sources.map_or(0, |span| span.at),
-        source_count: places.sources.map_or(0, |span| span.count),
+        pool: indexes.pool,
+        deny_list: indexes.deny_list,
+        allow_list: indexes.allow_list,
+        region_list: indexes.region_list,
+        source_at: indexes.sources.map_or(0, |span| span.at),
+        source_count: indexes.sources.map_or(0, |span| span.count),
         packet_rate: packets.packet_rate_per_s.unwrap_or(0),
         packet_burst: packets.packet_burst_count.or(packets.packet_rate_per_s).unwrap_or(0),
         flow_rate: limits.connection_rate_per_s.unwrap_or(0),
@@ -130,11 +130,11 @@ pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Pl
         tunnel_port: packets.gue_port.to_be(),
         ..Service::default()
     };
-    (service.idle_s, service.unanswered_s) = patience(spec);
-    stick(&mut service, spec, algorithm);
+    (service.idle_s, service.unanswered_s) = idle_timeouts(spec);
+    set_source_hashing(&mut service, spec, algorithm);
     let flags = [
         (!spec.translate_port, service_flags::KEEP_PORT),
-        (places.sources.is_some(), service_flags::OWN_SOURCE),
+        (indexes.sources.is_some(), service_flags::OWN_SOURCE),
         (
             spec.protocol.transport() == Transport::Udp && spec.udp.is_one_way(),
             service_flags::ONE_WAY,
@@ -150,7 +150,7 @@ pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Pl
 }
 
 /// The idle timeouts of an established flow and of one that is not established yet, in seconds.
-fn patience(spec: &VirtualServerSpec) -> (u32, u32) {
+fn idle_timeouts(spec: &VirtualServerSpec) -> (u32, u32) {
     let seconds = |ms: u64| u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX).max(1);
     match spec.protocol.transport() {
         Transport::Tcp => {
@@ -164,7 +164,7 @@ fn patience(spec: &VirtualServerSpec) -> (u32, u32) {
 }
 
 /// Enables hashing by source address, if source persistence or the algorithm requires it.
-fn stick(service: &mut Service, spec: &VirtualServerSpec, algorithm: Algorithm) {
+fn set_source_hashing(service: &mut Service, spec: &VirtualServerSpec, algorithm: Algorithm) {
     let bits = match spec.persistence {
         Persistence::Source { ipv4_prefix_bits, ipv6_prefix_bits, .. } => {
             service.flags |= service_flags::PERSISTS;

@@ -50,7 +50,7 @@ impl Sources {
     }
 
     /// Finds or allocates the span for these addresses. Returns `None` if they do not fit.
-    pub(crate) fn place(&mut self, addresses: &[IpAddr], changes: &mut Changes) -> Option<Span> {
+    pub(crate) fn allocate(&mut self, addresses: &[IpAddr], changes: &mut Changes) -> Option<Span> {
         if let Some(span) = self.placed.get(addresses) {
             return Some(*span);
         }

@@ -1,17 +1,17 @@
 use ballast_balance::{HealthReport, PersistenceKey, PoolRegistry};
-use ballast_l4_packet::layout::{LISTENER_LEAVES, Member, POOL_IS_DOWN, member_flags};
+use ballast_l4_packet::layout::{LISTENER_DRAINING, Member, POOL_IS_DOWN, member_flags};
 use ballast_model::config::AnyDraft;
 use ballast_model::status::Health;
 use ballast_model::{Draft, Edit, MemberSpec, Mode, PoolSpec, Protocol};
 
 use super::*;
-use crate::ways::Ways;
+use crate::routes::RouteCache;
 
 /// A configuration and its pools, as a node has them.
 struct Site {
     config: Config,
     registry: PoolRegistry,
-    ways: Ways,
+    routes: RouteCache,
     full: HashSet<u32>,
     ejected: HashSet<u32>,
     round: u64,
@@ -24,7 +24,7 @@ impl Site {
         Self {
             config: Config::default(),
             registry: PoolRegistry::new(1, PersistenceKey::new(&[1; 32]), || 0),
-            ways: Ways::default(),
+            routes: RouteCache::default(),
             full: HashSet::new(),
             ejected: HashSet::new(),
             round: 1,
@@ -58,25 +58,25 @@ impl Site {
 
     fn follow(&self, image: &mut Image) -> Changes {
         let pools = self.registry.pools();
-        let (changes, problems) = image.follow(&self.scene(&pools));
+        let (changes, problems) = image.follow(&self.inputs(&pools));
         assert_eq!(problems, Vec::<String>::new());
         changes
     }
 
     fn refresh(&self, image: &mut Image) -> Changes {
         let pools = self.registry.pools();
-        image.refresh(&self.scene(&pools), |_| false)
+        image.refresh(&self.inputs(&pools), |_| false)
     }
 
-    fn scene<'a>(&'a self, pools: &'a PoolMap) -> Scene<'a> {
+    fn inputs<'a>(&'a self, pools: &'a PoolMap) -> ImageInputs<'a> {
         let conditions = Conditions {
-            ways: &self.ways,
+            routes: &self.routes,
             full: &self.full,
             ejected: &self.ejected,
             now_ms: self.now_ms,
             round: self.round,
         };
-        Scene { config: &self.config, pools, conditions, node_id: 1 }
+        ImageInputs { config: &self.config, pools, conditions, node_id: 1 }
     }
 
     fn set_health(&self, pool: &str, index: usize, health: Health) {
@@ -90,7 +90,7 @@ fn site() -> (Site, Image, Changes) {
     let mut site = Site::new();
     site.pool("pool", 1..=3);
     site.server("shop", |_| {});
-    let mut image = Image::new(Before::default());
+    let mut image = Image::new(PreviousState::default());
     let changes = site.follow(&mut image);
     (site, image, changes)
 }
@@ -98,18 +98,18 @@ fn site() -> (Site, Image, Changes) {
 #[test]
 fn changes_include_every_referenced_entry() {
     let (site, mut image, changes) = site();
-    let places: HashSet<u32> = changes.members.iter().map(|(place, _)| *place).collect();
+    let indexes: HashSet<u32> = changes.members.iter().map(|(index, _)| *index).collect();
     let (_, pool) = changes.pools[0];
-    assert_eq!((places.len(), pool.slot_count), (3, 1_021));
+    assert_eq!((indexes.len(), pool.slot_count), (3, 1_021));
     let slots = changes.chunks.iter().flat_map(|(_, chunk)| chunk.0).take(1_021);
-    assert!(slots.into_iter().all(|slot| places.contains(&(pool.member_at + u32::from(slot)))));
+    assert!(slots.into_iter().all(|slot| indexes.contains(&(pool.member_at + u32::from(slot)))));
     let (service_at, service) = changes.services[0];
     assert_eq!(service.pool, changes.pools[0].0);
     assert!(service.epoch != 0 && service_at != 0);
     assert_eq!(changes.listeners.iter().map(|(_, at)| *at).collect::<Vec<_>>(), [service_at]);
     let again = site.follow(&mut image);
     assert!(again.members.is_empty() && again.chunks.is_empty() && again.pools.is_empty());
-    assert!(again.services.is_empty() && !again.has_other_listeners());
+    assert!(again.services.is_empty() && !again.has_listener_changes());
 }
 
 #[test]
@@ -118,16 +118,16 @@ fn a_member_that_fails_gives_up_its_slots_and_nothing_else_is_written() {
     site.set_health("pool", 1, Health::Down);
     let changes = site.refresh(&mut image);
     let down = changes.members.iter().find(|(_, member)| member.flags & member_flags::IS_UP == 0);
-    let (place, member) = down.unwrap();
+    let (index, member) = down.unwrap();
     assert!(member.flags & member_flags::SERVES != 0, "its connections go on");
     let (_, pool) = changes.pools[0];
     assert_ne!(pool.chunk_at, before.pools[0].1.chunk_at, "the old slots may be read still");
     let slots: Vec<u16> =
         changes.chunks.iter().flat_map(|(_, chunk)| chunk.0).take(1_021).collect();
-    assert!(slots.iter().all(|slot| pool.member_at + u32::from(*slot) != *place));
+    assert!(slots.iter().all(|slot| pool.member_at + u32::from(*slot) != *index));
     let old = before.chunks.iter().flat_map(|(_, chunk)| chunk.0);
     let moved = old.zip(&slots).filter(|(old, new)| old != *new);
-    assert!(moved.into_iter().all(|(old, _)| pool.member_at + u32::from(old) == *place));
+    assert!(moved.into_iter().all(|(old, _)| pool.member_at + u32::from(old) == *index));
     assert_eq!(changes.services.len(), 1);
     assert!(changes.services[0].1.epoch > before.services[0].1.epoch);
     assert!(changes.listeners.is_empty() && site.refresh(&mut image).members.is_empty());
@@ -151,17 +151,17 @@ fn a_member_that_fails_loses_its_flows_if_the_pool_resets() {
 #[test]
 fn removed_member_keeps_its_index_until_it_has_no_flows() {
     let (mut site, mut image, before) = site();
-    let place_of = |changes: &Changes, last: u8| {
+    let index_of = |changes: &Changes, last: u8| {
         let address = Address::from(IpAddr::from([10, 0, 0, last]));
         changes.members.iter().find(|(_, member)| member.address == address).copied()
     };
-    let (left, _) = place_of(&before, 1).unwrap();
+    let (left, _) = index_of(&before, 1).unwrap();
     site.pool("pool", 2..=4);
     let changes = site.follow(&mut image);
-    assert_eq!(place_of(&changes, 2), None, "nothing of it has changed");
-    let (place, member) = place_of(&changes, 1).unwrap();
-    assert_eq!((place, member.flags), (left, member_flags::SERVES), "its connections go on");
-    assert_ne!(place_of(&changes, 4).unwrap().0, left);
+    assert_eq!(index_of(&changes, 2), None, "nothing of it has changed");
+    let (index, member) = index_of(&changes, 1).unwrap();
+    assert_eq!((index, member.flags), (left, member_flags::SERVES), "its connections go on");
+    assert_ne!(index_of(&changes, 4).unwrap().0, left);
     let seen = Seen { members: [left].into_iter().collect(), ..Seen::default() };
     assert!(image.end_round(2, &seen).names.members.is_empty());
     assert!(image.pools().is_leaving(left, member.generation));
@@ -184,7 +184,7 @@ fn slots_follow_a_member_whose_address_changes() {
     };
     put(&mut site, 2);
     site.server("shop", |_| {});
-    let mut image = Image::new(Before::default());
+    let mut image = Image::new(PreviousState::default());
     site.follow(&mut image);
     put(&mut site, 3);
     let changes = site.follow(&mut image);
@@ -198,15 +198,15 @@ fn slots_follow_a_member_whose_address_changes() {
 #[test]
 fn virtual_server_switched_to_proxy_mode_keeps_only_existing_flows() {
     let (mut site, mut image, before) = site();
-    let (place, _) = before.services[0];
+    let (index, _) = before.services[0];
     site.server("shop", |spec| spec.mode = Mode::Proxy);
     let changes = site.follow(&mut image);
     assert_eq!(
         changes.listeners.iter().map(|(_, at)| *at).collect::<Vec<_>>(),
-        [place | LISTENER_LEAVES]
+        [index | LISTENER_DRAINING]
     );
-    assert!(changes.services[0].1.flags & service_flags::LEAVING != 0);
-    assert!(!image.is_doomed(place) && !image.is_empty());
+    assert!(changes.services[0].1.flags & service_flags::DRAINING != 0);
+    assert!(!image.is_deleted(index) && !image.is_empty());
     let changes = image.end_round(2, &Seen::default());
     assert_eq!(changes.gone_listeners.len(), 1);
     assert!(image.is_empty());
@@ -215,13 +215,13 @@ fn virtual_server_switched_to_proxy_mode_keeps_only_existing_flows() {
 #[test]
 fn a_virtual_server_that_is_deleted_ends_its_flows() {
     let (mut site, mut image, before) = site();
-    let (place, _) = before.services[0];
+    let (index, _) = before.services[0];
     site.edit(&[Edit::delete(ballast_model::Kind::VirtualServer, "shop")]);
     let changes = site.follow(&mut image);
     assert_eq!(changes.gone_listeners.len(), 1);
-    assert!(image.is_doomed(place));
+    assert!(image.is_deleted(index));
     image.end_round(2, &Seen::default());
-    assert!(!image.is_doomed(place) && image.is_empty());
+    assert!(!image.is_deleted(index) && image.is_empty());
 }
 
 #[test]
@@ -247,11 +247,11 @@ fn each_address_family_has_its_own_service_and_table() {
 #[test]
 fn next_process_keeps_the_same_indexes() {
     let (site, _, before) = site();
-    let mut found = Before::default();
+    let mut found = PreviousState::default();
     let put = |list: &mut Vec<u64>, names: &[(u32, u64)]| {
-        for (place, name) in names {
-            list.resize(list.len().max(*place as usize + 1), 0);
-            list[*place as usize] = *name;
+        for (index, name) in names {
+            list.resize(list.len().max(*index as usize + 1), 0);
+            list[*index as usize] = *name;
         }
     };
     put(&mut found.service_names, &before.names.services);
@@ -262,13 +262,13 @@ fn next_process_keeps_the_same_indexes() {
     found.listeners = before.listeners.iter().map(|(key, at)| (Entry::Port(*key), *at)).collect();
     let mut image = Image::new(found);
     let changes = site.follow(&mut image);
-    let places =
+    let indexes =
         |changes: &Changes| changes.members.iter().map(|(at, _)| *at).collect::<HashSet<_>>();
-    assert_eq!(places(&changes), places(&before));
+    assert_eq!(indexes(&changes), indexes(&before));
     assert!(changes.members.iter().all(|(_, member)| member.generation == 7));
     assert_eq!(changes.services[0].0, before.services[0].0);
     assert_eq!(changes.services[0].1.epoch, 11, "after the one that flows were compared with");
-    assert!(!changes.has_other_listeners());
+    assert!(!changes.has_listener_changes());
 }
 
 #[test]
@@ -292,11 +292,11 @@ fn ten_thousand_virtual_servers_fit() {
         ));
     }
     site.edit(&edits);
-    let mut image = Image::new(Before::default());
+    let mut image = Image::new(PreviousState::default());
     let changes = site.follow(&mut image);
     assert_eq!((changes.members.len(), changes.services.len()), (100_000, 10_000));
-    let places: HashSet<u32> = changes.members.iter().map(|(place, _)| *place).collect();
-    assert_eq!((places.len(), changes.listeners.len()), (100_000, 10_000));
+    let indexes: HashSet<u32> = changes.members.iter().map(|(index, _)| *index).collect();
+    assert_eq!((indexes.len(), changes.listeners.len()), (100_000, 10_000));
 }
 
 #[test]
@@ -304,16 +304,16 @@ fn an_ejected_member_loses_its_persistent_clients_and_a_full_one_does_not() {
     let (mut site, mut image, before) = site();
     let (ejected, full) = (before.members[0].0, before.members[1].0);
     (site.full, site.ejected) = ([ejected, full].into(), [ejected].into());
-    let changes = image.refresh(&site.scene(&site.registry.pools()), |_| true);
-    let flags: Vec<_> = changes.members.iter().map(|(place, it)| (*place, it.flags)).collect();
+    let changes = image.refresh(&site.inputs(&site.registry.pools()), |_| true);
+    let flags: Vec<_> = changes.members.iter().map(|(index, it)| (*index, it.flags)).collect();
     assert_eq!(flags, [(ejected, member_flags::SERVES)]);
 }
 
 #[test]
 fn a_pool_rejects_clients_when_it_is_down_but_not_at_its_limit() {
     let (mut site, mut image, before) = site();
-    site.full = before.members.iter().map(|(place, _)| *place).collect();
-    let (_, pool) = image.refresh(&site.scene(&site.registry.pools()), |_| true).pools[0];
+    site.full = before.members.iter().map(|(index, _)| *index).collect();
+    let (_, pool) = image.refresh(&site.inputs(&site.registry.pools()), |_| true).pools[0];
     assert_eq!((pool.slot_count, pool.chunk_at), (0, 0));
     (0..3).for_each(|index| site.set_health("pool", index, Health::Down));
     let (_, pool) = site.refresh(&mut image).pools[0];

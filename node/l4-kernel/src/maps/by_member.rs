@@ -4,16 +4,16 @@
 
 use ballast_l4_packet::layout::MemberCounts;
 
-/// For each half its first place, and the counts from there on.
+/// For each half its first index, and the counts from there on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByMember(pub(crate) [(u32, Vec<MemberCounts>); 2]);
 
 impl ByMember {
-    /// The counts of a place in `MEMBERS`; all 0 where it was not read.
-    pub(crate) fn of(&self, place: u32) -> MemberCounts {
+    /// The counts of a index in `MEMBERS`; all 0 where it was not read.
+    pub(crate) fn of(&self, index: u32) -> MemberCounts {
         let mut halves = self.0.iter();
         let found =
-            halves.find_map(|(first, counts)| counts.get(place.checked_sub(*first)? as usize));
+            halves.find_map(|(first, counts)| counts.get(index.checked_sub(*first)? as usize));
         found.copied().unwrap_or_default()
     }
 
@@ -31,6 +31,6 @@ mod tests {
     fn places_are_found_in_both_halves_and_nowhere_between() {
         let counts = |flows| MemberCounts { flows, ..MemberCounts::default() };
         let all = ByMember([(0, vec![counts(1), counts(2)]), (100, vec![counts(3)])]);
-        assert_eq!([0, 1, 2, 99, 100, 101].map(|place| all.of(place).flows), [1, 2, 0, 0, 3, 0]);
+        assert_eq!([0, 1, 2, 99, 100, 101].map(|index| all.of(index).flows), [1, 2, 0, 0, 3, 0]);
     }
 }

@@ -123,17 +123,17 @@ impl Flows {
     pub(crate) fn mark_synced(&self, protocol: u8, key: &FlowKey) -> Option<Flow> {
         const STATE_AT: usize = offset_of!(Slot, flow.state);
         const { assert!(offset_of!(Slot, flow.flags) == STATE_AT + 1) };
-        let bit = u32::from_ne_bytes([0, flow_flags::TOLD, 0, 0]);
+        let bit = u32::from_ne_bytes([0, flow_flags::SYNCED, 0, 0]);
         let in_slot = |slot| _ = self.slots.field::<STATE_AT>(slot).fetch_or(bit, SeqCst);
-        self.amend(protocol, key, in_slot, |flow| flow.flags |= flow_flags::TOLD);
+        self.amend(protocol, key, in_slot, |flow| flow.flags |= flow_flags::SYNCED);
         self.get(protocol, key).ok()?
     }
 
     /// Makes a flow's responses follow the routing table until its client sends a packet.
     pub(crate) fn forget_return_hop(&self, protocol: u8, key: &FlowKey) {
-        const INTERFACE_AT: usize = offset_of!(Slot, flow.back.interface);
+        const INTERFACE_AT: usize = offset_of!(Slot, flow.return_hop.interface);
         let in_slot = |slot| self.slots.field::<INTERFACE_AT>(slot).store(0, SeqCst);
-        self.amend(protocol, key, in_slot, |flow| flow.back.interface = 0);
+        self.amend(protocol, key, in_slot, |flow| flow.return_hop.interface = 0);
     }
 
     /// Changes one field of a flow that the XDP program may be using. The overflow can only be written a flow at a time.

@@ -130,7 +130,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
                 self.batch(keys.as_ptr() as u64, values.as_ptr() as u64, keys.len());
             match bpf::call(Command::UpdateBatch, &mut attributes) {
                 Ok(_) => done += (attributes.count as usize).clamp(1, keys.len()),
-                Err(error) if knows_no_batches(&error) => {
+                Err(error) if is_batch_unsupported(&error) => {
                     return elements[done..]
                         .iter()
                         .try_for_each(|(key, value)| self.set(key, value, 0));
@@ -153,7 +153,7 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
                 Ok(_) => done += count.max(1),
                 // The batch stops at the first missing key, so skip that key.
                 Err(error) if error.raw_os_error() == Some(libc::ENOENT) => done += count + 1,
-                Err(error) if knows_no_batches(&error) => {
+                Err(error) if is_batch_unsupported(&error) => {
                     return rest.iter().try_for_each(|key| self.remove(key));
                 }
                 Err(error) => return Err(error),
@@ -323,7 +323,7 @@ fn bytes_of(words: &[u64]) -> &[u8] {
     unsafe { std::slice::from_raw_parts(words.as_ptr().cast(), size_of_val(words)) }
 }
 
-fn knows_no_batches(error: &io::Error) -> bool {
+fn is_batch_unsupported(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(NOT_SUPPORTED | libc::EINVAL | libc::EOPNOTSUPP))
 }
 

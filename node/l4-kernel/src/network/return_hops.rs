@@ -11,7 +11,7 @@ use ballast_l4_packet::layout::Hop;
 use ballast_netlink::Neighbour;
 use rustc_hash::FxHashSet;
 
-use crate::ways::NextHop;
+use crate::routes::NextHop;
 
 /// Stale addresses that wait for a round.
 const STALE_MAX_COUNT: usize = 4_096;

@@ -28,16 +28,16 @@ fn left(mode: Mode, address: [u8; 4], behind: &[u8], is_native: bool) -> Option<
         macvlan: None,
     });
     let member = |interface: &u8| IpAddr::from([10, 0, *interface, 21]);
-    let mut ways = Ways::default();
+    let mut routes = RouteCache::default();
     for interface in behind {
         let route = Route { interface: (*interface).into(), ..Route::default() };
-        ways.note(member(interface), Some(route), &links);
+        routes.note(member(interface), Some(route), &links);
     }
     let missing = [Missing { name: "eth4".to_owned(), why: "rejected".into() }];
     let hidden = HashMap::from([(3, "strips tags".into())]);
     let network =
-        Network { links: &links, devices: &devices, served: &[], used: &[], elsewhere: &[] };
-    let mut obstacles = Obstacles::new(network, &ways);
+        Network { links: &links, devices: &devices, served: &[], used: &[], default_interfaces: &[] };
+    let mut obstacles = Obstacles::new(network, &routes);
     obstacles.note_hidden(&hidden);
     obstacles.note_missing(&missing, is_native);
     let spec = VirtualServerSpec {

@@ -34,7 +34,7 @@ type Table = RawMap<ClientKey, Client>;
 /// What the configuration says about persistence.
 #[derive(Debug, Default)]
 pub(super) struct Policy {
-    /// By place in `SERVICES`.
+    /// By index in `SERVICES`.
     services: FxHashMap<u32, Rule>,
     /// The pool of each table, and the longest timeout of its virtual servers.
     tables: FxHashMap<[u32; 2], (Arc<Pool>, u32)>,
@@ -108,7 +108,7 @@ impl Policy {
                 ipv6_bits: ipv6_prefix_bits,
                 timeout_s: idle_timeout_s,
             };
-            policy.services.insert(served.place, rule);
+            policy.services.insert(served.index, rule);
             let table =
                 |uid: &Arc<str>| image.pools().persistence_table(uid, served.part.reach(spec));
             for (pool, id) in served.pools.iter().filter_map(table) {
@@ -172,7 +172,7 @@ impl Sweep {
         let activity = self.activity.entry((key.source.network(bits), flow.member)).or_default();
         activity.seen_s = activity.seen_s.max(if is_open { now_s } else { flow.seen_s });
         activity.is_open |= is_open;
-        activity.is_here |= flow.flags & flow_flags::HEARD == 0;
+        activity.is_here |= flow.flags & flow_flags::FROM_PEER == 0;
     }
 
     pub(super) fn is_table_empty(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Tests how flows, members and lists affect packets.
 
 use ballast_l4_packet::layout::{
-    Block, Drop, LISTENER_LEAVES, ListenerKey, NetworkData, Pool, RangeData, SourceAddress, block,
+    Block, Drop, LISTENER_DRAINING, ListenerKey, NetworkData, Pool, RangeData, SourceAddress, block,
     flow_flags, flow_state, member_flags, mode, service_flags,
 };
 
@@ -34,7 +34,7 @@ fn packets_without_a_listener_are_passed_to_the_network_stack() {
     site.model.ranges.push((136 + 3, data, SERVICE));
     let port = 443_u16.to_be();
     let leaving = ListenerKey { address: address("192.0.2.10"), port, protocol: 6, zero: 0 };
-    site.model.listeners.insert(leaving, SERVICE | LISTENER_LEAVES);
+    site.model.listeners.insert(leaving, SERVICE | LISTENER_DRAINING);
     site.write();
     assert_eq!(send(&mut site, &Packet::tcp(CLIENT, "192.0.2.10:9000", SYN)), Outcome::Returned);
     assert_eq!(send(&mut site, &Packet::tcp(CLIENT, "192.0.2.10:443", SYN)), Outcome::Passed);
@@ -53,12 +53,12 @@ fn flows_stay_with_their_member_while_it_serves() {
     site.model.slots[0].0.fill(elsewhere);
     site.model.services[1].epoch += 1;
     site.write();
-    site.model.take_told();
+    site.model.take_reported();
     for flags in [SYN, ACK, ACK, FIN | ACK] {
         assert_eq!(send(&mut site, &Packet::tcp(CLIENT, SERVER, flags)), Outcome::Returned);
         assert_eq!(site.member_of(6, CLIENT, SERVER), member);
     }
-    let told = site.model.take_told();
+    let told = site.model.take_reported();
     let states: Vec<_> = told.iter().map(|(protocol, _, flow)| (*protocol, flow.state)).collect();
     assert_eq!(states, [(6, flow_state::OPENING), (6, flow_state::CLOSING)]);
     // UDP flows leave a member that is down, whereas TCP connections stay.
@@ -69,7 +69,7 @@ fn flows_stay_with_their_member_while_it_serves() {
     // A new connection that reuses the port of a closed one gets a newly selected member.
     assert_eq!(send(&mut site, &syn), Outcome::Returned);
     assert_eq!(u16::from(site.member_of(6, CLIENT, SERVER)), elsewhere + 1);
-    let told = site.model.take_told();
+    let told = site.model.take_reported();
     assert!(told.iter().any(|(protocol, _, it)| (*protocol, it.state) == (6, flow_state::CLOSED)));
     // Another member reuses the index, which invalidates the existing flows.
     site.model.members.iter_mut().for_each(|member| member.generation += 1);
@@ -155,7 +155,7 @@ fn full_nat_rewrites_the_source_until_ports_are_exhausted() {
     site.write();
     assert_eq!(send(&mut site, &Packet::tcp(CLIENT, SERVER, SYN)), Outcome::Returned);
     let flow = site.model.known_flow(6, &key(CLIENT, SERVER)).unwrap();
-    assert_eq!(flow.becomes, key("10.1.0.50:50000", "10.1.0.11:8080"));
+    assert_eq!(flow.translated_key, key("10.1.0.50:50000", "10.1.0.11:8080"));
     let answer = Packet::tcp("10.1.0.11:8080", "10.1.0.50:50000", SYN | ACK);
     assert_eq!(send(&mut site, &answer.by(member_link(1), [2; 6])), Outcome::Returned);
     // The only SNAT port is in use.
@@ -168,13 +168,13 @@ fn full_nat_rewrites_the_source_until_ports_are_exhausted() {
 fn established_nat_flows_and_their_ends_are_synced() {
     let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &[]);
     send(&mut site, &Packet::tcp(CLIENT, SERVER, SYN));
-    assert!(site.model.take_told().is_empty());
+    assert!(site.model.take_reported().is_empty());
     send(&mut site, &Packet::tcp(CLIENT, SERVER, ACK));
-    let [(6, told, flow)] = site.model.take_told()[..] else { panic!("one flow") };
+    let [(6, told, flow)] = site.model.take_reported()[..] else { panic!("one flow") };
     assert_eq!((told, flow.state), (key(CLIENT, SERVER), flow_state::OPEN));
-    assert_ne!(flow.flags & flow_flags::TOLD, 0);
+    assert_ne!(flow.flags & flow_flags::SYNCED, 0);
     send(&mut site, &Packet::tcp(CLIENT, SERVER, RST));
-    let [(6, _, flow)] = site.model.take_told()[..] else { panic!("its end") };
+    let [(6, _, flow)] = site.model.take_reported()[..] else { panic!("its end") };
     assert_eq!(flow.state, flow_state::CLOSED);
     site.assert_same();
 }

@@ -82,7 +82,7 @@ fn segment(
     packet
 }
 
-fn asking(mode: u8, [server, _, members]: [&str; 3]) -> Site {
+fn site_with_cookies(mode: u8, [server, _, members]: [&str; 3]) -> Site {
     let mut site = Site::new(mode, server, members, &PARTS);
     site.model.services[1].flags |= service_flags::COOKIES;
     site.model.settings.clock_offset_s = 1_700_000_000;
@@ -93,7 +93,7 @@ fn asking(mode: u8, [server, _, members]: [&str; 3]) -> Site {
 #[test]
 fn valid_syn_cookie_opens_a_spliced_connection_to_the_member() {
     for [server, client, members] in [IPV4, IPV6] {
-        let mut site = asking(mode::NAT, [server, client, members]);
+        let mut site = site_with_cookies(mode::NAT, [server, client, members]);
         // MSS 1400, SACK permitted, TSval 1000, window scale 8.
         let mut syn = segment(client, server, SYN, [100, 0], None);
         let Kind::Tcp { options, .. } = &mut syn.kind else { unreachable!() };
@@ -153,7 +153,7 @@ fn valid_syn_cookie_opens_a_spliced_connection_to_the_member() {
         let ended = Segment::read(&frame);
         assert_eq!((ended.flags, ended.sequence, ended.acknowledgement), (ACK, 101, 8));
         assert_eq!(ended.times(), (1001, 50_000));
-        talk(&mut site, [server, client, &behind], cookie, offer.times().0);
+        exchange_data(&mut site, [server, client, &behind], cookie, offer.times().0);
         let last = segment(client, server, ACK, [120, cookie + 17], None);
         let (_, frame) = site.send(&last.frame());
         let heard = Segment::read(&frame);
@@ -161,12 +161,12 @@ fn valid_syn_cookie_opens_a_spliced_connection_to_the_member() {
         site.assert_same();
         let counts = site.counts();
         assert_eq!((counts.cookies_sent, counts.cookies_good, counts.opened), (1, 2, 1));
-        come_again(&mut site, server, client);
+        reconnect(&mut site, server, client);
     }
 }
 
 /// The client reconnects from the same port while the closed flow is still in the table.
-fn come_again(site: &mut Site, server: &str, client: &str) {
+fn reconnect(site: &mut Site, server: &str, client: &str) {
     let (_, frame) = site.send(&segment(client, server, SYN, [5_000, 0], None).frame());
     let offer = Segment::read(&frame);
     assert_eq!((offer.flags, offer.acknowledgement), (SYN | ACK, 5_001));
@@ -182,7 +182,7 @@ fn come_again(site: &mut Site, server: &str, client: &str) {
 fn connections_are_reset_when_their_member_stops_serving() {
     let [server, client, _] = IPV4;
     for asks in [false, true] {
-        let mut site = asking(mode::NAT, IPV4);
+        let mut site = site_with_cookies(mode::NAT, IPV4);
         site.model.services[1].flags &= !service_flags::COOKIES;
         site.write();
         site.send(&segment(client, server, SYN, [100, 0], None).frame());
@@ -206,26 +206,26 @@ fn connections_are_reset_when_their_member_stops_serving() {
 fn a_cut_connection_is_reset_at_both_ends_and_on_other_nodes() {
     for family @ [server, client, _] in [IPV4, IPV6] {
         for (mode, outer_count) in [(mode::NAT, 0), (mode::DR, 0), (mode::IP_TUNNEL, 1)] {
-            let mut site = asking(mode, family);
+            let mut site = site_with_cookies(mode, family);
             site.model.services[1].flags &= !service_flags::COOKIES;
             site.write();
             site.send(&segment(client, server, SYN, [100, 0], None).frame());
             let next = segment(client, server, ACK, [101, 8], None).frame();
             site.send(&next);
-            site.change_flows(|flow| flow.flags |= flow_flags::TOLD);
+            site.change_flows(|flow| flow.flags |= flow_flags::SYNCED);
             let member = site.member_of(6, client, server);
             // It was the last member.
             site.model.members[usize::from(member)].flags = 0;
             site.model.pools[1] = Pool { chunk_at: POOL_IS_DOWN, ..Pool::default() };
             site.write();
-            site.model.take_told();
+            site.model.take_reported();
             let (_, mut frame) = site.send(&next);
             assert_eq!(frame[..6], member_link(member));
             frame.drain(14..14 + outer_count * if family == IPV4 { 20 } else { 40 });
             crate::packets::assert_sums(&frame[14..]);
             let reset = Segment::read(&frame);
             assert_eq!((reset.flags, reset.sequence), (RST, 101));
-            let [(6, _, flow)] = site.model.take_told()[..] else { panic!("its end") };
+            let [(6, _, flow)] = site.model.take_reported()[..] else { panic!("its end") };
             assert_eq!(flow.state, flow_state::CLOSED);
 
             let [(event, copy)] = site.model.take_handed_over().try_into().expect("one frame");
@@ -244,7 +244,7 @@ fn a_cut_connection_is_reset_at_both_ends_and_on_other_nodes() {
 #[test]
 fn client_can_reuse_the_port_of_a_connection_that_had_no_cookie() {
     let [server, client, _] = IPV4;
-    let mut site = asking(mode::NAT, IPV4);
+    let mut site = site_with_cookies(mode::NAT, IPV4);
     site.model.services[1].flags &= !service_flags::COOKIES;
     site.write();
     site.send(&segment(client, server, SYN, [100, 0], None).frame());
@@ -259,11 +259,11 @@ fn client_can_reuse_the_port_of_a_connection_that_had_no_cookie() {
     let (_, frame) = site.send(&last.frame());
     let heard = Segment::read(&frame);
     assert_eq!((heard.flags, heard.sequence, heard.acknowledgement), (ACK, 102, 8));
-    come_again(&mut site, server, client);
+    reconnect(&mut site, server, client);
 }
 
 /// Client and member exchange data. Each must see sequence numbers and timestamps in its own number space.
-fn talk(site: &mut Site, [server, client, behind]: [&str; 3], cookie: u32, told: u32) {
+fn exchange_data(site: &mut Site, [server, client, behind]: [&str; 3], cookie: u32, told: u32) {
     let member = site.member_of(6, client, server);
     let state = |site: &Site| site.model.known_flow(6, &key(client, server)).expect("a flow").state;
     assert_eq!(state(site), flow_state::OPEN);
@@ -303,7 +303,7 @@ fn talk(site: &mut Site, [server, client, behind]: [&str; 3], cookie: u32, told:
 #[test]
 fn a_pool_that_is_down_sends_a_reset_instead_of_a_cookie() {
     let [server, client, _] = IPV4;
-    let mut site = asking(mode::NAT, IPV4);
+    let mut site = site_with_cookies(mode::NAT, IPV4);
     site.model.pools[1] = Pool { chunk_at: POOL_IS_DOWN, ..Pool::default() };
     site.write();
     let (_, frame) = site.send(&segment(client, server, SYN, [100, 0], None).frame());
@@ -314,7 +314,7 @@ fn a_pool_that_is_down_sends_a_reset_instead_of_a_cookie() {
 #[test]
 fn forged_cookies_are_dropped() {
     let [server, client, _] = IPV4;
-    let mut site = asking(mode::NAT, IPV4);
+    let mut site = site_with_cookies(mode::NAT, IPV4);
     for number in 0..20 {
         let packet =
             segment(client, server, ACK, [101, 0x1357_9bdf_u32.wrapping_mul(number)], None);
@@ -334,7 +334,7 @@ fn forged_cookies_are_dropped() {
 #[test]
 fn member_reset_during_the_handshake_reaches_the_client() {
     let [server, client, _] = IPV4;
-    let mut site = asking(mode::NAT, IPV4);
+    let mut site = site_with_cookies(mode::NAT, IPV4);
     let (_, frame) = site.send(&segment(client, server, SYN, [100, 0], None).frame());
     let cookie = Segment::read(&frame).sequence;
     site.send(&segment(client, server, ACK, [101, cookie + 1], None).frame());
@@ -350,7 +350,7 @@ fn member_reset_during_the_handshake_reaches_the_client() {
 #[test]
 fn direct_routing_admits_a_client_that_resets_the_syn_challenge() {
     for [server, client, members] in [IPV4, IPV6] {
-        let mut site = asking(mode::DR, [server, client, members]);
+        let mut site = site_with_cookies(mode::DR, [server, client, members]);
         let syn = segment(client, server, SYN, [0x8765_4321, 0], None);
         // The sequence number of the challenge is random, so kernel and model differ.
         let (outcome, frame) = site.send_to_kernel(&syn.frame());

@@ -10,7 +10,7 @@ use aya::{Ebpf, EbpfLoader, Pod};
 use ballast_l4_kernel::Flows;
 use ballast_l4_packet::layout::{
     Address, Client, ClientKey, Counts, DROP_COUNT, Flow, FlowKey, FragmentKey, FragmentPorts,
-    KnownHop, Link, ListenerKey, MemberCounts, NetworkData, Proof, RangeData, Rate, RateKey,
+    CachedHop, Link, ListenerKey, MemberCounts, NetworkData, Proof, RangeData, Rate, RateKey,
     Selection, program,
 };
 
@@ -21,11 +21,11 @@ static OBJECT: &[u8] =
 const SLOT_COUNT: u32 = 14;
 
 /// The index and name of the slow path, which every site has in addition to the entry program.
-pub(crate) const LONG_WAY: (u32, &str) = (program::tail::RECEIVE, program::RECEIVE);
+pub(crate) const SLOW_PATH: (u32, &str) = (program::tail::RECEIVE, program::RECEIVE);
 
 /// The tail call programs that any packet may need.
 const COMMON_TAILS: [u32; 4] =
-    [LONG_WAY.0, program::tail::REJECT, program::tail::OVERSIZED, program::tail::VIRTUAL_MAC];
+    [SLOW_PATH.0, program::tail::REJECT, program::tail::OVERSIZED, program::tail::VIRTUAL_MAC];
 
 /// A pseudo program name that makes a site load the XDP program as for CPUs that may reorder stores.
 pub(crate) const FOR_ANY_CPU: &str = "for any CPU";
@@ -66,7 +66,7 @@ pub(crate) fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
         .expect("the object of `cargo xtask fix`; loading it takes root and BPF");
     load(&mut ebpf, program::ENTRY);
     for (place, name) in
-        program::TAIL_PROGRAMS.iter().chain([&LONG_WAY]).chain(&program::GATE_PROGRAMS)
+        program::TAIL_PROGRAMS.iter().chain([&SLOW_PATH]).chain(&program::GATE_PROGRAMS)
     {
         if COMMON_TAILS.contains(place) || parts.iter().any(|part| part == name) {
             load(&mut ebpf, name);
@@ -115,7 +115,7 @@ fn empty(ebpf: &mut Ebpf) {
         map.remove(&key).expect("it was there");
     }
     for at in 0..8 {
-        clear::<KnownHop>(ebpf, program::HOPS, at);
+        clear::<CachedHop>(ebpf, program::HOPS, at);
         clear::<Counts>(ebpf, program::COUNTS, at);
         clear::<MemberCounts>(ebpf, program::MEMBER_COUNTS, at);
         clear::<[u64; DROP_COUNT]>(ebpf, program::DROPS, at);

@@ -56,7 +56,7 @@ fn clients_keep_their_member_while_it_is_up_and_not_cut() {
         };
         let before = members(&mut site, 1_001);
         assert!((1..=3).all(|member| before.contains(&member)), "{before:?}");
-        let synced = site.model.take_told();
+        let synced = site.model.take_reported();
         assert_eq!(synced.iter().filter(|(protocol, ..)| *protocol == CLIENT_PROTOCOL).count(), 20);
         // Only member 3 takes new clients.
         site.model.slots[0].0.fill(2);
@@ -168,7 +168,7 @@ fn a_burst_is_spread_by_weight_and_closed_connections_are_replaced() {
         for (_, client) in &clients {
             site.send(&Packet::tcp(client, server, ACK).frame());
         }
-        assert_eq!(site.model.take_told().len(), 60, "other nodes learn of all of them");
+        assert_eq!(site.model.take_reported().len(), 60, "other nodes learn of all of them");
         let of_second = clients.iter().filter(|(member, _)| *member == 2).take(6);
         for ((_, client), flags) in of_second.zip([FIN | ACK, RST].into_iter().cycle()) {
             let answer =
@@ -179,7 +179,7 @@ fn a_burst_is_spread_by_weight_and_closed_connections_are_replaced() {
             }
         }
         assert_eq!(loads(&site), [10, 14, 30], "each counts once");
-        assert!(site.model.take_told().iter().any(|(.., flow)| flow.state == flow_state::CLOSING));
+        assert!(site.model.take_reported().iter().any(|(.., flow)| flow.state == flow_state::CLOSING));
         for port in 3_000..3_006 {
             assert_eq!(connect(&mut site, server, &client(family, 1, port)), 2);
         }

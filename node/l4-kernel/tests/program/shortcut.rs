@@ -48,7 +48,7 @@ fn whole_connections_need_no_long_way() {
         FAMILIES.into_iter().flat_map(|it| MODES.map(|mode| (it, mode)))
     {
         let mut site = Site::new(mode, server, members, &[]);
-        site.without_long_way(server, |site| {
+        site.without_slow_path(server, |site| {
             for (protocol, first, later) in [
                 (6, Some(SYN), [(SYN | ACK, ACK), (ACK, ACK | FIN), (ACK | FIN, ACK)]),
                 (17, None, [(0, 0); 3]),
@@ -97,11 +97,11 @@ fn the_short_way_gives_clients_of_full_nat_a_port_of_the_node_and_each_port_once
         (service.flags, service.source_at, service.source_count) =
             (service_flags::OWN_SOURCE, 1, 1);
         site.write();
-        site.without_long_way(server, |site| {
+        site.without_slow_path(server, |site| {
             let first = begin(site, server, client, Some(SYN));
-            let becomes = flow_of(site, 6, &first, server).unwrap().becomes;
+            let translated_key = flow_of(site, 6, &first, server).unwrap().translated_key;
             assert_eq!(
-                (becomes.source, u16::from_be(becomes.source_port)),
+                (translated_key.source, u16::from_be(translated_key.source_port)),
                 (address(source), 5_000)
             );
             let own = std::net::SocketAddr::new(source.parse().unwrap(), 5_000).to_string();
@@ -121,7 +121,7 @@ fn the_short_way_gives_clients_of_full_nat_a_port_of_the_node_and_each_port_once
 fn the_short_way_charges_the_packets_of_a_flow_to_their_source() {
     let (server, client, members) = FAMILIES[0];
     let mut site = Site::new(mode::DR, server, members, &[]);
-    site.without_long_way(server, |site| {
+    site.without_slow_path(server, |site| {
         let packet = Packet::udp(&begin(site, server, client, None), server).frame();
         let service = &mut site.model.services[SERVICE as usize];
         (service.flags, service.packet_rate, service.packet_burst) = (service_flags::RATES, 1, 2);
@@ -138,11 +138,11 @@ fn the_short_way_charges_the_packets_of_a_flow_to_their_source() {
 fn a_packet_with_syn_looks_for_the_members_direction_on_both_ways() {
     let (server, client, members) = FAMILIES[0];
     let mut site = Site::new(mode::NAT, server, members, &[]);
-    site.without_long_way(server, |site| {
+    site.without_slow_path(server, |site| {
         let client = begin(site, server, client, Some(SYN));
         site.send_to_kernel(&Packet::tcp(&client, server, ACK).frame());
         let before = flow_of(site, 6, &client, server).unwrap();
-        site.table.take(6, &before.becomes.answer()).unwrap().unwrap();
+        site.table.take(6, &before.translated_key.reversed()).unwrap().unwrap();
         site.send_to_kernel(&Packet::tcp(&client, server, SYN | ACK).frame());
         assert_eq!(flow_of(site, 6, &client, server).unwrap().generation, !before.generation);
     });
@@ -168,7 +168,7 @@ fn the_node_finds_each_new_flow_once_and_whole_while_others_are_entered() {
             }
         });
         let mut sent = Vec::new();
-        site.without_long_way(server, |site| {
+        site.without_slow_path(server, |site| {
             for port in (1_024..=u16::MAX).cycle().take(1_000_000) {
                 let syn = Packet::tcp(&format!("198.51.100.7:{port}"), server, SYN).frame();
                 if site.send_to_kernel(&syn).0 == Outcome::Returned {
@@ -184,9 +184,9 @@ fn the_node_finds_each_new_flow_once_and_whole_while_others_are_entered() {
         for (key, flow) in node.join().unwrap() {
             let direction = flow.flags & flow_flags::TO_CLIENT;
             let (came, goes) = if direction == 0 {
-                (key.source_port, flow.becomes.source_port)
+                (key.source_port, flow.translated_key.source_port)
             } else {
-                (key.destination_port, flow.becomes.destination_port)
+                (key.destination_port, flow.translated_key.destination_port)
             };
             assert_eq!(came, goes, "{key:?} has {flow:?}");
             found.push((u16::from_be(came), direction));
@@ -245,8 +245,8 @@ fn events() -> impl Strategy<Value = Event> {
     let all = member_flags::SERVES | member_flags::IS_UP;
     let of_members = select(vec![0, member_flags::SERVES, all, all]);
     let (keeps, by_source) = (service_flags::KEEP_PORT, service_flags::BY_SOURCE);
-    let of_service = select(vec![0, 0, keeps, by_source, service_flags::LEAVING]);
-    let of_flows = [flow_flags::HEARD, flow_flags::HEARD, flow_flags::HEARD, flow_flags::LOCAL];
+    let of_service = select(vec![0, 0, keeps, by_source, service_flags::DRAINING]);
+    let of_flows = [flow_flags::FROM_PEER, flow_flags::FROM_PEER, flow_flags::FROM_PEER, flow_flags::LOCAL];
     let listed = (prop::bool::weighted(0.2), prop::bool::weighted(0.8));
     prop_oneof![
         50 => packet.prop_map(|(client, flags, is_answer, oddity)| {
@@ -271,7 +271,7 @@ fn play(site: &mut Site, (server, clients): (&str, &str), event: Event) {
             let flow =
                 model.known_flow(if flags.is_some() { 6 } else { 17 }, &key(&client, server));
             let (member, port) =
-                flow.map_or((1, 0), |it| (it.member as u8, it.becomes.destination_port));
+                flow.map_or((1, 0), |it| (it.member as u8, it.translated_key.destination_port));
             let mut packet = if is_answer {
                 packet(&site.behind(member, u16::from_be(port)), &client, flags)
             } else {

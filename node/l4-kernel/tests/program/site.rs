@@ -13,7 +13,7 @@ use aya::{Ebpf, Pod, TestRun, TestRunOptions};
 use ballast_l4_kernel::Flows;
 use ballast_l4_packet::layout::{
     Address, Block, Client, ClientKey, Counts, DROP_COUNT, Drop, Drops, Flow, FlowKey, Hop,
-    KnownHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, RangeData,
+    CachedHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, RangeData,
     SLOTS_PER_CHUNK, Selection, Service, SlotChunk, SourceAddress, member_flags, mode, program,
 };
 use ballast_l4_packet::model::{Model, Wire};
@@ -21,7 +21,7 @@ use ballast_l4_packet::verdict::Fate;
 use ballast_l4_packet::world::Route;
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
-use crate::loaded::{LONG_WAY, enter, flows, keep, loaded, set, set_by_cpu, tails};
+use crate::loaded::{SLOW_PATH, enter, flows, keep, loaded, set, set_by_cpu, tails};
 use crate::namespace::{Namespace, ip};
 use crate::packets::{HardwareAddress, Packet, SYN, assert_sums};
 
@@ -350,7 +350,7 @@ impl Site {
 
     /// Runs a test without the slow path, so that packets that miss the fast path are passed. The test is pinned to one
     /// CPU, whose caches already hold the virtual server and the members' next hops.
-    pub(crate) fn without_long_way(&mut self, server: &str, test: impl FnOnce(&mut Self)) {
+    pub(crate) fn without_slow_path(&mut self, server: &str, test: impl FnOnce(&mut Self)) {
         let mut cpu = CpuSet::new();
         cpu.set(sched_getcpu());
         sched_setaffinity(None, &cpu).expect("the CPU that it runs on");
@@ -361,12 +361,12 @@ impl Site {
         set_by_cpu(ebpf, program::DROPS, SERVICE, [0_u64; DROP_COUNT]);
         for (at, member) in (0..).zip(&self.model.members) {
             if let Some(&Route::Known { hop, .. }) = self.model.routes.get(&member.address) {
-                set_by_cpu(ebpf, program::HOPS, at, KnownHop { until_ns: u64::MAX, hop });
+                set_by_cpu(ebpf, program::HOPS, at, CachedHop { until_ns: u64::MAX, hop });
             }
         }
-        tails(ebpf).clear_index(&LONG_WAY.0).expect("it was there");
+        tails(ebpf).clear_index(&SLOW_PATH.0).expect("it was there");
         test(self);
-        enter(self.ebpf.as_mut().expect("it is there until the end"), LONG_WAY);
+        enter(self.ebpf.as_mut().expect("it is there until the end"), SLOW_PATH);
     }
 
     /// The counters of the virtual server.

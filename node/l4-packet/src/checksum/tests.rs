@@ -107,7 +107,7 @@ proptest! {
     #[test]
     fn sum_at_an_odd_offset_is_byte_swapped(bytes: [u8; 7], more: [u8; 6]) {
         let sum = Sum::default().add_bytes(&bytes);
-        let sum = sum.add_sum(Sum::default().add_bytes(&more).at_odd_place());
+        let sum = sum.add_sum(Sum::default().add_bytes(&more).at_odd_offset());
         prop_assert_eq!(u16::from_be(sum.checksum()), by_division(&[&bytes[..], &more].concat()));
     }
 

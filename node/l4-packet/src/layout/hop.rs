@@ -16,7 +16,7 @@ impl Hop {
 
     /// Swaps the source and destination MAC address, for a reply.
     #[inline(always)]
-    pub const fn answer(link: [u32; 3]) -> [u32; 3] {
+    pub const fn reverse_link(link: [u32; 3]) -> [u32; 3] {
         let (a, b, c) = (u32::from_le(link[0]), u32::from_le(link[1]), u32::from_le(link[2]));
         [(b >> 16 | c << 16).to_le(), (c >> 16 | a << 16).to_le(), (a >> 16 | b << 16).to_le()]
     }

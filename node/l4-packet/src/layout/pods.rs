@@ -6,7 +6,7 @@
 use super::gate::Scan;
 use super::{
     Address, Block, Client, ClientKey, Counts, Drops, Explained, Flow, FlowEvent, FlowKey,
-    FragmentKey, FragmentPorts, FrameEvent, KnownHop, Link, ListenerKey, Mac, Member, MemberCounts,
+    FragmentKey, FragmentPorts, FrameEvent, CachedHop, Link, ListenerKey, Mac, Member, MemberCounts,
     NeighbourEvent, NetworkData, Pool, Proof, RangeData, Rate, RateKey, SampleEvent, Selection,
     Service, Settings, SlotChunk, SourceAddress,
 };
@@ -23,7 +23,7 @@ macro_rules! pods {
 
 pods! {
     Client ClientKey FrameEvent Mac Scan Selection
-    Address Block Counts Drops Explained Flow FlowEvent FlowKey FragmentKey FragmentPorts KnownHop Link ListenerKey Member
+    Address Block Counts Drops Explained Flow FlowEvent FlowKey FragmentKey FragmentPorts CachedHop Link ListenerKey Member
     MemberCounts NeighbourEvent NetworkData Pool Proof RangeData Rate RateKey SampleEvent Service Settings Slot
     SlotChunk SourceAddress
 }

@@ -19,8 +19,8 @@ pub const TAIL_PROGRAMS: &[(u32, &str)] = &[
     (tail::FRAGMENT, "ballast_fragment"),
     (tail::ERROR, "ballast_error"),
     (tail::TOO_BIG, "ballast_too_big"),
-    (tail::QUESTION, "ballast_question"),
-    (tail::ANSWER, "ballast_answer"),
+    (tail::SYN_CHALLENGE, "ballast_question"),
+    (tail::CHALLENGE_RESPONSE, "ballast_answer"),
     (tail::SPLICED, "ballast_spliced"),
     (tail::RELAY, "ballast_relay"),
     (tail::SELECT, "ballast_select"),
@@ -37,7 +37,7 @@ pub const GATE_PROGRAMS: [(u32, &str); 3] = [
 ];
 
 /// Indexes of the programs that only SYN cookies need.
-pub const COOKIE_TAILS: &[u32] = &[tail::QUESTION, tail::ANSWER, tail::SPLICED];
+pub const COOKIE_TAILS: &[u32] = &[tail::SYN_CHALLENGE, tail::CHALLENGE_RESPONSE, tail::SPLICED];
 
 /// Indexes into [`TAILS`].
 pub mod tail {
@@ -48,9 +48,9 @@ pub mod tail {
     /// Sends ICMP "fragmentation needed" and ICMPv6 "packet too big" errors.
     pub const TOO_BIG: u32 = 2;
     /// Answers a SYN with a SYN cookie or a challenge.
-    pub const QUESTION: u32 = 3;
+    pub const SYN_CHALLENGE: u32 = 3;
     /// Validates the client's response to a SYN cookie or a challenge.
-    pub const ANSWER: u32 = 4;
+    pub const CHALLENGE_RESPONSE: u32 = 4;
     /// Connections that began with a SYN cookie.
     pub const SPLICED: u32 = 5;
     /// ICMP errors about encapsulated packets.
@@ -78,7 +78,7 @@ pub mod tail {
 /// Array of one [`Settings`](super::Settings).
 pub const SETTINGS: &str = "SETTINGS";
 /// Hash map from [`ListenerKey`](super::ListenerKey) to an index into [`SERVICES`], possibly with the flag
-/// [`LISTENER_LEAVES`](super::LISTENER_LEAVES).
+/// [`LISTENER_DRAINING`](super::LISTENER_DRAINING).
 pub const LISTENERS: &str = "LISTENERS";
 /// LPM trie from [`RangeData`](super::RangeData) to the same values as in [`LISTENERS`].
 pub const RANGES: &str = "RANGES";
@@ -98,7 +98,7 @@ pub const NETWORKS: &str = "NETWORKS";
 pub const BLOCKS: &str = "BLOCKS";
 /// Hash map from interface index to [`Link`](super::Link).
 pub const LINKS: &str = "LINKS";
-/// Per-CPU array of [`KnownHop`](super::KnownHop), indexed like [`MEMBERS`].
+/// Per-CPU array of [`CachedHop`](super::CachedHop), indexed like [`MEMBERS`].
 pub const HOPS: &str = "HOPS";
 /// Array of the flow table's [`Shape`](crate::table::Shape) and [`Bucket`](crate::table::Bucket)s.
 pub const FLOW_BUCKETS: &str = "FLOW_BUCKETS";

@@ -109,7 +109,7 @@ impl Client {
             service: self.service,
             seen_s: self.seen_s,
             state: flow_state::OPEN,
-            flags: if self.is_from_peer == 0 { flow_flags::TOLD } else { flow_flags::HEARD },
+            flags: if self.is_from_peer == 0 { flow_flags::SYNCED } else { flow_flags::FROM_PEER },
             mode: mode::NAT,
             ..Flow::default()
         }
@@ -118,7 +118,7 @@ impl Client {
     /// The inverse of [`Client::to_flow`].
     pub const fn from_flow(flow: &Flow) -> Self {
         let Flow { member, generation, service, seen_s, .. } = *flow;
-        let is_from_peer = (flow.flags & flow_flags::HEARD != 0) as u32;
+        let is_from_peer = (flow.flags & flow_flags::FROM_PEER != 0) as u32;
         Self { member, generation, service, seen_s, is_from_peer }
     }
 }

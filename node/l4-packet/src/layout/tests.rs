@@ -15,7 +15,7 @@ fn types_have_no_padding() {
     assert_eq!(size_of::<Member>(), 2 * 16 + 4 + 4 * 2);
     assert_eq!(size_of::<SourceAddress>(), 16 + 2 * 2);
     assert_eq!(size_of::<Hop>(), 4 + 3 * 4 + 2 * 4);
-    assert_eq!(size_of::<KnownHop>(), 8 + size_of::<Hop>());
+    assert_eq!(size_of::<CachedHop>(), 8 + size_of::<Hop>());
     assert_eq!(size_of::<FlowKey>(), 2 * 16 + 2 * 2);
     assert_eq!(size_of::<Flow>(), size_of::<FlowKey>() + size_of::<Hop>() + 7 * 4 + 4);
     assert_eq!(size_of::<crate::table::Slot>(), 128);
@@ -80,12 +80,12 @@ fn every_tail_call_index_has_one_program() {
 #[test]
 fn reply_swaps_the_mac_addresses() {
     let (one, other) = ([1, 2, 3, 4, 5, 6], [7, 8, 9, 10, 11, 12]);
-    assert_eq!(Hop::answer(Hop::link(one, other)), Hop::link(other, one));
+    assert_eq!(Hop::reverse_link(Hop::link(one, other)), Hop::link(other, one));
 }
 
 #[test]
 fn flows_are_active_until_one_side_closes() {
-    use flow_state::{ASKING, CLOSED, CLOSING, OPEN, OPENING, is_active};
-    assert_eq!([OPENING, OPEN, ASKING].map(is_active), [true; 3]);
+    use flow_state::{CONNECTING, CLOSED, CLOSING, OPEN, OPENING, is_active};
+    assert_eq!([OPENING, OPEN, CONNECTING].map(is_active), [true; 3]);
     assert_eq!([CLOSING, CLOSED].map(is_active), [false; 2]);
 }

@@ -53,7 +53,7 @@ fn read_all(bytes: &[u8]) -> SynOptions {
 }
 
 /// Translates the options, and asserts that the incremental checksum is correct.
-fn translated(bytes: &[u8], length: usize, by: &Shifts) -> Vec<u8> {
+fn translated(bytes: &[u8], length: usize, by: &Deltas) -> Vec<u8> {
     let mut frame = Bytes(bytes.to_vec());
     let checksum = |frame: &Bytes| !frame.sum(0, bytes.len()).unwrap();
     let before = checksum(&frame);
@@ -132,7 +132,7 @@ fn timestamps_and_sack_blocks_are_translated() {
     let packet = |times: Vec<u8>, blocks: [Vec<u8>; 3]| {
         [&[1, 1, 8, 10][..], &times, &[1, 1, 5, 26], &blocks.concat()].concat()
     };
-    let by = Shifts { value: 0, echo: 0_u32.wrapping_sub(500), sack: 0_u32.wrapping_sub(1_000) };
+    let by = Deltas { value: 0, echo: 0_u32.wrapping_sub(500), sack: 0_u32.wrapping_sub(1_000) };
     let from_client =
         packet(times(7, 900), [block(1_500, 2_000), block(3_000, 4_000), block(999, 1_001)]);
     let to_member =
@@ -140,7 +140,7 @@ fn timestamps_and_sack_blocks_are_translated() {
     assert_eq!(from_client.len(), MAX_BYTES);
     assert_eq!(translated(&from_client, MAX_BYTES, &by), to_member);
 
-    let by = Shifts { value: 500, ..Shifts::default() };
+    let by = Deltas { value: 500, ..Deltas::default() };
     let mut from_member = [&[1, 1, 8, 10][..], &times(400, 7)].concat();
     from_member = translated(&from_member, 12, &by);
     assert_eq!(from_member, [&[1, 1, 8, 10][..], &times(900, 7)].concat());
@@ -148,7 +148,7 @@ fn timestamps_and_sack_blocks_are_translated() {
 
 #[test]
 fn echo_of_zero_stays_zero() {
-    let by = Shifts { value: 1, echo: 5, sack: 0 };
+    let by = Deltas { value: 1, echo: 5, sack: 0 };
     let bytes = [8, 10, 0, 0, 0, 0, 0, 0, 0, 0];
     assert_eq!(translated(&bytes, 10, &by), [8, 10, 0, 0, 0, 1, 0, 0, 0, 0]);
 }
@@ -214,20 +214,20 @@ proptest! {
     #[test]
     fn translation_can_be_undone(bytes in any_options(), length in 0..=MAX_BYTES, by: [u32; 3]) {
         let [value, echo, sack] = by;
-        let there = translated(&bytes, length, &Shifts { value, echo: 0, sack });
-        let back = Shifts {
+        let there = translated(&bytes, length, &Deltas { value, echo: 0, sack });
+        let back = Deltas {
             value: value.wrapping_neg(),
             echo: 0,
             sack: sack.wrapping_neg(),
         };
         prop_assert_eq!(translated(&there, length, &back), &bytes[..]);
-        translated(&bytes, length, &Shifts { value, echo, sack });
+        translated(&bytes, length, &Deltas { value, echo, sack });
     }
 
     #[test]
     fn arbitrary_option_bytes_never_panic(bytes: [u8; MAX_BYTES], at in 0..50_usize, length in 0..80_usize) {
         let mut frame = Bytes(bytes.to_vec());
         read(&frame, at, length);
-        translate(&mut frame, at, length, &Shifts { value: 1, echo: 2, sack: 3 });
+        translate(&mut frame, at, length, &Deltas { value: 1, echo: 2, sack: 3 });
     }
 }

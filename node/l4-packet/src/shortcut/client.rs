@@ -5,15 +5,15 @@
 use super::head::Plain;
 use super::start::start;
 use super::{Found, Memo, Shortcuts, Target, find};
-use crate::carry::{Scene, Served, count_in, counted, fits, limit, may_begin_anew, serves};
+use crate::forward::{Context, Served, count_in, counted, fits, limit, may_ack_cookie, serves};
 use crate::checksum::Sum;
-use crate::layout::{Flow, Hop, KnownHop, Member, flow_flags, flow_state, mode, service_flags};
+use crate::layout::{Flow, Hop, CachedHop, Member, flow_flags, flow_state, mode, service_flags};
 use crate::progress;
-use crate::translate::{age, translate};
+use crate::translate::{decrement_ttl, translate};
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 use crate::world::{Time, World};
-use crate::wrap::Wrapping;
+use crate::encap::Encapsulation;
 
 /// How far a packet has got.
 pub(super) enum Sent<'a> {
@@ -24,7 +24,7 @@ pub(super) enum Sent<'a> {
         member_at: u32,
         member: &'a Member,
         hop: Hop,
-        wrapping: Wrapping,
+        encapsulation: Encapsulation,
     },
 }
 
@@ -46,30 +46,30 @@ pub(super) fn from_client<'a, W: Shortcuts>(
     let packet = head.packet();
     if flow.flags & flow_flags::LOCAL != 0
         || packet.is_syn()
-        || packet.hops_left <= 1
+        || packet.ttl <= 1
         || !serves(member, &packet, flow)
-        || may_begin_anew(&packet, target.service, flow)
+        || may_ack_cookie(&packet, target.service, flow)
     {
         return None;
     }
     let has_rates = target.service.flags & service_flags::RATES != 0;
     if flow.flags & flow_flags::SPLICED != 0 {
-        let goes_on = flow.state != flow_state::ASKING && !has_rates;
+        let goes_on = flow.state != flow_state::CONNECTING && !has_rates;
         return goes_on.then_some(Sent::Decided(Verdict::of(Fate::Spliced)));
     }
     let known = open_way(head, world, (flow.member, member), flow.mode, now)?;
     if has_rates {
         core::hint::cold_path();
         let served = Served { at: target.at, service: target.service, leaves: 0 };
-        let scene = Scene::at(world, target.settings, *now);
-        if let Err(reason) = limit(&scene, &head.packet(), served, false) {
+        let context = Context::at(world, target.settings, *now);
+        if let Err(reason) = limit(&context, &head.packet(), served, false) {
             return Some(Sent::Decided(counted(world, target.at, Err(reason.into()))));
         }
     }
-    if !progress::quietly_from_client(head, &head.packet(), target.service, flow, now.s as u32) {
+    if !progress::fast_from_client(head, &head.packet(), target.service, flow, now.s as u32) {
         core::hint::cold_path();
-        let scene = Scene::at(world, target.settings, *now);
-        progress::from_client(head, &scene, &head.packet(), target.service, flow);
+        let context = Context::at(world, target.settings, *now);
+        progress::from_client(head, &context, &head.packet(), target.service, flow);
     }
     Some(send(head, world, target, flow, (member, &known.hop)))
 }
@@ -85,15 +85,15 @@ pub(super) fn send<'a>(
 ) -> Sent<'a> {
     let packet = head.packet();
     if flow.mode == mode::NAT {
-        translate(head, &packet, &flow.becomes, Sum::default());
+        translate(head, &packet, &flow.translated_key, Sum::default());
     } else if flow.mode == mode::DR {
-        age(head, &packet, 1);
+        decrement_ttl(head, &packet, 1);
     } else {
-        let wrapping = Wrapping { mode: flow.mode, port: target.service.tunnel_port };
+        let encapsulation = Encapsulation { mode: flow.mode, port: target.service.tunnel_port };
         let hop = Hop { tags: [0; 2], ..*hop };
-        return Sent::Unwrapped { member_at: flow.member, member, hop, wrapping };
+        return Sent::Unwrapped { member_at: flow.member, member, hop, encapsulation };
     }
-    way::write(head, &packet, &Hop { tags: [0; 2], ..*hop }, 0, packet.ether_type());
+    next_hop::write(head, &packet, &Hop { tags: [0; 2], ..*hop }, 0, packet.ether_type());
     count_in(world, target.at, flow.member, &head.packet());
     Sent::Decided(Verdict::send(hop.interface))
 }
@@ -106,8 +106,8 @@ pub(super) fn open_way<'a, W: World>(
     (at, member): (u32, &Member),
     mode: u8,
     now: &Time,
-) -> Option<W::Lent<'a, KnownHop>> {
+) -> Option<W::MutRef<'a, CachedHop>> {
     fits(member, &head.packet(), mode, 0).ok()?;
-    let known = world.known_hop(at)?;
+    let known = world.cached_hop(at)?;
     (known.until_ns > now.ns && known.hop.is_plain()).then_some(known)
 }

@@ -4,7 +4,7 @@
 //! look-up, and a header is read as fast as the stack.
 
 use crate::frame::Frame;
-use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, Packet};
+use crate::packet::{IPV4_BYTES, IPV6_BYTES, ETHERNET_BYTES, Packet};
 
 /// A frame without tags, options or fragments, as far as its headers go.
 pub(super) trait Plain: Frame {
@@ -36,9 +36,9 @@ impl<const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: usize> Plain
     #[inline(always)]
     fn packet(&self) -> Packet {
         let packet = if IS_IPV4 {
-            self.bytes::<IPV4_BYTES>(LINK_BYTES).map(Packet::plain_ipv4)
+            self.bytes::<IPV4_BYTES>(ETHERNET_BYTES).map(Packet::plain_ipv4)
         } else {
-            self.bytes::<IPV6_BYTES>(LINK_BYTES).map(Packet::plain_ipv6)
+            self.bytes::<IPV6_BYTES>(ETHERNET_BYTES).map(Packet::plain_ipv6)
         };
         let mut packet = Packet { protocol: PROTOCOL, ..packet.unwrap_or_default() };
         // It has all of these headers.

@@ -4,7 +4,7 @@
 
 use super::head::Plain;
 use super::{Found, Memo, Shortcuts, find};
-use crate::carry::{PLAIN_MTU, Scene, count_out};
+use crate::forward::{ETHERNET_MTU, Context, count_out};
 use crate::checksum::Sum;
 use crate::layout::{Hop, Settings, flow_flags};
 use crate::mac;
@@ -12,7 +12,7 @@ use crate::packet::marks;
 use crate::progress;
 use crate::translate::translate;
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 
 /// Decides about a packet that may be a member's answer.
 #[inline(always)]
@@ -23,7 +23,7 @@ pub(super) fn from_member<W: Shortcuts>(
     memo: &mut W::Memo,
 ) -> Option<Verdict> {
     let packet = head.packet();
-    if packet.has(marks::MALFORMED) || packet.length > PLAIN_MTU || packet.hops_left <= 1 {
+    if packet.has(marks::MALFORMED) || packet.length > ETHERNET_MTU || packet.ttl <= 1 {
         return None;
     }
     if !memo.is_own_mac(mac::destination(head)) {
@@ -38,16 +38,16 @@ pub(super) fn from_member<W: Shortcuts>(
     if flow.flags & flow_flags::SPLICED != 0 {
         return Some(Verdict::of(Fate::Spliced));
     }
-    if !flow.back.is_plain() {
+    if !flow.return_hop.is_plain() {
         return None;
     }
-    if !progress::quietly_from_member(&head.packet(), flow, now.s as u32) {
+    if !progress::fast_from_member(&head.packet(), flow, now.s as u32) {
         core::hint::cold_path();
-        progress::from_member(&Scene::at(world, settings, *now), &head.packet(), flow);
+        progress::from_member(&Context::at(world, settings, *now), &head.packet(), flow);
     }
     let packet = head.packet();
-    translate(head, &packet, &flow.becomes, Sum::default());
-    way::write(head, &packet, &Hop { tags: [0; 2], ..flow.back }, 0, packet.ether_type());
+    translate(head, &packet, &flow.translated_key, Sum::default());
+    next_hop::write(head, &packet, &Hop { tags: [0; 2], ..flow.return_hop }, 0, packet.ether_type());
     count_out(world, flow.service, &packet);
-    Some(Verdict::send(flow.back.interface))
+    Some(Verdict::send(flow.return_hop.interface))
 }

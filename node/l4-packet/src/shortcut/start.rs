@@ -7,9 +7,9 @@
 use super::client::{Sent, open_way, send};
 use super::head::Plain;
 use super::{Shortcuts, Spot, Target, Word};
-use crate::begin::count_new;
+use crate::new_flow::count_new;
 use crate::choice::choose_in;
-use crate::claim;
+use crate::port_allocation;
 use crate::flow::reverse;
 use crate::guard;
 use crate::layout::{
@@ -18,7 +18,7 @@ use crate::layout::{
 use crate::packet::{Packet, marks};
 use crate::table::{Shape, Slot, Ways};
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 use crate::world::{Time, World};
 
 /// Decides about a packet that has no flow.
@@ -30,19 +30,19 @@ pub(super) fn start<'a, W: Shortcuts>(
     (now, shape): (&Time, &Shape),
 ) -> Option<Sent<'a>> {
     let (Target { settings, at, service }, packet) = (target, head.packet());
-    if packet.is_tcp() && !packet.is_syn() || service.flags & service_flags::LEAVING != 0 {
+    if packet.is_tcp() && !packet.is_syn() || service.flags & service_flags::DRAINING != 0 {
         return None;
     }
     if packet.is_tcp() && service.flags & service_flags::COOKIES != 0 {
-        return (service.mode == mode::NAT).then_some(Sent::Decided(Verdict::of(Fate::Question)));
+        return (service.mode == mode::NAT).then_some(Sent::Decided(Verdict::of(Fate::SynChallenge)));
     }
     // A rate would be charged twice if the long way had to go on.
     if service.region_list != 0
         || service.flags
             & (service_flags::RATES | service_flags::SELECTS | service_flags::SERVER_NAMES)
             != 0
-        || packet.hops_left <= 1
-        || guard::is_nobody(&packet.key.source, &packet.key.destination)
+        || packet.ttl <= 1
+        || guard::is_martian(&packet.key.source, &packet.key.destination)
     {
         return None;
     }
@@ -72,9 +72,9 @@ pub(super) fn start<'a, W: Shortcuts>(
         spot.word.make_ready(spot.place, way);
         return Some(sent);
     }
-    let becomes = becomes(head, world, service, member)?;
+    let translated_key = translated_key(head, world, service, member)?;
     // Little stands between the two buckets, so the CPU waits for both at once.
-    let other = Spot::of(world, shape, packet.protocol, &becomes.answer())?;
+    let other = Spot::of(world, shape, packet.protocol, &translated_key.reversed())?;
     let known = open_way(head, world, (chosen, member), mode::NAT, now)?;
     let (way, mut slot) = spot.room(world, shape)?;
     let (other_way, mut other_slot) = other.room(world, shape)?;
@@ -85,9 +85,9 @@ pub(super) fn start<'a, W: Shortcuts>(
     }
     count_new(world, at, chosen);
     let packet = head.packet();
-    let back = way::back(head, &packet).unwrap_or_default();
+    let return_hop = next_hop::return_hop(head, &packet).unwrap_or_default();
     let (flags, state) = (flow_flags::TRANSLATED, flow_state::OPENING);
-    let flow = Flow { becomes, back, flags, state, mode: mode::NAT, ..new(&packet) };
+    let flow = Flow { translated_key, return_hop, flags, state, mode: mode::NAT, ..new(&packet) };
     let sent = send(head, world, target, &flow, (member, &known.hop));
     let (key, answering) = reverse(&packet.key, &flow);
     world.fill(&mut other_slot, Slot { key, flow: answering });
@@ -100,31 +100,31 @@ pub(super) fn start<'a, W: Shortcuts>(
 
 /// What the packets of a new flow of NAT become, if nobody else has that port.
 #[inline(always)]
-fn becomes(
+fn translated_key(
     head: &impl Plain,
     world: &impl World,
     service: &Service,
     member: &Member,
 ) -> Option<FlowKey> {
     let packet = head.packet();
-    let mut becomes = claim::towards(&packet.key, service, member);
+    let mut translated_key = port_allocation::towards(&packet.key, service, member);
     if service.flags & service_flags::OWN_SOURCE != 0 {
-        let source = claim::own_source(world, service)?;
-        becomes.source_port = claim::port(world, source.port_at.into(), source.port_count.into());
-        becomes.source = source.address;
+        let source = port_allocation::own_source(world, service)?;
+        translated_key.source_port = port_allocation::port(world, source.port_at.into(), source.port_count.into());
+        translated_key.source = source.address;
     }
     if packet.has(marks::IPV4) {
         // NAT keeps the family, which the compiler does not know.
-        becomes.source = Address::ipv4(becomes.source.0[3]);
-        becomes.destination = Address::ipv4(becomes.destination.0[3]);
+        translated_key.source = Address::ipv4(translated_key.source.0[3]);
+        translated_key.destination = Address::ipv4(translated_key.destination.0[3]);
     }
-    Some(becomes)
+    Some(translated_key)
 }
 
 impl<'a, W: Shortcuts> Spot<'a, W> {
     /// A free way and its slot, where nobody can have the key.
     #[inline(always)]
-    fn room(&self, world: &'a W, shape: &Shape) -> Option<(Ways, W::Lent<'a, Slot>)> {
+    fn room(&self, world: &'a W, shape: &Shape) -> Option<(Ways, W::MutRef<'a, Slot>)> {
         let way = self.seen.room_for(self.place)?;
         Some((way, world.flow_slot(shape.slot(self.place.bucket, way))?))
     }

@@ -1,9 +1,9 @@
 use super::*;
 
-fn flow(number: u32) -> ToldFlow {
+fn flow(number: u32) -> SyncedFlow {
     let (source_port, destination_port) = ((number >> 16) as u16, number as u16);
     let key = FlowKey { source_port, destination_port, ..FlowKey::default() };
-    ToldFlow { protocol: 6, key, seen_s: 0, lasting: None }
+    SyncedFlow { protocol: 6, key, seen_s: 0, live: None }
 }
 
 #[test]
@@ -33,14 +33,14 @@ fn queue_overflow_requests_a_full_sync_when_names_change() {
     assert!(inbox.lacks_some_of(2) && !inbox.lacks_some_of(3));
     inbox.note(2, Progress::None);
     assert!(inbox.lacks_some_of(2), "it has yet to hear of it");
-    inbox.note(2, Progress::UnderWay);
+    inbox.note(2, Progress::InProgress);
     assert!(!inbox.lacks_some_of(2));
 }
 
 #[test]
 fn full_sync_is_complete_when_the_peer_reports_done() {
     let mut inbox = Inbox::default();
-    inbox.note(2, Progress::UnderWay);
+    inbox.note(2, Progress::InProgress);
     inbox.note(2, Progress::None);
     assert!(!inbox.has_all_of(2, 0));
     inbox.note(2, Progress::Done);
@@ -48,6 +48,6 @@ fn full_sync_is_complete_when_the_peer_reports_done() {
     assert!(inbox.has_all_of(2, 0) && !inbox.has_all_of(3, 0));
     inbox.wait(2, flow(1), 0);
     assert!(inbox.has_all_of(2, 0) && !inbox.has_all_of(2, 1), "what waits may be known by now");
-    inbox.note(2, Progress::UnderWay);
+    inbox.note(2, Progress::InProgress);
     assert!(!inbox.has_all_of(2, 0), "it begins anew");
 }

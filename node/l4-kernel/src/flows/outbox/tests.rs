@@ -1,12 +1,12 @@
 use ballast_l4_packet::layout::FlowKey;
 
-use super::super::wire::Part;
+use super::super::wire::SyncMessage;
 use super::*;
 
 const NOW_S: u32 = 100;
 
-fn flows(count: usize) -> Vec<ToldFlow> {
-    let flow = ToldFlow { protocol: 6, key: FlowKey::default(), seen_s: 1, lasting: None };
+fn flows(count: usize) -> Vec<SyncedFlow> {
+    let flow = SyncedFlow { protocol: 6, key: FlowKey::default(), seen_s: 1, live: None };
     vec![flow; count]
 }
 
@@ -29,7 +29,7 @@ fn next(outboxes: &mut Outboxes, process: u64, walk: Option<FlowCursor>) -> (Pro
             outbox.finish(draft, walk)
         }
     };
-    let part = Part::decode(&part, NOW_S).unwrap();
+    let part = SyncMessage::decode(&part, NOW_S).unwrap();
     assert_eq!(part.process, process);
     (part.progress, part.flows.len())
 }
@@ -60,8 +60,8 @@ fn new_peer_process_gets_a_full_sync_instead_of_pending_flows() {
     assert_eq!(next(&mut outboxes, 5, None), (Progress::None, 3));
     outboxes.push(flows(2));
     assert!(outboxes.get_mut(2).unwrap().has_more(6));
-    let rest = Some(FlowCursor { map: 1, place: 9 });
-    assert_eq!(next(&mut outboxes, 6, rest), (Progress::UnderWay, 0));
+    let rest = Some(FlowCursor { map: 1, position: 9 });
+    assert_eq!(next(&mut outboxes, 6, rest), (Progress::InProgress, 0));
     outboxes.get_mut(2).unwrap().confirm();
     assert!(!outboxes.has_told(2, 0), "everything is under way");
     outboxes.push(flows(1));
@@ -82,11 +82,11 @@ fn queue_overflow_drops_pending_flows_and_starts_a_full_sync() {
 fn full_sync_restarts_if_requested_while_a_draft_is_open() {
     let mut outboxes = settled();
     let outbox = outboxes.get_mut(2).unwrap();
-    outbox.tell_all();
+    outbox.start_full_sync();
     let Next::Draft(draft) = outbox.begin(5, NOW_S) else { panic!("nothing was sent") };
-    outbox.tell_all();
-    let part = Part::decode(&outbox.finish(draft, None), NOW_S).unwrap();
-    assert_eq!(part.progress, Progress::UnderWay);
+    outbox.start_full_sync();
+    let part = SyncMessage::decode(&outbox.finish(draft, None), NOW_S).unwrap();
+    assert_eq!(part.progress, Progress::InProgress);
     outbox.confirm();
     assert_eq!(next(&mut outboxes, 5, None), (Progress::Done, 0));
 }

@@ -59,19 +59,19 @@ impl Site {
                 }
                 stays
             });
-            let up = MEMBERS.into_iter().filter(|place| !self.down.contains(place));
-            let members = up.map(|place| {
-                let counts = self.counts[place as usize];
+            let up = MEMBERS.into_iter().filter(|index| !self.down.contains(index));
+            let members = up.map(|index| {
+                let counts = self.counts[index as usize];
                 Member {
-                    place,
+                    index,
                     generation: 1,
                     pool: "web",
-                    takes_clients: !self.disabled.contains(&place),
+                    takes_clients: !self.disabled.contains(&index),
                     counts,
                 }
             });
             let (members, packets_out) = (members.collect(), self.packets_out);
-            let service = Service { place: SERVICE, revision: 1, packets_out, members };
+            let service = Service { index: SERVICE, revision: 1, packets_out, members };
             self.handshakes.evaluate(census, &[service], now_s);
         }
     }

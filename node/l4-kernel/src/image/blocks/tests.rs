@@ -15,7 +15,7 @@ fn block_holds_the_id_of_the_only_list_that_covers_it() {
         (2, networks(&["10.9.0.0/16", "2001:db8::/32"])),
         (300, networks(&["203.0.113.0/24"])),
     ];
-    let cells = reckoned(&lists);
+    let cells = build_cells(&lists);
     let of = |address| cell(&cells, address);
     assert_eq!((of([10, 1, 2, 0]), of([192, 0, 2, 0]), of([10, 255, 255, 0])), (1, 1, 1));
     assert_eq!(of([10, 9, 7, 0]), block::MIXED, "two lists have it");
@@ -33,10 +33,10 @@ fn changing_networks_are_mixed_until_blocks_are_rebuilt() {
     assert_eq!(changes.len(), 1);
     assert_eq!((changes[0].0, changes[0].1.0[2]), (0xc000, block::MIXED));
     assert!(blocks.is_stale());
-    let changes = blocks.reckon(&[(5, listed)]);
+    let changes = blocks.rebuild(&[(5, listed)]);
     assert!(!blocks.is_stale());
     assert_eq!((changes.len(), changes[0].1.0[2], changes[0].1.0[3]), (1, 5, 0));
-    let changes = blocks.reckon(&[]);
+    let changes = blocks.rebuild(&[]);
     assert_eq!((changes.len(), changes[0].1.0[2]), (1, 0));
 }
 

@@ -50,7 +50,7 @@ fn removed_port_drains_until_it_has_no_flows() {
     listeners.enter(&entries, 1, &mut changes);
     assert_eq!(listeners.left_by(6, &key(443)), None);
     listeners.leave(&entries, 1, 3, &mut changes);
-    assert_eq!(changes.listeners.last().map(|(_, owner)| *owner), Some(1 | LISTENER_LEAVES));
+    assert_eq!(changes.listeners.last().map(|(_, owner)| *owner), Some(1 | LISTENER_DRAINING));
     assert_eq!(listeners.left_by(6, &key(443)), Some(entries[0]));
     assert_eq!(listeners.left_by(6, &key(1_003)), Some(entries[1]));
     assert_eq!(listeners.left_by(17, &key(443)), None);
@@ -70,7 +70,7 @@ fn entries_of_the_previous_process_are_removed_unless_added_again() {
     let mut listeners = Listeners::new(entries.iter().map(|entry| (*entry, 7)));
     let mut changes = Changes::default();
     listeners.enter(&entries[..1], 7, &mut changes);
-    assert!(!changes.has_other_listeners(), "it stands there already");
+    assert!(!changes.has_listener_changes(), "it stands there already");
     listeners.release(1, &HashSet::new(), &mut changes);
     assert_eq!((changes.gone_ranges.len(), changes.gone_listeners.len()), (1, 0));
 }

@@ -33,7 +33,7 @@ impl Pools {
         let table = entry.table(reach)?;
         let members = pool.members().iter().zip(&entry.members).zip(&table.shares.parts);
         let candidates = members.map(|((member, placed), part)| Candidate {
-            member: placed.place,
+            member: placed.index,
             weight: u32::from(member.weight) * u32::from(*part),
         });
         let is_used = pool.spec().algorithm == Algorithm::LeastConnections;
@@ -44,16 +44,16 @@ impl Pools {
             let mut own = candidates.iter().copied().skip(page).step_by(page_count.max(1));
             let candidates = std::array::from_fn(|_| own.next().unwrap_or_default());
             let selection = Selection { table: id, page_count: page_count as u32, candidates };
-            (Selection::key(table.place, page as u32), selection)
+            (Selection::key(table.index, page as u32), selection)
         });
         let mut by_server_id = BTreeMap::new();
         for (member, placed) in pool.members().iter().zip(&entry.members) {
             let Some(server_id) = member.quic_server_id else { continue };
-            let (key, index) = Selection::of_server_id(table.place, server_id);
+            let (key, index) = Selection::of_server_id(table.index, server_id);
             let candidates = [Candidate::default(); CANDIDATES_PER_PAGE];
             let empty = Selection { table: id, page_count: 0, candidates };
             let page = by_server_id.entry(key).or_insert(empty);
-            page.candidates[index] = Candidate { member: placed.place, weight: 1 };
+            page.candidates[index] = Candidate { member: placed.index, weight: 1 };
         }
         Some(pages.chain(by_server_id).collect())
     }

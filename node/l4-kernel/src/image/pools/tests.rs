@@ -5,27 +5,27 @@ use super::*;
 #[test]
 fn direct_routing_reaches_only_on_link_members() {
     let address = std::net::IpAddr::from([192, 0, 2, 1]);
-    let mut ways = Ways::default();
-    let reaches = |ways: &Ways| {
+    let mut routes = RouteCache::default();
+    let reaches = |routes: &RouteCache| {
         [
             Reach::Anywhere,
             Reach::Family { is_ipv4: true },
             Reach::Family { is_ipv4: false },
             Reach::OnLink { is_ipv4: true },
         ]
-        .map(|reach| reach.has(address, ways))
+        .map(|reach| reach.has(address, routes))
     };
-    assert_eq!(reaches(&ways), [true, true, false, true], "what is not known can be reached");
+    assert_eq!(reaches(&routes), [true, true, false, true], "what is not known can be reached");
     let gateway = Some(std::net::IpAddr::from([192, 0, 2, 254]));
-    ways.note(address, Some(Route { gateway, ..Route::default() }), &[]);
-    assert_eq!(reaches(&ways), [true, true, false, false]);
-    ways.note(address, None, &[]);
-    assert_eq!(reaches(&ways), [false; 4]);
+    routes.note(address, Some(Route { gateway, ..Route::default() }), &[]);
+    assert_eq!(reaches(&routes), [true, true, false, false]);
+    routes.note(address, None, &[]);
+    assert_eq!(reaches(&routes), [false; 4]);
 }
 
 #[test]
 fn retired_slots_are_freed_after_the_grace_period() {
-    let mut pools = Pools::new(Found::default());
+    let mut pools = Pools::new(PreviousPools::default());
     let span = pools.chunks.take(CHUNK_MAX_COUNT).unwrap();
     pools.retired.push_back((5_000, span));
     pools.reclaim(5_999);

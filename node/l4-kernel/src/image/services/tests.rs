@@ -10,8 +10,8 @@ fn spec(mode: Mode, protocol: Protocol) -> VirtualServerSpec {
 }
 
 fn made(spec: &VirtualServerSpec) -> Service {
-    let places = Places { pool: 7, region_list: 9, ..Places::default() };
-    element(spec, Algorithm::RoundRobin, places)
+    let indexes = Indexes { pool: 7, region_list: 9, ..Indexes::default() };
+    element(spec, Algorithm::RoundRobin, indexes)
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn source_hash_and_source_persistence_hash_by_source_address() {
     let is_sticky = |service: Service| service.flags & service_flags::BY_SOURCE != 0;
     let plain = spec(Mode::Nat, Protocol::Tcp);
     assert!(!is_sticky(made(&plain)));
-    let by_hash = element(&plain, Algorithm::SourceHash, Places::default());
+    let by_hash = element(&plain, Algorithm::SourceHash, Indexes::default());
     assert!(is_sticky(by_hash) && by_hash.ipv4_sticky_bits == 32);
     let persistence =
         Persistence::Source { ipv4_prefix_bits: 24, ipv6_prefix_bits: 56, idle_timeout_s: 60 };
@@ -59,10 +59,10 @@ fn rate_limits_and_timeouts_match_the_configuration() {
 
 #[test]
 fn virtual_server_at_its_connection_limit_accepts_no_new_clients() {
-    let standing = Standing { is_full: true, asks_cookies: true };
-    let places = Places { pool: 7, region_list: 9, ..Places::default() };
+    let runtime_state = RuntimeState { is_full: true, asks_cookies: true };
+    let indexes = Indexes { pool: 7, region_list: 9, ..Indexes::default() };
     let service =
-        standing.apply(element(&spec(Mode::Dr, Protocol::Tcp), Algorithm::Random, places));
+        runtime_state.apply(element(&spec(Mode::Dr, Protocol::Tcp), Algorithm::Random, indexes));
     assert_eq!((service.pool, service.region_list, service.mode), (0, 0, mode::DR));
     assert!(service.flags & service_flags::COOKIES != 0);
 }

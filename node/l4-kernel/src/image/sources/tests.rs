@@ -66,12 +66,12 @@ fn joining_node_only_shrinks_existing_port_ranges() {
 fn virtual_servers_with_the_same_addresses_share_them() {
     let (mut sources, mut changes) = (Sources::new(), Changes::default());
     let addresses = [IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2])];
-    let span = sources.place(&addresses, &mut changes).unwrap();
-    assert_eq!(sources.place(&addresses, &mut changes), Some(span));
+    let span = sources.allocate(&addresses, &mut changes).unwrap();
+    assert_eq!(sources.allocate(&addresses, &mut changes), Some(span));
     assert_eq!((changes.sources.len(), span.count), (2, 2));
     sources.set_share(PortShare { port_at: 2_000, port_count: 10 }, &mut changes);
     assert_eq!(changes.sources.last().map(|(_, it)| it.port_at), Some(2_000));
     sources.keep(|_| false);
     assert_eq!(sources.addresses().count(), 0);
-    assert_eq!(sources.place(&addresses[..1], &mut changes).map(|it| it.at), Some(span.at));
+    assert_eq!(sources.allocate(&addresses[..1], &mut changes).map(|it| it.at), Some(span.at));
 }

@@ -152,10 +152,10 @@ fn passes_hide_no_flow_that_overflows_meanwhile() {
 #[test]
 fn single_fields_are_changed_in_slots_and_in_the_overflow() {
     let table = table(64);
-    let mut before = Flow { state: 1, flags: flow_flags::ENDED, mode: 2, ..flow(7) };
-    before.back.interface = 3;
-    let mut after = Flow { flags: before.flags | flow_flags::TOLD, ..before };
-    after.back.interface = 0;
+    let mut before = Flow { state: 1, flags: flow_flags::FIN_SEEN, mode: 2, ..flow(7) };
+    before.return_hop.interface = 3;
+    let mut after = Flow { flags: before.flags | flow_flags::SYNCED, ..before };
+    after.return_hop.interface = 0;
     for number in 1..200 {
         assert!(table.enter(TCP, &key(number), &before, true));
         table.forget_return_hop(TCP, &key(number));

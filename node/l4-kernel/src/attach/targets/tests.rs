@@ -47,20 +47,20 @@ fn program_is_attached_to_interfaces_of_virtual_addresses_and_members() {
         devices: &devices,
         served: &served,
         used: &[4, 5, 1],
-        elsewhere: &[6],
+        default_interfaces: &[6],
     };
-    let places = Places::wanted(&Interfaces::Auto, network);
-    assert_eq!(places.interfaces, BTreeSet::from([2, 4]));
+    let targets = AttachTargets::wanted(&Interfaces::Auto, network);
+    assert_eq!(targets.interfaces, BTreeSet::from([2, 4]));
     let routed = ["198.51.100.1".parse().unwrap()];
     let places_of_routed =
-        Places::wanted(&Interfaces::Auto, Network { served: &routed, ..network });
+        AttachTargets::wanted(&Interfaces::Auto, Network { served: &routed, ..network });
     assert_eq!(places_of_routed.interfaces, BTreeSet::from([4, 6]));
-    assert_eq!(places.refused.keys().collect::<Vec<_>>(), ["v0"]);
+    assert_eq!(targets.refused.keys().collect::<Vec<_>>(), ["v0"]);
     let named = Interfaces::Named(vec!["v0".to_owned(), "eth9".to_owned()]);
-    let places = Places::wanted(&named, network);
-    assert_eq!(places.interfaces, BTreeSet::from([5]));
-    assert_eq!(places.refused["eth9"].id(), Some("kernel.no_interface"));
-    assert_eq!(Places::wanted(&Interfaces::Off, network), Places::default());
+    let targets = AttachTargets::wanted(&named, network);
+    assert_eq!(targets.interfaces, BTreeSet::from([5]));
+    assert_eq!(targets.refused["eth9"].id(), Some("kernel.no_interface"));
+    assert_eq!(AttachTargets::wanted(&Interfaces::Off, network), AttachTargets::default());
 }
 
 #[test]
@@ -100,11 +100,11 @@ fn dummies_tunnels_and_bridges_of_containers_get_no_program() {
         devices: &devices,
         served: &served,
         used: &[4, 5, 6],
-        elsewhere: &[2],
+        default_interfaces: &[2],
     };
-    let places = Places::wanted(&Interfaces::Auto, network);
-    assert_eq!(places.interfaces, BTreeSet::from([2, 6]));
-    assert_eq!(places.refused.keys().collect::<Vec<_>>(), ["docker0", "wg0"]);
+    let targets = AttachTargets::wanted(&Interfaces::Auto, network);
+    assert_eq!(targets.interfaces, BTreeSet::from([2, 6]));
+    assert_eq!(targets.refused.keys().collect::<Vec<_>>(), ["docker0", "wg0"]);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn nics_with_an_address_get_the_program_in_advance() {
         device(5, "fe80::1", 64),
     ];
     let network =
-        Network { links: &links, devices: &devices, served: &[], used: &[], elsewhere: &[] };
+        Network { links: &links, devices: &devices, served: &[], used: &[], default_interfaces: &[] };
     let spare = |interfaces, attach_at_start| {
         let options = KernelOptions {
             defenses: None,

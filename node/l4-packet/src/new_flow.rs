@@ -2,23 +2,23 @@
 //!
 //! Invariant: a flow is inserted only after its client has passed every check that can reject it.
 
-use crate::carry::{Scene, Served, has_expired, limit};
+use crate::forward::{Context, Served, is_ttl_expired, limit};
 use crate::choice::choose;
-use crate::claim::claim;
+use crate::port_allocation::allocate_port;
 use crate::flow::Draft;
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{Drop, Flow, flow_flags, flow_state, mode, service_flags};
 use crate::packet::{Packet, tcp_flags};
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 use crate::world::World;
 
 /// Creates a flow in `draft`. If the packet starts no flow here, returns its verdict as the error.
 #[inline(always)]
-pub(crate) fn begin<W: World>(
+pub(crate) fn start_flow<W: World>(
     frame: &W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     served: Served<'_>,
     draft: &mut Draft,
@@ -29,28 +29,28 @@ pub(crate) fn begin<W: World>(
     }
     if packet.is_tcp() {
         let is_nat = service.mode == mode::NAT;
-        let asks = service.flags & service_flags::COOKIES != 0 && scene.world.asks();
+        let asks = service.flags & service_flags::COOKIES != 0 && context.world.sends_challenges();
         if !packet.is_syn() {
-            if scene.world.has_connection(&packet.key) {
+            if context.world.has_connection(&packet.key) {
                 return Err(Verdict::PASS);
             }
             // The segment may be the response to a SYN cookie or a challenge.
-            if is_nat && scene.world.asks() || asks && packet.tcp_flags & tcp_flags::RST != 0 {
-                return Err(Verdict::of(Fate::Answer));
+            if is_nat && context.world.sends_challenges() || asks && packet.tcp_flags & tcp_flags::RST != 0 {
+                return Err(Verdict::of(Fate::ChallengeResponse));
             }
-        } else if asks && (is_nat || !is_proven(scene, packet)) {
-            return Err(Verdict::of(Fate::Question));
+        } else if asks && (is_nat || !is_proven(context, packet)) {
+            return Err(Verdict::of(Fate::SynChallenge));
         }
     }
-    admit(frame, scene, packet, served, draft, &Flow::default())
+    admit(frame, context, packet, served, draft, &Flow::default())
 }
 
 /// Whether a client in mode `dr` or `tunnel` has recently answered a challenge.
 #[inline(always)]
-fn is_proven<W: World>(scene: &Scene<'_, W>, packet: &Packet) -> bool {
+fn is_proven<W: World>(context: &Context<'_, W>, packet: &Packet) -> bool {
     let client = packet.key.source;
-    let proof = scene.world.proof(&client);
-    proof.is_some_and(|proof| proof.until_s > scene.now_s())
+    let proof = context.world.proof(&client);
+    proof.is_some_and(|proof| proof.until_s > context.now_s())
 }
 
 /// Selects a member for a client that needs no further validation, and inserts the flow. `start` supplies initial
@@ -58,26 +58,26 @@ fn is_proven<W: World>(scene: &Scene<'_, W>, packet: &Packet) -> bool {
 #[inline(always)]
 pub(crate) fn admit<W: World>(
     frame: &W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     served: Served<'_>,
     draft: &mut Draft,
     start: &Flow,
 ) -> Result<(), Verdict> {
     let service = served.service;
-    if guard::is_nobody(&packet.key.source, &packet.key.destination) {
+    if guard::is_martian(&packet.key.source, &packet.key.destination) {
         return Err(Drop::Malformed.into());
     }
     // The TTL expires here. The network stack answers traceroute probes, and packets cannot loop forever.
-    if has_expired(packet, service.mode) {
+    if is_ttl_expired(packet, service.mode) {
         return Err(Verdict::PASS);
     }
     let (chosen, epoch) = if service.flags & service_flags::SELECTS == 0 {
-        limit(scene, packet, served, true)?;
-        let chosen = choose(scene.world, scene.settings, service, &packet.key);
+        limit(context, packet, served, true)?;
+        let chosen = choose(context.world, context.settings, service, &packet.key);
         (chosen.ok_or(Verdict::reject(Drop::NoMember))?, service.epoch)
     } else {
-        match scene.world.selected() {
+        match context.world.selected() {
             0 => return Err(Verdict::of(Fate::Select)),
             // The member was never compared with the lookup table.
             selected => (selected, 0),
@@ -85,32 +85,32 @@ pub(crate) fn admit<W: World>(
     };
     let counted =
         ((service.flags / service_flags::LEAST_CONNECTIONS) & 1) as u8 * flow_flags::COUNTED;
-    let member = scene.world.member(chosen).ok_or(Drop::NoMember)?;
+    let member = context.world.member(chosen).ok_or(Drop::NoMember)?;
     draft.flow = Flow {
         member: chosen,
         generation: member.generation,
         service: served.at,
-        epoch: frame.veiled(epoch),
+        epoch: frame.barrier_var(epoch),
         flags: start.flags | counted,
-        seen_s: scene.now_s(),
+        seen_s: context.now_s(),
         mode: service.mode,
         ..*start
     };
     if service.mode == mode::NAT {
         draft.flow.flags |= flow_flags::TRANSLATED;
-        draft.flow.back = way::back(frame, packet).ok_or(Drop::Malformed)?;
-        claim(scene.world, packet.protocol, &packet.key, service, member, draft)?;
+        draft.flow.return_hop = next_hop::return_hop(frame, packet).ok_or(Drop::Malformed)?;
+        allocate_port(context.world, packet.protocol, &packet.key, service, member, draft)?;
     } else if !packet.is_tcp() {
         // Without NAT, replies bypass the node, so no later packet would establish the flow.
         draft.flow.state = flow_state::OPEN;
     }
-    remember(scene, packet, service.flags, draft)
+    insert_flow(context, packet, service.flags, draft)
 }
 
 /// Inserts the original (client-to-member) direction of a new flow.
 #[inline(always)]
-fn remember<W: World>(
-    scene: &Scene<'_, W>,
+fn insert_flow<W: World>(
+    context: &Context<'_, W>,
     packet: &Packet,
     service_flags: u32,
     draft: &Draft,
@@ -120,12 +120,12 @@ fn remember<W: World>(
         return Ok(());
     }
     let key = packet.key;
-    if !scene.world.remember(packet.protocol, &key, &draft.flow, false) {
+    if !context.world.insert_flow(packet.protocol, &key, &draft.flow, false) {
         return Err(Drop::NoRoom.into());
     }
-    count_new(scene.world, draft.flow.service, draft.flow.member);
+    count_new(context.world, draft.flow.service, draft.flow.member);
     if draft.flow.flags & flow_flags::COUNTED != 0 {
-        scene.world.add_load(draft.flow.member, 1);
+        context.world.add_load(draft.flow.member, 1);
     }
     Ok(())
 }

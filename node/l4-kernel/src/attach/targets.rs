@@ -22,7 +22,7 @@ pub(crate) fn no_ethernet() -> Message {
 /// The indexes of the interfaces that need the XDP program, and the names of those that cannot have it, with the
 /// reason.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Places {
+pub(crate) struct AttachTargets {
     pub(crate) interfaces: BTreeSet<u32>,
     pub(crate) refused: BTreeMap<String, Message>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Network<'a> {
     /// The egress interfaces of the routes to members.
     pub(crate) used: &'a [u32],
     /// The interfaces of the default routes. Packets for virtual IP addresses outside any local subnet arrive on them.
-    pub(crate) elsewhere: &'a [u32],
+    pub(crate) default_interfaces: &'a [u32],
 }
 
 impl Network<'_> {
@@ -70,7 +70,7 @@ impl Network<'_> {
         for address in self.served {
             match self.device_for(*address) {
                 Some(device) => wanted.extend([device]),
-                None => wanted.extend(self.elsewhere),
+                None => wanted.extend(self.default_interfaces),
             }
         }
         wanted
@@ -86,31 +86,31 @@ impl Network<'_> {
     }
 }
 
-impl Places {
+impl AttachTargets {
     /// The configured interfaces, or in automatic mode those that the addresses and routes require.
     pub(crate) fn wanted(interfaces: &Interfaces, network: Network<'_>) -> Self {
         match interfaces {
             Interfaces::Off => Self::default(),
             Interfaces::Named(names) => {
-                let mut places = Self::default();
+                let mut targets = Self::default();
                 for name in names {
                     match network.links.iter().find(|link| link.name == *name) {
-                        Some(link) => places.add(link),
+                        Some(link) => targets.add(link),
                         None => {
                             let why =
                                 message!("kernel.no_interface", "the interface does not exist");
-                            places.refused.insert(name.clone(), why);
+                            targets.refused.insert(name.clone(), why);
                         }
                     }
                 }
-                places
+                targets
             }
             Interfaces::Auto => Self::found(network),
         }
     }
 
     fn found(network: Network<'_>) -> Self {
-        let mut places = Self::default();
+        let mut targets = Self::default();
         for index in network.carrying() {
             let Some(link) = below(index, network.links).filter(|link| !link.is_loopback) else {
                 continue;
@@ -121,19 +121,19 @@ impl Places {
                     "packets sent on a veth interface arrive only if its peer also has an XDP program; if it does, \
                  list this interface in kernel.interfaces"
                 );
-                places.refused.insert(link.name.clone(), why);
+                targets.refused.insert(link.name.clone(), why);
             } else if link.kind == "bridge" && !leads_out(link, network.links) {
                 let why = message!(
                     "kernel.local_bridge",
                     "this bridge connects local containers or virtual machines, whose packets have no checksums; if \
                  they do have checksums, list it in kernel.interfaces"
                 );
-                places.refused.insert(link.name.clone(), why);
+                targets.refused.insert(link.name.clone(), why);
             } else {
-                places.add(link);
+                targets.add(link);
             }
         }
-        places
+        targets
     }
 
     fn add(&mut self, link: &Link) {

@@ -4,7 +4,7 @@
 //! Invariant: the network stack gets all fragments of a datagram or none, unless they are reordered or their entry is
 //! evicted.
 
-use crate::carry::{carry, served};
+use crate::forward::{forward, served};
 use crate::layout::{Drop, FragmentKey, FragmentPorts};
 use crate::packet::{Packet, marks};
 use crate::verdict::{Fate, Verdict};
@@ -15,16 +15,16 @@ const LEFT_TO_KERNEL: FragmentPorts = FragmentPorts { source_port: 0, destinatio
 
 /// Processes a fragment, or a whole packet that needs the full parser or a checksum over its payload.
 #[inline(always)]
-pub fn part<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
+pub fn fragment<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
     let mut packet = Packet::default();
     if packet.read(frame).is_none() {
         return Verdict::PASS;
     }
-    if !packet.has(marks::FIRST_PART | marks::LATER_PART) {
-        return whole(carry(frame, world, &mut packet));
+    if !packet.has(marks::FIRST_FRAGMENT | marks::LATER_FRAGMENT) {
+        return finalize(forward(frame, world, &mut packet));
     }
-    if !packet.has(marks::LATER_PART) {
+    if !packet.has(marks::LATER_FRAGMENT) {
         if packet.read_ports(frame).is_none() {
             return Verdict::PASS;
         }
@@ -38,21 +38,21 @@ pub fn part<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         world.count_drop(0, Drop::Fragment as u32);
         return Verdict::PASS;
     }
-    if packet.has(marks::FIRST_PART | marks::LATER_PART)
+    if packet.has(marks::FIRST_FRAGMENT | marks::LATER_FRAGMENT)
         && !world.spend(settings.budget_per_s)
         && let Some(served) = served(world, settings, &packet)
     {
         world.count_drop(served.at, Drop::Budget as u32);
         return Drop::Budget.into();
     }
-    let verdict = carry(frame, world, &mut packet);
-    if packet.has(marks::FIRST_PART) {
+    let verdict = forward(frame, world, &mut packet);
+    if packet.has(marks::FIRST_FRAGMENT) {
         let (source_port, destination_port) = (packet.key.source_port, packet.key.destination_port);
         let is_left = verdict.fate == Fate::Pass;
         let ports = FragmentPorts { source_port, destination_port };
-        world.remember_fragment(&key_of(&packet), if is_left { &LEFT_TO_KERNEL } else { &ports });
+        world.store_fragment(&key_of(&packet), if is_left { &LEFT_TO_KERNEL } else { &ports });
     }
-    whole(verdict)
+    finalize(verdict)
 }
 
 /// The key of the datagram that a fragment belongs to. It is rebuilt for each use, because the BPF stack has no room
@@ -69,6 +69,6 @@ pub(crate) fn key_of(packet: &Packet) -> FragmentKey {
 
 /// Finalizes a verdict. If the payload could not be summed here either, the packet is shorter than its header says.
 #[inline(always)]
-fn whole(verdict: Verdict) -> Verdict {
-    if verdict.fate == Fate::Part { Drop::Malformed.into() } else { verdict }
+fn finalize(verdict: Verdict) -> Verdict {
+    if verdict.fate == Fate::Fragment { Drop::Malformed.into() } else { verdict }
 }

@@ -14,7 +14,7 @@ const FIRST_CLIENT_PORT: u32 = 1_024;
 
 /// Computes the translated addresses and ports of a new NAT flow, and inserts its reply direction.
 #[inline(always)]
-pub(crate) fn claim<W: World>(
+pub(crate) fn allocate_port<W: World>(
     world: &W,
     protocol: u8,
     key: &FlowKey,
@@ -23,26 +23,26 @@ pub(crate) fn claim<W: World>(
     draft: &mut Draft,
 ) -> Result<(), Drop> {
     let is_one_way = service.flags & service_flags::ONE_WAY != 0;
-    draft.flow.becomes = towards(key, service, member);
+    draft.flow.translated_key = towards(key, service, member);
     let (mut port_at, mut port_count) = (FIRST_CLIENT_PORT, 65_536 - FIRST_CLIENT_PORT);
     let has_own_source = service.flags & service_flags::OWN_SOURCE != 0;
     if has_own_source {
         let source = own_source(world, service).ok_or(Drop::NoPort)?;
-        draft.flow.becomes.source = source.address;
+        draft.flow.translated_key.source = source.address;
         (port_at, port_count) = (u32::from(source.port_at), u32::from(source.port_count));
     }
-    (draft.answer, draft.answering) = reverse(key, &draft.flow);
+    (draft.reply_key, draft.reply) = reverse(key, &draft.flow);
     // Without SNAT the client keeps its port, unless another flow to this member already uses that address and port.
     let (mut needs_port, mut is_new) = (has_own_source, true);
     for _ in 0..TRY_MAX_COUNT {
         if needs_port {
             let port = port(world, port_at, port_count);
-            (draft.flow.becomes.source_port, draft.answer.destination_port) = (port, port);
+            (draft.flow.translated_key.source_port, draft.reply_key.destination_port) = (port, port);
         }
-        if is_one_way || world.remember(protocol, &draft.answer, &draft.answering, is_new) {
+        if is_one_way || world.insert_flow(protocol, &draft.reply_key, &draft.reply, is_new) {
             return Ok(());
         }
-        is_new = needs_port || !is_new || !comes_again(world, protocol, draft);
+        is_new = needs_port || !is_new || !is_same_client(world, protocol, draft);
         needs_port = is_new;
     }
     Err(Drop::NoPort)
@@ -78,9 +78,9 @@ pub(crate) fn port(world: &impl World, first: u32, count: u32) -> u16 {
 
 /// Whether the existing entry for the reply direction belongs to the same client.
 #[inline(always)]
-fn comes_again<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
-    world.flow(protocol, &draft.answer).is_some_and(|known| {
-        known.flags & flow_flags::TO_CLIENT != 0 && known.becomes.is(&draft.answering.becomes)
+fn is_same_client<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
+    world.flow(protocol, &draft.reply_key).is_some_and(|known| {
+        known.flags & flow_flags::TO_CLIENT != 0 && known.translated_key.is(&draft.reply.translated_key)
     })
 }
 

@@ -3,14 +3,14 @@
 //! Invariant: a packet that belongs to no virtual server is passed unmodified. An existing flow keeps its member while
 //! that member serves, unless a QUIC connection ID names another.
 
-use crate::begin::begin;
+use crate::new_flow::start_flow;
 use crate::bytes::word;
 use crate::checksum::Sum;
 use crate::cut::is_cut;
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{
-    Drop, Flow, LISTENER_LEAVES, ListenerKey, Member, RateKey, Service, Settings, flow_flags,
+    Drop, Flow, LISTENER_DRAINING, ListenerKey, Member, RateKey, Service, Settings, flow_flags,
     flow_state, member_flags, mode, service_flags,
 };
 use crate::oversized::may_fragment;
@@ -18,26 +18,26 @@ use crate::packet::{Packet, marks, protocol, tcp_flags};
 use crate::progress;
 use crate::rate;
 use crate::select::names_another_member;
-use crate::translate::{age, translate};
+use crate::translate::{decrement_ttl, translate};
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 use crate::world::{Time, World};
-use crate::wrap::{self, Wrapping};
+use crate::encap::{self, Encapsulation};
 
 /// The standard Ethernet MTU. Replies up to this size are not checked against the MTU of the client-side interface.
-pub(crate) const PLAIN_MTU: usize = 1_500;
+pub(crate) const ETHERNET_MTU: usize = 1_500;
 /// Idle time, in seconds, after which a SYN may replace an established flow of which the node sees only one direction.
 const SILENT_S: u32 = 60;
 
 /// The context in which a packet is processed: the maps, the settings and the current time.
-pub(crate) struct Scene<'a, W> {
+pub(crate) struct Context<'a, W> {
     pub(crate) world: &'a W,
     pub(crate) settings: &'a Settings,
     pub(crate) now_ns: u64,
     now_s: u32,
 }
 
-impl<'a, W: World> Scene<'a, W> {
+impl<'a, W: World> Context<'a, W> {
     /// Creates a context with the current time.
     #[inline(always)]
     pub(crate) fn new(world: &'a W, settings: &'a Settings) -> Self {
@@ -90,18 +90,18 @@ pub(crate) fn served<'a, W: World>(
     packet: &Packet,
 ) -> Option<Served<'a>> {
     let found = world.listener(&ListenerKey::of(packet), settings.listeners_epoch);
-    let at = found & !LISTENER_LEAVES;
+    let at = found & !LISTENER_DRAINING;
     if at == 0 {
         return None;
     }
     let service = world.service(at)?;
-    let leaves = found & LISTENER_LEAVES | service.flags & service_flags::LEAVING;
+    let leaves = found & LISTENER_DRAINING | service.flags & service_flags::DRAINING;
     Some(Served { at, service, leaves })
 }
 
 /// Processes a packet whose IP header has been parsed.
 #[inline(always)]
-pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) -> Verdict {
+pub(crate) fn forward<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) -> Verdict {
     if matches!(packet.protocol, protocol::ICMP | protocol::ICMPV6) {
         let is_error = frame.bytes::<1>(packet.transport_at).is_some_and(|kind| {
             if packet.has(marks::IPV4) {
@@ -114,10 +114,10 @@ pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Pack
     }
     let Some(settings) = world.settings() else { return Verdict::PASS };
     let is_served = settings.may_serve(&packet.key.destination);
-    if !is_served && !is_answer(settings, packet) {
+    if !is_served && !may_be_reply(settings, packet) {
         return Verdict::PASS;
     }
-    if !packet.has(marks::LATER_PART) && packet.read_ports(frame).is_none() {
+    if !packet.has(marks::LATER_FRAGMENT) && packet.read_ports(frame).is_none() {
         return Verdict::PASS;
     }
     if is_served && let Some(served) = served(world, settings, packet) {
@@ -128,15 +128,15 @@ pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Pack
         let verdict = from_client(frame, world, settings, packet, served);
         return counted(world, served.at, verdict);
     }
-    if is_answer(settings, packet) {
-        return from_member(frame, &Scene::new(world, settings), packet);
+    if may_be_reply(settings, packet) {
+        return from_member(frame, &Context::new(world, settings), packet);
     }
     Verdict::PASS
 }
 
 /// Whether a packet may be a reply from a NAT member to a client.
 #[inline(always)]
-pub(crate) fn is_answer(settings: &Settings, packet: &Packet) -> bool {
+pub(crate) fn may_be_reply(settings: &Settings, packet: &Packet) -> bool {
     settings.may_answer(&packet.key.source) || settings.may_answer(&packet.key.destination)
 }
 
@@ -166,46 +166,46 @@ fn from_client<W: World>(
     if packet.has(marks::MALFORMED) {
         return Err(Drop::Malformed.into());
     }
-    if !guard::lets_in(world, service, &packet.key.source) {
+    if !guard::is_allowed(world, service, &packet.key.source) {
         return Err(Drop::Denied.into());
     }
-    let scene = &Scene::new(world, settings);
+    let context = &Context::new(world, settings);
     // BPF helpers need the key in memory. Passing a copy lets the parsed packet stay in registers.
     let key = packet.key;
     let mut known = None;
     if service.flags & service_flags::ONE_WAY == 0
-        && let Some(mut flow) = scene.world.flow(packet.protocol, &key)
+        && let Some(mut flow) = context.world.flow(packet.protocol, &key)
     {
         if flow.flags & flow_flags::LOCAL != 0 {
-            flow.seen_s = scene.now_s();
+            flow.seen_s = context.now_s();
             return Ok(Verdict::PASS);
         }
-        if is_good(scene, packet, &flow)
+        if is_usable(context, packet, &flow)
             && !names_another_member(frame, world, packet, service, flow.member)
         {
-            limit(scene, packet, served, false)?;
-            if may_begin_anew(packet, service, &flow) {
-                return Ok(Verdict::of(Fate::Answer));
+            limit(context, packet, served, false)?;
+            if may_ack_cookie(packet, service, &flow) {
+                return Ok(Verdict::of(Fate::ChallengeResponse));
             }
             if flow.flags & flow_flags::SPLICED != 0 {
-                let is_asking = flow.state == flow_state::ASKING;
-                let fate = if is_asking { Fate::Answer } else { Fate::Spliced };
+                let is_asking = flow.state == flow_state::CONNECTING;
+                let fate = if is_asking { Fate::ChallengeResponse } else { Fate::Spliced };
                 return Ok(Verdict::of(fate));
             }
-            progress::from_client(frame, scene, packet, service, &mut flow);
+            progress::from_client(frame, context, packet, service, &mut flow);
             known = Some(flow);
         } else if is_cut(world, packet, &flow) {
             return Ok(Verdict::of(Fate::Spliced));
         } else {
-            progress::supersede(scene, packet.protocol, &key, &mut flow);
+            progress::supersede(context, packet.protocol, &key, &mut flow);
         }
     }
     // Existing and new flows share one call to `to_member`, because the verifier checks every inlined copy.
-    let mut draft = scene.world.draft().ok_or(Drop::NoRoom)?;
+    let mut draft = context.world.draft().ok_or(Drop::NoRoom)?;
     let flow: &Flow = if let Some(flow) = &known {
         flow
     } else {
-        begin(frame, scene, packet, served, &mut draft)?;
+        start_flow(frame, context, packet, served, &mut draft)?;
         &draft.flow
     };
     if service.flags & service_flags::SERVER_NAMES != 0
@@ -217,13 +217,13 @@ fn from_client<W: World>(
             return Err(Drop::NoRoom.into());
         }
     }
-    to_member(frame, scene, packet, served, flow, Sum::default())
+    to_member(frame, context, packet, served, flow, Sum::default())
 }
 
 /// Whether a packet can use this existing flow and its member.
 #[inline(always)]
-pub(crate) fn is_good<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &Flow) -> bool {
-    let Some(member) = scene.world.member(flow.member) else { return false };
+pub(crate) fn is_usable<W: World>(context: &Context<'_, W>, packet: &Packet, flow: &Flow) -> bool {
+    let Some(member) = context.world.member(flow.member) else { return false };
     if !serves(member, packet, flow) {
         return false;
     }
@@ -233,7 +233,7 @@ pub(crate) fn is_good<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &Fl
         || flow.state == flow_state::OPENING
         || flow.state == flow_state::OPEN
             && (flow.flags & flow_flags::TRANSLATED != 0
-                || scene.now_s().wrapping_sub(flow.seen_s) < SILENT_S)
+                || context.now_s().wrapping_sub(flow.seen_s) < SILENT_S)
 }
 
 /// Whether `member` is still the flow's member, and accepts the flow's packets.
@@ -246,7 +246,7 @@ pub(crate) const fn serves(member: &Member, packet: &Packet, flow: &Flow) -> boo
 /// Whether a packet on a closed flow may acknowledge a SYN cookie. Clients reuse the ports of recently closed
 /// connections.
 #[inline(always)]
-pub(crate) fn may_begin_anew(packet: &Packet, service: &Service, flow: &Flow) -> bool {
+pub(crate) fn may_ack_cookie(packet: &Packet, service: &Service, flow: &Flow) -> bool {
     flow.state == flow_state::CLOSED
         && service.flags & service_flags::COOKIES != 0
         && service.mode == mode::NAT
@@ -256,7 +256,7 @@ pub(crate) fn may_begin_anew(packet: &Packet, service: &Service, flow: &Flow) ->
 /// Applies the per-source rate limits to a packet.
 #[inline(always)]
 pub(crate) fn limit<W: World>(
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     served: Served<'_>,
     is_new_flow: bool,
@@ -267,50 +267,50 @@ pub(crate) fn limit<W: World>(
     }
     let bits = if packet.has(marks::IPV4) { service.ipv4_bits } else { service.ipv6_bits };
     let key = RateKey { address: packet.key.source.network(bits), service: served.at };
-    let Some(mut left) = scene.world.rate(&key, &rate::fresh(service, scene.now_ns)) else {
+    let Some(mut left) = context.world.rate(&key, &rate::fresh(service, context.now_ns)) else {
         return Ok(());
     };
-    rate::take(&mut left, service, scene.now_ns, is_new_flow).map_or(Ok(()), Err)
+    rate::take(&mut left, service, context.now_ns, is_new_flow).map_or(Ok(()), Err)
 }
 
 /// Sends a packet to the member of its flow. `change` is the checksum delta of any changes already made to it.
 #[inline(always)]
 pub(crate) fn to_member<W: World>(
     frame: &mut W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     served: Served<'_>,
     flow: &Flow,
     change: Sum,
 ) -> Result<Verdict, Verdict> {
-    let member = scene.world.member(flow.member).ok_or(Drop::NoMember)?;
+    let member = context.world.member(flow.member).ok_or(Drop::NoMember)?;
     let is_last_hop = served.service.flags & service_flags::LAST_HOP != 0;
-    if has_expired(packet, flow.mode) {
+    if is_ttl_expired(packet, flow.mode) {
         // Another node may have sent it to this one as a member.
         return Err(if is_last_hop { Verdict::PASS } else { Verdict::reject(Drop::NoRoute) });
     }
     let is_direct = flow.mode == mode::DR;
-    let hop = way::to_member(scene.world, flow.member, member, is_direct, scene.now_ns)?;
+    let hop = next_hop::to_member(context.world, flow.member, member, is_direct, context.now_ns)?;
     if let Err(too_big) = fits(member, packet, flow.mode, served.at)
         && !may_fragment(frame, packet)
     {
         return Err(too_big);
     }
-    frame.forget_checks();
+    frame.forget_bounds_checks();
     if flow.mode >= mode::IP_TUNNEL {
-        let wrapping = Wrapping { mode: flow.mode, port: served.service.tunnel_port };
-        wrap::wrap(frame, packet, member, &hop, wrapping)?;
+        let encapsulation = Encapsulation { mode: flow.mode, port: served.service.tunnel_port };
+        encap::encapsulate(frame, packet, member, &hop, encapsulation)?;
     } else {
         if is_direct {
             let is_last_hop = served.service.flags & service_flags::LAST_HOP != 0;
-            let hops = if is_last_hop { packet.hops_left.wrapping_sub(1) } else { 1 };
-            age(frame, packet, frame.veiled(hops.into()) as u8).ok_or(Drop::Malformed)?;
+            let hops = if is_last_hop { packet.ttl.wrapping_sub(1) } else { 1 };
+            decrement_ttl(frame, packet, frame.barrier_var(hops.into()) as u8).ok_or(Drop::Malformed)?;
         } else {
-            translate(frame, packet, &flow.becomes, change).ok_or(Drop::Malformed)?;
+            translate(frame, packet, &flow.translated_key, change).ok_or(Drop::Malformed)?;
         }
-        way::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
+        next_hop::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
     }
-    count_in(scene.world, served.at, flow.member, packet);
+    count_in(context.world, served.at, flow.member, packet);
     if fits(member, packet, flow.mode, served.at).is_err() {
         return Ok(Verdict::oversized(hop.interface, member.mtu, served.at));
     }
@@ -319,8 +319,8 @@ pub(crate) fn to_member<W: World>(
 
 /// Whether a packet would leave with a TTL of 0. Tunnels don't decrement it.
 #[inline(always)]
-pub(crate) const fn has_expired(packet: &Packet, mode: u8) -> bool {
-    packet.hops_left <= 1 && (mode <= mode::DR || packet.hops_left == 0)
+pub(crate) const fn is_ttl_expired(packet: &Packet, mode: u8) -> bool {
+    packet.ttl <= 1 && (mode <= mode::DR || packet.ttl == 0)
 }
 
 /// Checks that the packet fits the MTU of the route to its member, including any encapsulation overhead.
@@ -331,7 +331,7 @@ pub(crate) fn fits(
     mode: u8,
     service: u32,
 ) -> Result<(), Verdict> {
-    let outer_bytes = if mode >= mode::IP_TUNNEL { wrap::outer_bytes(member, mode) } else { 0 };
+    let outer_bytes = if mode >= mode::IP_TUNNEL { encap::outer_bytes(member, mode) } else { 0 };
     let mtu = usize::from(member.mtu);
     if packet.length + outer_bytes > mtu && mtu != 0 {
         return Err(Verdict::too_big(mtu.saturating_sub(outer_bytes) as u32, service));
@@ -354,28 +354,28 @@ pub(crate) fn count_in(world: &impl World, service: u32, member: u32, packet: &P
 
 /// Forwards a member's reply to the client of its flow.
 #[inline(always)]
-fn from_member<W: World>(frame: &mut W::Frame, scene: &Scene<'_, W>, packet: &Packet) -> Verdict {
+fn from_member<W: World>(frame: &mut W::Frame, context: &Context<'_, W>, packet: &Packet) -> Verdict {
     let key = packet.key;
-    let Some(mut flow) = scene.world.flow(packet.protocol, &key) else { return Verdict::PASS };
+    let Some(mut flow) = context.world.flow(packet.protocol, &key) else { return Verdict::PASS };
     if flow.flags & flow_flags::TO_CLIENT == 0 {
         return Verdict::PASS;
     }
     let service = flow.service;
-    if service == scene.settings.sampled_service {
-        scene.world.sample(frame, service, scene.settings);
+    if service == context.settings.sampled_service {
+        context.world.sample(frame, service, context.settings);
     }
     if flow.flags & flow_flags::SPLICED != 0 {
         return Verdict::of(Fate::Spliced);
     }
-    progress::from_member(scene, packet, &mut flow);
-    counted(scene.world, service, to_client(frame, scene, packet, &flow, Sum::default()))
+    progress::from_member(context, packet, &mut flow);
+    counted(context.world, service, to_client(frame, context, packet, &flow, Sum::default()))
 }
 
 /// Sends a packet to the client of its flow. `change` is the checksum delta of any changes already made to it.
 #[inline(always)]
 pub(crate) fn to_client<W: World>(
     frame: &mut W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     flow: &Flow,
     change: Sum,
@@ -383,13 +383,13 @@ pub(crate) fn to_client<W: World>(
     if packet.has(marks::MALFORMED) {
         return Err(Drop::Malformed.into());
     }
-    if has_expired(packet, mode::NAT) {
+    if is_ttl_expired(packet, mode::NAT) {
         return Err(Verdict::reject(Drop::NoRoute));
     }
-    let hop = way::to_client_of(scene.world, flow)?;
+    let hop = next_hop::to_client_of(context.world, flow)?;
     let mut verdict = Verdict::send(hop.interface);
-    if packet.length > PLAIN_MTU
-        && let Some(link) = scene.world.link(hop.interface)
+    if packet.length > ETHERNET_MTU
+        && let Some(link) = context.world.link(hop.interface)
         && packet.length > link.mtu as usize
     {
         if !may_fragment(frame, packet) {
@@ -397,9 +397,9 @@ pub(crate) fn to_client<W: World>(
         }
         verdict = Verdict::oversized(hop.interface, link.mtu as u16, flow.service);
     }
-    translate(frame, packet, &flow.becomes, change).ok_or(Drop::Malformed)?;
-    way::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
-    count_out(scene.world, flow.service, packet);
+    translate(frame, packet, &flow.translated_key, change).ok_or(Drop::Malformed)?;
+    next_hop::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
+    count_out(context.world, flow.service, packet);
     Ok(verdict)
 }
 

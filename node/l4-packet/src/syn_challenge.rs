@@ -2,59 +2,59 @@
 //!
 //! Invariant: a spoofed SYN causes only a reply to the spoofed address, which is barely larger than the SYN.
 
-use crate::carry::{Scene, Served, counted, limit, served};
+use crate::forward::{Context, Served, counted, limit, served};
 use crate::choice::choose;
 use crate::cookie;
 use crate::frame::Frame;
 use crate::layout::{Drop, mode};
 use crate::options::{self, SynOptions};
 use crate::packet::{IPV4_BYTES, IPV6_BYTES, Packet, TCP_BYTES, marks, tcp_flags};
-use crate::segment::{Numbers, Options, Segment};
+use crate::segment::{TcpFields, Options, Segment};
 use crate::select::persistent_member;
 use crate::verdict::Verdict;
-use crate::way;
+use crate::next_hop;
 use crate::world::World;
 
 /// The MTU to assume if the route to the member has none.
-const PLAIN_MTU: u16 = 1_500;
+const ETHERNET_MTU: u16 = 1_500;
 
 /// Answers a SYN with a SYN cookie in NAT mode. In other modes it sends a challenge: a SYN-ACK with a wrong
 /// acknowledgment number, which the client resets.
 #[inline(always)]
-pub fn question<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
+pub fn syn_challenge<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
     let mut packet = Packet::default();
-    let Some(numbers) = Numbers::read(frame, &mut packet) else { return Verdict::PASS };
-    let scene = Scene::new(world, settings);
+    let Some(numbers) = TcpFields::read(frame, &mut packet) else { return Verdict::PASS };
+    let context = Context::new(world, settings);
     let Some(served) = served(world, settings, &packet) else { return Verdict::PASS };
-    let verdict = ask(frame, &scene, &packet, served, &numbers);
+    let verdict = send_challenge(frame, &context, &packet, served, &numbers);
     counted(world, served.at, verdict)
 }
 
 #[inline(always)]
-fn ask<W: World>(
+fn send_challenge<W: World>(
     frame: &mut W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
     served: Served<'_>,
-    numbers: &Numbers,
+    numbers: &TcpFields,
 ) -> Result<Verdict, Verdict> {
     let service = served.service;
-    limit(scene, packet, served, false)?;
-    let chosen = choose(scene.world, scene.settings, service, &packet.key)
-        .or_else(|| persistent_member(scene.world, service, &packet.key.source))
+    limit(context, packet, served, false)?;
+    let chosen = choose(context.world, context.settings, service, &packet.key)
+        .or_else(|| persistent_member(context.world, service, &packet.key.source))
         .ok_or(Verdict::reject(Drop::NoMember))?;
-    let member = scene.world.member(chosen).ok_or(Drop::NoMember)?;
-    let step = cookie::step(scene.clock_s());
+    let member = context.world.member(chosen).ok_or(Drop::NoMember)?;
+    let step = cookie::step(context.clock_s());
     let answer = if service.mode == mode::NAT {
         let headers = if packet.has(marks::IPV4) { IPV4_BYTES } else { IPV6_BYTES } + TCP_BYTES;
-        let mtu = if member.mtu == 0 { PLAIN_MTU } else { member.mtu };
-        offer(frame, scene, packet, numbers, mtu.saturating_sub(headers as u16), step)
+        let mtu = if member.mtu == 0 { ETHERNET_MTU } else { member.mtu };
+        offer(frame, context, packet, numbers, mtu.saturating_sub(headers as u16), step)
     } else {
-        let key = &scene.settings.cookie_key;
+        let key = &context.settings.cookie_key;
         Segment {
-            key: packet.key.answer(),
-            sequence: scene.world.random(),
+            key: packet.key.reversed(),
+            sequence: context.world.random(),
             acknowledgement: cookie::wrong_acknowledgement(
                 key,
                 &packet.key,
@@ -67,9 +67,9 @@ fn ask<W: World>(
             options: Options::new(frame, &SynOptions::default()),
         }
     };
-    let hop = way::back(frame, packet).ok_or(Drop::Malformed)?;
+    let hop = next_hop::return_hop(frame, packet).ok_or(Drop::Malformed)?;
     answer.write(frame, packet, &hop).ok_or(Drop::NoRoom)?;
-    if let Some(mut counts) = scene.world.counts(served.at) {
+    if let Some(mut counts) = context.world.counts(served.at) {
         counts.cookies_sent += 1;
     }
     Ok(Verdict::send(hop.interface))
@@ -79,24 +79,24 @@ fn ask<W: World>(
 #[inline(always)]
 fn offer<W: World>(
     frame: &W::Frame,
-    scene: &Scene<'_, W>,
+    context: &Context<'_, W>,
     packet: &Packet,
-    numbers: &Numbers,
+    numbers: &TcpFields,
     mss: u16,
     step: u32,
 ) -> Segment {
     let client = options::read(frame, numbers.options_at, numbers.options_bytes);
     let both = tcp_flags::ECE | tcp_flags::CWR;
     let has_ecn = packet.tcp_flags & both == both && client.timestamps.is_some();
-    let clock_ms = (scene.now_ns >> 20) as u32;
+    let clock_ms = (context.now_ns >> 20) as u32;
     let flags = tcp_flags::SYN | tcp_flags::ACK | if has_ecn { tcp_flags::ECE } else { 0 };
-    let key = &scene.settings.cookie_key;
+    let key = &context.settings.cookie_key;
     Segment {
         options: Options::new(frame, &cookie::offer(&client, mss, has_ecn, clock_ms)),
-        flags: frame.veiled(flags.into()) as u8,
+        flags: frame.barrier_var(flags.into()) as u8,
         sequence: cookie::make(key, &packet.key, numbers.sequence, client.mss, step),
         acknowledgement: numbers.sequence.wrapping_add(1),
-        key: packet.key.answer(),
+        key: packet.key.reversed(),
         // The zero window holds back the client's data until the member has accepted the connection.
         window: 0,
     }

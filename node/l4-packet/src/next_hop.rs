@@ -5,14 +5,14 @@
 use crate::bytes::{set_half, set_word, word};
 use crate::frame::Frame;
 use crate::layout::{Address, Drop, Flow, Hop, KEPT_TAGS, Member};
-use crate::packet::{LINK_BYTES, Packet};
+use crate::packet::{ETHERNET_BYTES, Packet};
 use crate::world::{Route, World};
 
 /// How long a member's next hop is cached, in nanoseconds. A changed route or MAC address takes effect within this
 /// time.
-const HOLDS_NS: u64 = 100_000_000;
+const CACHE_TTL_NS: u64 = 100_000_000;
 /// How long to wait before another lookup if the next hop's MAC address is unresolved, in nanoseconds.
-const MISSING_NS: u64 = 10_000_000;
+const UNRESOLVED_RETRY_NS: u64 = 10_000_000;
 
 /// The next hop to a member. A cached hop stays in use while the kernel resolves its MAC address again.
 #[inline(always)]
@@ -23,14 +23,14 @@ pub(crate) fn to_member(
     is_on_link: bool,
     now_ns: u64,
 ) -> Result<Hop, Drop> {
-    let mut known = world.known_hop(at).ok_or(Drop::NoRoute)?;
+    let mut known = world.cached_hop(at).ok_or(Drop::NoRoute)?;
     if known.until_ns <= now_ns {
-        known.until_ns = now_ns + HOLDS_NS;
+        known.until_ns = now_ns + CACHE_TTL_NS;
         match world.route(&member.node_address, &member.address) {
             Route::Known { hop, is_on_link: is_next } if is_next || !is_on_link => known.hop = hop,
             Route::NoNeighbour => {
-                known.until_ns = now_ns + MISSING_NS;
-                world.tell_neighbour(false);
+                known.until_ns = now_ns + UNRESOLVED_RETRY_NS;
+                world.resolve_neighbour(false);
             }
             _ => known.hop.interface = 0,
         }
@@ -42,10 +42,10 @@ pub(crate) fn to_member(
 /// yet.
 #[inline(always)]
 pub(crate) fn to_client_of(world: &impl World, flow: &Flow) -> Result<Hop, Drop> {
-    if flow.back.interface != 0 {
-        return Ok(flow.back);
+    if flow.return_hop.interface != 0 {
+        return Ok(flow.return_hop);
     }
-    to_client(world, &flow.becomes.source, &flow.becomes.destination)
+    to_client(world, &flow.translated_key.source, &flow.translated_key.destination)
 }
 
 /// Looks up the next hop to a client in the FIB.
@@ -55,7 +55,7 @@ pub(crate) fn to_client(world: &impl World, from: &Address, client: &Address) ->
         Route::Known { hop, .. } => Ok(hop),
         // A client that awaits a reply sends nothing to learn the hop from, so resolve it. The member will retransmit.
         Route::NoNeighbour => {
-            world.tell_neighbour(true);
+            world.resolve_neighbour(true);
             Err(Drop::NoRoute)
         }
         Route::None => Err(Drop::NoRoute),
@@ -64,10 +64,10 @@ pub(crate) fn to_client(world: &impl World, from: &Address, client: &Address) ->
 
 /// The return hop: the interface, MAC address and VLAN tags that a packet came from.
 #[inline(always)]
-pub(crate) fn back(frame: &impl Frame, packet: &Packet) -> Option<Hop> {
+pub(crate) fn return_hop(frame: &impl Frame, packet: &Packet) -> Option<Hop> {
     let header = frame.bytes::<12>(0)?;
     let came = [word::<0, _>(header), word::<4, _>(header), word::<8, _>(header)];
-    Some(Hop { interface: frame.interface(), link: Hop::answer(came), tags: packet.tags })
+    Some(Hop { interface: frame.interface(), link: Hop::reverse_link(came), tags: packet.tags })
 }
 
 /// Writes the Ethernet header for `hop`, and inserts `grown_bytes` bytes after it, or removes bytes if that is
@@ -82,12 +82,12 @@ pub(crate) fn write(
 ) -> Option<usize> {
     let tags = if hop.tags[0] == KEPT_TAGS { packet.tags } else { hop.tags };
     let tag_count = usize::from(tags[0] != 0) + usize::from(tags[1] != 0);
-    let link_bytes = LINK_BYTES + 4 * tag_count;
+    let link_bytes = ETHERNET_BYTES + 4 * tag_count;
     let grown = link_bytes as i32 + grown_bytes - packet.network_at as i32;
     if grown != 0 && !frame.grow_head(grown) {
         return None;
     }
-    let header = frame.bytes_mut::<LINK_BYTES>(0)?;
+    let header = frame.bytes_mut::<ETHERNET_BYTES>(0)?;
     set_word::<0, _>(header, hop.link[0]);
     set_word::<4, _>(header, hop.link[1]);
     set_word::<8, _>(header, hop.link[2]);

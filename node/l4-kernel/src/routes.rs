@@ -3,17 +3,17 @@
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
-use ballast_netlink::{Link, Route};
+use ballast_netlink::{Link, Route as NetlinkRoute};
 
 /// The default MTU, which is that of Ethernet.
-const USUAL_MTU: u16 = 1_500;
+const DEFAULT_MTU: u16 = 1_500;
 
 /// An interface index and the address of a next hop on that interface.
 pub(crate) type NextHop = (u32, IpAddr);
 
 /// The route to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Way {
+pub(crate) struct Route {
     /// Index of the egress interface.
     pub(crate) interface: u32,
     /// The next hop: the gateway, or the destination itself.
@@ -30,29 +30,29 @@ pub(crate) struct Way {
 
 /// The cached routes to members.
 #[derive(Debug, Default)]
-pub(crate) struct Ways {
-    ways: HashMap<IpAddr, Option<Way>>,
+pub(crate) struct RouteCache {
+    routes: HashMap<IpAddr, Option<Route>>,
     /// The addresses that are the node's own.
     local: HashSet<IpAddr>,
 }
 
 /// Whether an address is reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reached {
+pub(crate) enum Reachability {
     /// It is reachable over this route.
-    By(Way),
+    Via(Route),
     /// There is no route, or the address is local.
-    Never,
+    Unreachable,
     /// The route has not been looked up yet.
     Unknown,
 }
 
-impl Ways {
-    pub(crate) fn to(&self, address: IpAddr) -> Reached {
-        match self.ways.get(&address) {
-            Some(Some(way)) => Reached::By(*way),
-            Some(None) => Reached::Never,
-            None => Reached::Unknown,
+impl RouteCache {
+    pub(crate) fn to(&self, address: IpAddr) -> Reachability {
+        match self.routes.get(&address) {
+            Some(Some(cached)) => Reachability::Via(*cached),
+            Some(None) => Reachability::Unreachable,
+            None => Reachability::Unknown,
         }
     }
 
@@ -62,35 +62,35 @@ impl Ways {
     }
 
     /// Stores the result of a route lookup, and returns whether it changed.
-    pub(crate) fn note(&mut self, address: IpAddr, route: Option<Route>, links: &[Link]) -> bool {
+    pub(crate) fn note(&mut self, address: IpAddr, route: Option<NetlinkRoute>, links: &[Link]) -> bool {
         let has_moved = match route.is_some_and(|route| route.is_local) {
             true => self.local.insert(address),
             false => self.local.remove(&address),
         };
-        let way = route.filter(|route| !route.is_local).map(|route| {
+        let cached = route.filter(|route| !route.is_local).map(|route| {
             let link = links.iter().find(|link| link.index == route.interface);
             let mtu = link.map(|link| link.mtu).into_iter().chain(route.mtu).min();
-            Way {
+            Route {
                 interface: route.interface,
                 next: route.gateway.unwrap_or(address),
                 is_on_link: route.gateway.is_none(),
                 is_ethernet: link.is_none_or(|link| !link.lacks_ethernet),
                 source: route.source,
-                mtu: mtu.map_or(USUAL_MTU, |mtu| u16::try_from(mtu).unwrap_or(u16::MAX)),
+                mtu: mtu.map_or(DEFAULT_MTU, |mtu| u16::try_from(mtu).unwrap_or(u16::MAX)),
             }
         });
-        self.ways.insert(address, way) != Some(way) || has_moved
+        self.routes.insert(address, cached) != Some(cached) || has_moved
     }
 
     /// Removes the addresses that are no longer needed.
     pub(crate) fn keep(&mut self, is_needed: impl Fn(IpAddr) -> bool) {
-        self.ways.retain(|address, _| is_needed(*address));
+        self.routes.retain(|address, _| is_needed(*address));
         self.local.retain(|address| is_needed(*address));
     }
 
     /// All cached routes.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Way> {
-        self.ways.values().flatten()
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Route> {
+        self.routes.values().flatten()
     }
 }
 
@@ -102,17 +102,17 @@ mod tests {
     fn cached_route_has_the_lowest_mtu_and_follows_changes() {
         let links = [Link { index: 3, mtu: 9_000, ..Link::default() }];
         let address = IpAddr::from([192, 0, 2, 1]);
-        let route = Route { interface: 3, mtu: Some(1_400), ..Route::default() };
-        let mut ways = Ways::default();
-        assert_eq!(ways.to(address), Reached::Unknown);
-        assert!(ways.note(address, Some(route), &links));
-        assert!(!ways.note(address, Some(route), &links), "that is known");
-        let Reached::By(way) = ways.to(address) else { panic!("no way") };
-        assert!(way.mtu == 1_400 && way.is_on_link && way.next == address);
+        let route = NetlinkRoute { interface: 3, mtu: Some(1_400), ..NetlinkRoute::default() };
+        let mut routes = RouteCache::default();
+        assert_eq!(routes.to(address), Reachability::Unknown);
+        assert!(routes.note(address, Some(route), &links));
+        assert!(!routes.note(address, Some(route), &links), "that is known");
+        let Reachability::Via(cached) = routes.to(address) else { panic!("no way") };
+        assert!(cached.mtu == 1_400 && cached.is_on_link && cached.next == address);
         let gateway = Some(IpAddr::from([192, 0, 2, 254]));
-        assert!(ways.note(address, Some(Route { gateway, ..route }), &links));
-        assert!(matches!(ways.to(address), Reached::By(way) if !way.is_on_link));
-        assert!(ways.note(address, Some(Route { is_local: true, ..route }), &links));
-        assert_eq!(ways.to(address), Reached::Never);
+        assert!(routes.note(address, Some(NetlinkRoute { gateway, ..route }), &links));
+        assert!(matches!(routes.to(address), Reachability::Via(cached) if !cached.is_on_link));
+        assert!(routes.note(address, Some(NetlinkRoute { is_local: true, ..route }), &links));
+        assert_eq!(routes.to(address), Reachability::Unreachable);
     }
 }

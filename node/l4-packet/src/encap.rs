@@ -9,7 +9,7 @@ use crate::header::{Header, header_bytes};
 use crate::layout::{Drop, Hop, Member, mode};
 use crate::packet::{IPV6_BYTES, Packet, UDP_BYTES, ether_type, marks, protocol};
 use crate::verdict::{Fate, Verdict};
-use crate::way;
+use crate::next_hop;
 
 /// The first dynamic port (RFC 6335 §6). The GUE source port carries a flow hash, so that receive side scaling (RSS) on
 /// the member spreads flows across its cores.
@@ -17,7 +17,7 @@ const DYNAMIC_PORTS: u16 = 0xc000;
 
 /// The encapsulation parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Wrapping {
+pub(crate) struct Encapsulation {
     /// One of [`mode`].
     pub(crate) mode: u8,
     /// The member's UDP port, in network byte order.
@@ -32,23 +32,23 @@ pub(crate) const fn outer_bytes(member: &Member, mode: u8) -> usize {
 
 /// Encapsulates the packet for its member.
 #[inline(always)]
-pub(crate) fn wrap(
+pub(crate) fn encapsulate(
     frame: &mut impl Frame,
     packet: &Packet,
     member: &Member,
     hop: &Hop,
-    wrapping: Wrapping,
+    encapsulation: Encapsulation,
 ) -> Result<(), Verdict> {
     let is_ipv4 = member.address.is_ipv4();
-    let inner = if wrapping.mode == mode::GUE_TUNNEL && !is_ipv4 {
-        inner_sum(frame, packet).ok_or(Verdict::of(Fate::Part))?
+    let inner = if encapsulation.mode == mode::GUE_TUNNEL && !is_ipv4 {
+        inner_sum(frame, packet).ok_or(Verdict::of(Fate::Fragment))?
     } else {
         Sum::default()
     };
     let ether_type = if is_ipv4 { ether_type::IPV4 } else { ether_type::IPV6 };
-    let outer_bytes = outer_bytes(member, wrapping.mode);
-    way::write(frame, packet, hop, outer_bytes as i32, ether_type)
-        .and_then(|at| write(frame, at, packet, member, wrapping, inner))
+    let outer_bytes = outer_bytes(member, encapsulation.mode);
+    next_hop::write(frame, packet, hop, outer_bytes as i32, ether_type)
+        .and_then(|at| write(frame, at, packet, member, encapsulation, inner))
         .ok_or(Drop::NoRoom.into())
 }
 
@@ -59,8 +59,8 @@ fn inner_sum(frame: &impl Frame, packet: &Packet) -> Option<Sum> {
     let at = packet.network_at;
     let is_plain = packet.has(marks::IPV4) || packet.transport_at == at + IPV6_BYTES;
     if !is_plain
-        || !packet.has(marks::IS_SUMMED)
-        || packet.has(marks::FIRST_PART | marks::LATER_PART)
+        || !packet.has(marks::HAS_CHECKSUM)
+        || packet.has(marks::FIRST_FRAGMENT | marks::LATER_FRAGMENT)
     {
         return Some(Sum::default().add_u16(frame.sum(at, packet.length)?));
     }
@@ -84,12 +84,12 @@ fn write(
     at: usize,
     packet: &Packet,
     member: &Member,
-    wrapping: Wrapping,
+    encapsulation: Encapsulation,
     inner: Sum,
 ) -> Option<()> {
-    let is_gue = wrapping.mode == mode::GUE_TUNNEL;
+    let is_gue = encapsulation.mode == mode::GUE_TUNNEL;
     let content = packet.length + if is_gue { UDP_BYTES } else { 0 };
-    let first = frame.bytes::<2>(at + outer_bytes(member, wrapping.mode))?;
+    let first = frame.bytes::<2>(at + outer_bytes(member, encapsulation.mode))?;
     let is_ipv4 = packet.has(marks::IPV4);
     let flow = packet.key.source.folded() ^ u32::from(packet.key.source_port).wrapping_mul(0x9e37);
     let header = Header {
@@ -109,7 +109,7 @@ fn write(
     if is_gue {
         let header = frame.bytes_mut::<UDP_BYTES>(at)?;
         set_half::<0, _>(header, (DYNAMIC_PORTS | flow as u16).to_be());
-        set_half::<2, _>(header, wrapping.port);
+        set_half::<2, _>(header, encapsulation.port);
         set_half::<4, _>(header, (content as u16).to_be());
         set_half::<6, _>(header, 0);
         // The UDP checksum is optional over IPv4 (RFC 768), and the inner packet has its own. IPv6 requires it

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 /// The allocated indexes of one array, keyed by name hash.
 #[derive(Debug)]
-pub(crate) struct Places {
+pub(crate) struct IndexAllocator {
     range: Range<u32>,
     /// The lowest index that has never been allocated.
     next: u32,
@@ -18,50 +18,50 @@ pub(crate) struct Places {
 /// An allocated index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Taken {
-    pub(crate) place: u32,
+    pub(crate) index: u32,
     /// Whether the index was newly allocated.
     pub(crate) is_new: bool,
     /// Whether the index was newly allocated and had belonged to another name.
     pub(crate) is_reused: bool,
 }
 
-impl Places {
+impl IndexAllocator {
     pub(crate) fn new(range: Range<u32>) -> Self {
         Self { next: range.start, range, by_name: HashMap::new(), free: VecDeque::new() }
     }
 
     /// Restores a previous process's allocations from pairs of index and name hash.
     pub(crate) fn restored(range: Range<u32>, names: impl Iterator<Item = (u32, u64)>) -> Self {
-        let mut places = Self::new(range.clone());
+        let mut indexes = Self::new(range.clone());
         let mut taken = HashSet::new();
-        for (place, name) in names.filter(|(place, name)| range.contains(place) && *name != 0) {
-            if places.by_name.insert(name, place).is_none() {
-                taken.insert(place);
+        for (index, name) in names.filter(|(index, name)| range.contains(index) && *name != 0) {
+            if indexes.by_name.insert(name, index).is_none() {
+                taken.insert(index);
             }
-            places.next = places.next.max(place + 1);
+            indexes.next = indexes.next.max(index + 1);
         }
-        let free = (places.range.start..places.next).filter(|place| !taken.contains(place));
-        places.free = free.collect();
-        places
+        let free = (indexes.range.start..indexes.next).filter(|index| !taken.contains(index));
+        indexes.free = free.collect();
+        indexes
     }
 
     /// Returns the index of a name, and allocates one if it has none. Returns `None` if the array is full.
     pub(crate) fn take(&mut self, name: u64) -> Option<Taken> {
-        if let Some(place) = self.by_name.get(&name) {
-            return Some(Taken { place: *place, is_new: false, is_reused: false });
+        if let Some(index) = self.by_name.get(&name) {
+            return Some(Taken { index: *index, is_new: false, is_reused: false });
         }
         let is_reused = self.next == self.range.end;
-        let place = if is_reused { self.free.pop_front()? } else { self.next };
+        let index = if is_reused { self.free.pop_front()? } else { self.next };
         self.next += u32::from(!is_reused);
-        self.by_name.insert(name, place);
-        Some(Taken { place, is_new: true, is_reused })
+        self.by_name.insert(name, index);
+        Some(Taken { index, is_new: true, is_reused })
     }
 
     /// Releases the index of a name.
     pub(crate) fn release(&mut self, name: u64) -> Option<u32> {
-        let place = self.by_name.remove(&name)?;
-        self.free.push_back(place);
-        Some(place)
+        let index = self.by_name.remove(&name)?;
+        self.free.push_back(index);
+        Some(index)
     }
 
     /// Looks up the index of a name.
@@ -76,7 +76,7 @@ impl Places {
 
     /// All names with their indexes.
     pub(crate) fn names(&self) -> impl Iterator<Item = (u64, u32)> + '_ {
-        self.by_name.iter().map(|(name, place)| (*name, *place))
+        self.by_name.iter().map(|(name, index)| (*name, *index))
     }
 }
 

@@ -22,7 +22,7 @@ use crate::format;
 use crate::i18n::{self, Language, either, texts};
 use crate::kind;
 use crate::live::{Link, Live};
-use crate::pages::{MustEnrol, Palette, SetUp, SignIn, SignInAgain, SiteForm, PendingNotices};
+use crate::pages::{MustEnrol, Palette, PendingNotices, SetUp, SignIn, SignInAgain, SiteForm};
 use crate::parts;
 use crate::route::Page;
 use crate::session::{Session, Stage};

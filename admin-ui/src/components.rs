@@ -19,7 +19,7 @@ mod toast;
 
 pub(crate) use badge::{Badge, ConditionBadge, HealthBadge, Tone};
 pub(crate) use button::{Button, Look};
-pub(crate) use chart::{Chart, Frame, EventList, HealthBar, MetricsHistory, Sparkline, clock_to_s};
+pub(crate) use chart::{Chart, EventList, Frame, HealthBar, MetricsHistory, Sparkline, clock_to_s};
 pub(crate) use code::highlighted;
 pub(crate) use dialog::{Dialog, show_while};
 pub(crate) use field::{

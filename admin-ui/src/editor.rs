@@ -25,8 +25,8 @@ use ballast_model::{Kind, Problem, ResourceRef};
 use leptos::prelude::*;
 use serde_json::{Value, json};
 
-use crate::document::{initial_document, copied};
-use crate::drafts::{ResourceDraft, Drafts};
+use crate::document::{copied, initial_document};
+use crate::drafts::{Drafts, ResourceDraft};
 use crate::forms::Forms;
 use crate::i18n::say;
 use crate::index::reference;
@@ -189,7 +189,13 @@ impl Editor {
     fn create_related(self, kind: Kind, name: String, labels: Value, created: Callback<String>) {
         let Some(editor) = self.related.get_value() else { return };
         let (title, origin) = (kind::new_text(kind), Origin::Related { name, labels });
-        editor.opened.set(Some(FormRequest { kind, title, origin, editor, created: Some(created) }));
+        editor.opened.set(Some(FormRequest {
+            kind,
+            title,
+            origin,
+            editor,
+            created: Some(created),
+        }));
     }
 
     /// Loads the document for the form.

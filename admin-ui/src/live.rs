@@ -5,8 +5,8 @@
 //! is shown too. Of all tabs of a browser one is connected, and tells the others (`election.rs`).
 
 mod clock;
-mod stream;
 mod election;
+mod stream;
 
 use std::pin::pin;
 
@@ -24,10 +24,10 @@ use serde::de::DeserializeOwned;
 use crate::declared::{Declared, states_without_quorum};
 use crate::ha::Timeline;
 use crate::index::Index;
-use crate::tab_message::TabMessage;
 use crate::rates::Meter;
 use crate::session::{Session, explain, unreachable, unusable};
 use crate::summary;
+use crate::tab_message::TabMessage;
 use election::TabElection;
 
 pub(crate) use clock::{clock, now_ms};
@@ -327,7 +327,9 @@ impl Live {
         clock::follow(ahead_ms);
         let json = String::from_utf8_lossy(&answer.body).into_owned();
         let is_streaming = self.stream_open.try_get_untracked().unwrap_or(false);
-        self.with_election(|election| election.tell(TabMessage::Status { ahead_ms, is_streaming, json: &json }));
+        self.with_election(|election| {
+            election.tell(TabMessage::Status { ahead_ms, is_streaming, json: &json })
+        });
         Ok(json)
     }
 

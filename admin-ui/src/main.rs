@@ -23,6 +23,7 @@ mod format;
 mod forms;
 mod ha;
 mod i18n;
+mod impact;
 mod index;
 mod joining;
 mod kind;
@@ -30,19 +31,18 @@ mod list;
 mod map;
 mod measured;
 mod mesh;
-mod impact;
 mod packets;
 mod palette;
 mod past;
 mod pasted;
 mod plot;
+mod problem_groups;
 mod rates;
 mod script;
 mod site;
 mod snippets;
 mod summary;
 mod tab_message;
-mod problem_groups;
 mod typed;
 mod virtual_server;
 
@@ -55,8 +55,6 @@ mod components;
 #[cfg(feature = "app")]
 mod editor;
 #[cfg(feature = "app")]
-mod subscribe;
-#[cfg(feature = "app")]
 mod live;
 #[cfg(feature = "app")]
 mod pages;
@@ -67,6 +65,8 @@ mod route;
 mod routing;
 #[cfg(feature = "app")]
 mod session;
+#[cfg(feature = "app")]
+mod subscribe;
 #[cfg(feature = "app")]
 mod writing;
 

@@ -136,7 +136,8 @@ pub(crate) fn sites(
         });
     }
     let unused = pools.values().filter(|pool| !reached.contains(&pool.name));
-    let ways: Vec<_> = unused.map(|pool| PoolRoute { policy: None, pool: Arc::clone(pool) }).collect();
+    let ways: Vec<_> =
+        unused.map(|pool| PoolRoute { policy: None, pool: Arc::clone(pool) }).collect();
     if !ways.is_empty() {
         sites.push(Site {
             name: String::new(),

@@ -126,7 +126,10 @@ pub(crate) struct PacketFormErrors {
 
 impl PacketForm {
     /// Builds the API request.
-    pub(crate) fn question(&self, virtual_server: &str) -> Result<PacketQuestion, PacketFormErrors> {
+    pub(crate) fn question(
+        &self,
+        virtual_server: &str,
+    ) -> Result<PacketQuestion, PacketFormErrors> {
         let wrong = || {
             let text = either(
                 "Enter an IP address with an optional port, such as 203.0.113.9:4000",

@@ -92,7 +92,12 @@ impl Entry {
 
     /// The entry for a page, given its URL path and title.
     pub(crate) fn page(path: &str, title: &str) -> Self {
-        Self::new(PaletteTarget::Page(path.to_owned()), title.to_owned(), "", format!("\n{}", tasks(path)))
+        Self::new(
+            PaletteTarget::Page(path.to_owned()),
+            title.to_owned(),
+            "",
+            format!("\n{}", tasks(path)),
+        )
     }
 
     /// How well the entry matches a word (lower is better), and the matching line of `others` if the match is there.

@@ -14,9 +14,9 @@ use crate::editor::{Form, FormRequest};
 use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
-    Account, Audit, Change, Changes, Enrol, PaletteSearch, GlobalDns, HighAvailability, Import, Map,
-    Mesh, NewSite, Nodes, Metrics, Object, Objects, OfflineDomains, PaletteState, Pool, Pools, Security,
-    Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
+    Account, Audit, Change, Changes, Enrol, GlobalDns, HighAvailability, Import, Map, Mesh,
+    Metrics, NewSite, Nodes, Object, Objects, OfflineDomains, PaletteSearch, PaletteState, Pool,
+    Pools, Security, Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
 };
 
 words! {

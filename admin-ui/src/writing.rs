@@ -3,11 +3,11 @@
 //! All writes go through this module, so that none lacks a preview or an undo.
 
 mod accounts;
+mod apply;
+mod bulk;
 mod members;
 mod mesh;
 mod nodes;
-mod apply;
-mod bulk;
 
 use std::sync::Arc;
 
@@ -20,14 +20,14 @@ use serde_json::{Value, json};
 use crate::components::{Toasts, Undo};
 use crate::format::sentence;
 use crate::i18n::{either, say};
+use crate::impact::Impact;
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
-use crate::impact::Impact;
 use crate::session::{Session, explain, explain_write, may_be_done};
 
+pub(crate) use bulk::{BulkChange, Preview};
 pub(crate) use members::{Refused, Step};
-pub(crate) use bulk::{Preview, BulkChange};
 
 /// Applies changes and reports their outcome in toasts.
 #[derive(Clone, Copy)]

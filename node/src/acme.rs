@@ -39,9 +39,9 @@ mod dns;
 mod fault;
 pub(crate) mod metrics;
 mod order;
+mod preflight;
 pub(crate) mod renewal;
 mod request;
-mod preflight;
 
 use abandoned::OpenOrders;
 use authority::CaClient;
@@ -83,8 +83,7 @@ pub(crate) async fn follow(
     while stop.run_until_cancelled(polls.tick()).await.is_some() {
         jobs.forget_ended(&mut open_orders);
         let snapshot = context.store.snapshot();
-        let abandoned =
-            open_orders.update(&snapshot.state, |name| jobs.running.contains_key(name));
+        let abandoned = open_orders.update(&snapshot.state, |name| jobs.running.contains_key(name));
         if !leads(&context.store) {
             // The next leader resumes the orders.
             jobs.end().await;

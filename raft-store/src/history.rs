@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::digest::Digest;
 pub use self::record::{Changed, Record};
-pub use self::rollback::NotKept;
 use self::record_writer::RecordWriter;
+pub use self::rollback::NotKept;
 use crate::store::Change;
 
 mod digest;

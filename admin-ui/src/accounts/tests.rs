@@ -11,11 +11,15 @@ fn told(cell: &Cell) -> &str {
 
 #[test]
 fn users_who_must_set_up_2fa_sort_first() {
-    let guard =
-        |spec: Value| SignInSecurity::of(&json!({ "name": "ann", "spec": spec }), Some(Role::Editor));
+    let guard = |spec: Value| {
+        SignInSecurity::of(&json!({ "name": "ann", "spec": spec }), Some(Role::Editor))
+    };
     let factor = json!({ "enrolled_at_ms": 1 });
     assert_eq!(guard(json!({ "role": "viewer" })), SignInSecurity::Password);
-    assert_eq!(guard(json!({ "role": "viewer", "second_factor_required": true })), SignInSecurity::Missing);
+    assert_eq!(
+        guard(json!({ "role": "viewer", "second_factor_required": true })),
+        SignInSecurity::Missing
+    );
     assert_eq!(guard(json!({ "role": "admin" })), SignInSecurity::Missing);
     assert_eq!(guard(json!({ "role": "admin", "second_factor": factor })), SignInSecurity::Factor);
     assert_eq!(guard(json!({ "role": "admin", "disabled": true })), SignInSecurity::Disabled);

@@ -2,7 +2,7 @@
 
 use ballast_model::pem::{self, Content};
 
-use super::{BEGIN, CERTIFICATE_MARK, EXTENSIONS, VERSION, DerElements, der, extension, facts};
+use super::{BEGIN, CERTIFICATE_MARK, DerElements, EXTENSIONS, VERSION, der, extension, facts};
 
 const SUBJECT_KEY_ID: &[u8] = &[0x55, 0x1d, 0x0e];
 const AUTHORITY_KEY_ID: &[u8] = &[0x55, 0x1d, 0x23];

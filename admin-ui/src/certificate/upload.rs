@@ -38,9 +38,9 @@ pub(crate) fn container_fault(name: &str, file: &[u8]) -> Option<String> {
     }
     // The outer length may be indefinite, so the header is searched rather than parsed.
     let head = file.get(..16).filter(|head| head[0] == 0x30).unwrap_or_default();
-    if (2..7)
-        .any(|at| head.get(at..).and_then(|rest| DerElements(rest).next()) == Some((6, SIGNED_DATA)))
-    {
+    if (2..7).any(|at| {
+        head.get(at..).and_then(|rest| DerElements(rest).next()) == Some((6, SIGNED_DATA))
+    }) {
         return Some(say!(
             "{name} is PKCS #7 (.p7b), not PEM; extract its certificates with `openssl pkcs7 -inform der -print_certs -in FILE -out chain.pem`",
             "{name} 是 PKCS #7（.p7b）而不是 PEM；请用 `openssl pkcs7 -inform der -print_certs -in FILE -out chain.pem` 提取证书"

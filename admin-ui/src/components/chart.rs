@@ -3,8 +3,8 @@
 //! All are SVG with presentation attributes, which a content security policy without inline styles
 //! lets through.
 
-mod frame;
 mod event_list;
+mod frame;
 mod history;
 mod plot;
 
@@ -14,8 +14,8 @@ use crate::format;
 use crate::i18n::texts;
 use crate::summary::{BAR_WIDTH, Counts, bar};
 
-pub(crate) use frame::{Frame, clock_to_s};
 pub(crate) use event_list::EventList;
+pub(crate) use frame::{Frame, clock_to_s};
 pub(crate) use history::MetricsHistory;
 pub(crate) use plot::Chart;
 

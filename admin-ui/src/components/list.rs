@@ -252,7 +252,12 @@ fn Gap(width: usize, height: Signal<usize>) -> impl IntoView {
 }
 
 #[component]
-fn HeaderRow(view: View, columns: Vec<Column>, can_select: bool, has_buttons: bool) -> impl IntoView {
+fn HeaderRow(
+    view: View,
+    columns: Vec<Column>,
+    can_select: bool,
+    has_buttons: bool,
+) -> impl IntoView {
     let head = move |column: Option<usize>, title: &'static str, class: &'static str| {
         let order = move || {
             let sort = view.sort.get();

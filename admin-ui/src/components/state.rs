@@ -9,9 +9,9 @@ use leptos_router::components::A;
 use super::{Icon, Symbol};
 use crate::format;
 use crate::i18n::{self, Language, Told, either, say, texts};
+use crate::impact::{Impact, reworded};
 use crate::kind;
 use crate::live::Live;
-use crate::impact::{Impact, reworded};
 use crate::problem_groups::monitor_of;
 
 /// Data is on its way.

@@ -107,7 +107,9 @@ fn new_resource_lacks_only_the_fields_that_the_user_must_enter() {
     );
     assert_eq!(missing(Kind::TrafficGroup, &[]), ["/name", "/spec/addresses/0/address"]);
     assert_eq!(missing(Kind::VirtualServer, &[]), ["/name", "/spec/addresses", "/spec/pool"]);
-    let vrid = |taken: &[u8]| initial_document(Kind::TrafficGroup, taken)["spec"]["virtual_router_id"].clone();
+    let vrid = |taken: &[u8]| {
+        initial_document(Kind::TrafficGroup, taken)["spec"]["virtual_router_id"].clone()
+    };
     assert_eq!(vrid(&[51, 53]), 52);
     assert_eq!(vrid(&(51..=255).collect::<Vec<_>>()), 1);
 }

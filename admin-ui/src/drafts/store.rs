@@ -49,7 +49,12 @@ impl Drafts {
     }
 
     /// Stores a draft instead of saving the resource. `before` identifies its previous draft, which is removed.
-    pub(crate) fn put(self, resource: ResourceRef, before: Option<&ResourceRef>, drafted: ResourceDraft) {
+    pub(crate) fn put(
+        self,
+        resource: ResourceRef,
+        before: Option<&ResourceRef>,
+        drafted: ResourceDraft,
+    ) {
         self.0.try_update(|all| {
             if let Some(before) = before {
                 all.remove(before);

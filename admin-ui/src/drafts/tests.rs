@@ -81,7 +81,8 @@ fn a_drafted_policy_keeps_its_order_or_reports_a_conflict() {
         json!({ "name": "p", "spec": { "rules": names.split(' ').map(rule).collect::<Vec<_>>() } })
     };
     let (mut all, resource) = (DraftSet::default(), reference(Kind::Policy, "p"));
-    let drafted = ResourceDraft { document: policy("b a c"), base: policy("a b c"), revision: Some(1) };
+    let drafted =
+        ResourceDraft { document: policy("b a c"), base: policy("a b c"), revision: Some(1) };
     all.put(resource.clone(), drafted);
     assert!(all.has_conflict(&resource, &policy("c a b")));
     assert!(!all.has_conflict(&resource, &policy("a b c n")));

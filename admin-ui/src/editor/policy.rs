@@ -16,10 +16,10 @@ use crate::components::{Button, focus_first, is_focus_lost};
 use crate::facts::listed;
 use crate::forms::rules;
 use crate::forms::rules::changes::{Changes, origins};
-use crate::subscribe::subscribe;
 use crate::i18n::{say, words};
 use crate::index::reference;
 use crate::parts::{Deferred, LazyView, Tool};
+use crate::subscribe::subscribe;
 
 words! {
     /// Labels around the table.

@@ -24,9 +24,9 @@ use crate::format::sentence;
 use crate::forms::rules::history::History;
 use crate::forms::{Forms, rules};
 use crate::i18n::{self, either, say};
+use crate::impact::Impact;
 use crate::index::reference;
 use crate::kind;
-use crate::impact::Impact;
 use crate::session::Session;
 use crate::writing::Writer;
 
@@ -396,7 +396,8 @@ impl FormState {
         spawn_local(async move {
             if !is_warned && self.kind.is_declarable() {
                 let is_grave = self.plan().await.is_some_and(|impact| impact.is_grave());
-                let is_faulty = self.api_errors.try_with_untracked(|api_errors| !api_errors.is_empty());
+                let is_faulty =
+                    self.api_errors.try_with_untracked(|api_errors| !api_errors.is_empty());
                 if is_grave {
                     TimeoutFuture::new(WARNED_MIN_MS).await;
                 }

@@ -7,8 +7,8 @@ use ballast_model::status::Health;
 use ballast_model::{Kind, ResourceRef};
 use serde_json::{Value, json};
 
-use super::marks::{TimelineEvent, What, timeline_events, ticks};
-use super::panels::{Panel, Unit, csv, recent_errors, facts, panels};
+use super::marks::{TimelineEvent, What, ticks, timeline_events};
+use super::panels::{Panel, Unit, csv, facts, panels, recent_errors};
 use super::parts::{Part, parts, settled, shortlist};
 use super::view::{HOUR_MS, Period, View};
 use crate::index::Index;

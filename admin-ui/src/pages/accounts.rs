@@ -12,7 +12,7 @@ use leptos::task::spawn_local;
 use serde_json::Value;
 
 use super::{NewButton, deletions, name_page};
-use crate::accounts::{SignInSecurity, last_use, expiration, role_of, scope_of};
+use crate::accounts::{SignInSecurity, expiration, last_use, role_of, scope_of};
 use crate::components::{
     BulkAction, Column, Empty, Failure, List, Loading, Look, Symbol, symbol_of,
 };

@@ -1,13 +1,13 @@
 //! The Changes page: drafts, the change history, and rollback.
 
+mod detail;
 mod drafts;
 mod items;
 mod lines;
-mod detail;
+mod pending;
 mod reader;
 mod review;
 mod times;
-mod pending;
 
 use ballast_model::{Kind, Role};
 use leptos::prelude::*;
@@ -20,11 +20,11 @@ use crate::session::Session;
 use crate::writing::BulkChange;
 use drafts::DraftsCard;
 
-pub(crate) use lines::HistoryList;
 pub(crate) use detail::Change;
+pub(crate) use lines::HistoryList;
+pub(crate) use pending::PendingNotices;
 pub(crate) use reader::{HistoryReader, Source};
 pub(crate) use review::ReviewDialog;
-pub(crate) use pending::PendingNotices;
 
 words! {
     /// UI strings of the page.

@@ -18,7 +18,7 @@ use crate::i18n::{say, texts, words};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
-use crate::map::{self, Pool, Site, PoolRoute};
+use crate::map::{self, Pool, PoolRoute, Site};
 use crate::summary::{Condition, ServerState};
 
 /// Number of sites shown initially, and added by each "Show more".

@@ -18,11 +18,11 @@ use leptos_router::hooks::use_query_map;
 use super::{NewButton, name_page, problems_where};
 use crate::components::{Button, Empty, Failure, Loading, Symbol, Table};
 use crate::editor::Editor;
-use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts};
 use crate::kind;
 use crate::live::{Live, within};
 use crate::session::Session;
+use crate::subscribe::subscribe;
 use crate::writing::Writer;
 use dialogs::Task;
 

@@ -16,8 +16,8 @@ use leptos_router::hooks::use_query_map;
 use super::name_page;
 use super::virtual_server::reasons;
 use crate::components::{
-    Button, Chart, Empty, Failure, Foreign, Frame, EventList, Icon, Loading, Look, ObjectLink, MetricsHistory,
-    Symbol, clock_to_s, fresh_id,
+    Button, Chart, Empty, EventList, Failure, Foreign, Frame, Icon, Loading, Look, MetricsHistory,
+    ObjectLink, Symbol, clock_to_s, fresh_id,
 };
 use crate::format;
 use crate::i18n::{either, say, words};

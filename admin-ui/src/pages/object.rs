@@ -24,12 +24,12 @@ use crate::components::{
 use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
 use crate::forms::{Field, Forms};
-use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts, words};
 use crate::kind;
 use crate::list::address;
 use crate::live::{Live, clock};
 use crate::session::{Session, explain};
+use crate::subscribe::subscribe;
 
 pub(super) use tabs::ObjectTabs;
 

@@ -16,13 +16,13 @@ use crate::components::{Column, Empty, Failure, List, Loading, symbol_of};
 use crate::editor::forms;
 use crate::facts;
 use crate::forms::{Field, Forms};
-use crate::subscribe::subscribe;
 use crate::i18n::{say, texts};
 use crate::index::Index;
 use crate::kind;
 use crate::list::{Cell, Row};
 use crate::live::Live;
 use crate::session::{Session, explain};
+use crate::subscribe::subscribe;
 
 /// Maximum number of columns besides Name and Used by.
 const FACT_MAX_COUNT: usize = 3;

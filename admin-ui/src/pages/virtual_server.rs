@@ -1,17 +1,17 @@
 //! The page of a virtual server: its health, request path, recent responses, live requests and request tester. If the
 //! kernel forwards its packets, the page shows the packet equivalents instead.
 
-mod responses;
 mod cache;
 mod connections;
 mod packet_tester;
 mod packets;
+mod request_path;
 mod requests;
+mod responses;
 mod stream;
 mod switch;
 mod tester;
 mod verdict;
-mod request_path;
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,9 @@ impl Site {
             has_cache: RwSignal::new(false),
             problem,
             seen: Memo::new(move |_| seen(live, server, branches)),
-            past: MetricsHistory::follow(Signal::stored(View::new(Subject::VirtualServer(name.to_owned())))),
+            past: MetricsHistory::follow(Signal::stored(View::new(Subject::VirtualServer(
+                name.to_owned(),
+            )))),
             reasons: reasons(),
             watch: Watch::new(name),
             tester: Tester::new(name),

@@ -15,10 +15,10 @@ use crate::i18n::{either, texts};
 use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::Live;
+use crate::problem_groups::problem_groups;
 use crate::rates::{Meter, Subject};
 use crate::site::hosts::{is_host_specific, shown_all};
 use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
-use crate::problem_groups::problem_groups;
 
 /// The page.
 #[component]

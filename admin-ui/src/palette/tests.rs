@@ -99,7 +99,10 @@ fn suggestions_list_problems_before_recent_destinations() {
         diagnostics: vec![diagnostic],
         nodes: Vec::new(),
     };
-    let recent = [PaletteTarget::Resource(reference(Kind::Pool, "web")), PaletteTarget::Page("/gone".to_owned())];
+    let recent = [
+        PaletteTarget::Resource(reference(Kind::Pool, "web")),
+        PaletteTarget::Page("/gone".to_owned()),
+    ];
     let offered = offered(&all(), Some(&status), &recent);
     let shown: Vec<_> = offered.iter().map(|it| (it.title.as_str(), it.is_wrong)).collect();
     assert_eq!(shown, [("shop", true), ("cobweb", true), ("web", false), ("Pools", false)]);

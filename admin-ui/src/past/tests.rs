@@ -187,7 +187,10 @@ fn every_history_action_has_a_description() {
         assert_ne!(describe_action(action, ""), action.replace('_', " "), "{action}");
     }
     assert_eq!(describe_action("paint_it", "red"), "paint it red");
-    assert_eq!(describe_action("set_member_state", "web/web-1 forced_offline"), "web/web-1: forced offline");
+    assert_eq!(
+        describe_action("set_member_state", "web/web-1 forced_offline"),
+        "web/web-1: forced offline"
+    );
     let several = describe_action("set_member_state", "web/web-1 disabled and 3 more");
     assert_eq!(several, "web/web-1 and 3 more: disabled");
 }

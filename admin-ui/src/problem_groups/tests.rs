@@ -50,7 +50,10 @@ fn a_down_pool_is_one_group_with_all_affected_virtual_servers() {
         ("", vec![], 1),
         ("pools/spare", vec![], 1),
     ];
-    assert_eq!(told(&problem_groups), expected.map(|(about, names, n)| (about.to_owned(), names, n)));
+    assert_eq!(
+        told(&problem_groups),
+        expected.map(|(about, names, n)| (about.to_owned(), names, n))
+    );
     assert_eq!(problem_groups[0].severity(), Severity::Critical);
     assert_eq!(problem_groups[0].problems[0].code, "virtual_server_unserved", "the worst first");
     assert_eq!(problem_groups[3].severity(), Severity::Warning);

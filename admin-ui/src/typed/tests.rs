@@ -77,7 +77,9 @@ fn an_address_may_have_a_prefix_length() {
 
 #[test]
 fn a_repeated_name_is_not_dropped() {
-    for (manner, typed) in [(InputFormat::Headers, "A: 1\nA: 2"), (InputFormat::Pairs, "a = 1\n a=2")] {
+    for (manner, typed) in
+        [(InputFormat::Headers, "A: 1\nA: 2"), (InputFormat::Pairs, "a = 1\n a=2")]
+    {
         assert_eq!(manner.read(typed), Some(json!(typed)));
     }
 }

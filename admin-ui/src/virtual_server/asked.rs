@@ -35,7 +35,10 @@ pub(crate) struct RequestFormErrors {
 
 impl Asked {
     /// Builds the API request.
-    pub(crate) fn request(&self, virtual_server: &str) -> Result<ExplainRequest, RequestFormErrors> {
+    pub(crate) fn request(
+        &self,
+        virtual_server: &str,
+    ) -> Result<ExplainRequest, RequestFormErrors> {
         let (host, path) = host_and_path(&self.address);
         let mut request = ExplainRequest::new(virtual_server, host, &path);
         let mut faults = RequestFormErrors::default();

@@ -107,7 +107,8 @@ pub(crate) fn branches(server: &Value, policies: &[Value]) -> Vec<Branch> {
     }
     let is_decided = found.add_policies(policies) || is_refused;
     let pool = text(&spec["pool"]);
-    let is_used = |it: &Branch| it.end == Destination::Pool && it.pool == pool && !it.is_unreachable;
+    let is_used =
+        |it: &Branch| it.end == Destination::Pool && it.pool == pool && !it.is_unreachable;
     if pool.is_empty() && spec["protocol"].as_str().is_some_and(|it| it.starts_with("http")) {
         let http = &spec["http"];
         let end = match http["filters"]["static_files"].is_object() {
@@ -148,7 +149,13 @@ impl BranchBuilder {
     }
 
     /// A policy may have thousands of rules, so `rule` is called only for those that are shown.
-    fn add(&mut self, end: Destination, pool: &str, is_unreachable: bool, rule: impl FnOnce() -> Rule) {
+    fn add(
+        &mut self,
+        end: Destination,
+        pool: &str,
+        is_unreachable: bool,
+        rule: impl FnOnce() -> Rule,
+    ) {
         let max_count =
             if is_unreachable { UNREACHABLE_BRANCH_MAX_COUNT } else { BRANCH_MAX_COUNT };
         let is_shown = self.0.len() < max_count
@@ -207,7 +214,8 @@ impl BranchBuilder {
 
 /// The checks of a rule that reject some of its requests, in the order in which they run.
 fn checks(rule: &Value) -> Vec<Destination> {
-    let address = (!entries(&rule["allow_sources"]).is_empty()).then_some(Destination::DeniedAddress);
+    let address =
+        (!entries(&rule["allow_sources"]).is_empty()).then_some(Destination::DeniedAddress);
     let region = (!entries(&rule["deny_regions"]).is_empty()).then_some(Destination::DeniedRegion);
     let token = rule["require_jwt"].is_object().then_some(Destination::NoToken);
     let login = authenticates(rule).then_some(Destination::NotAuthenticated);
@@ -227,7 +235,11 @@ fn ends(rule: &Value) -> Vec<(Destination, &str, Option<u64>)> {
     }
     for (name, usual) in [("redirect", 302), ("respond", 200)] {
         if action[name].is_object() {
-            ends.push((Destination::Answer(action[name]["status"].as_u64().unwrap_or(usual)), "", None));
+            ends.push((
+                Destination::Answer(action[name]["status"].as_u64().unwrap_or(usual)),
+                "",
+                None,
+            ));
         }
     }
     let files = files(&rule["filters"]);
@@ -246,7 +258,11 @@ fn ends(rule: &Value) -> Vec<(Destination, &str, Option<u64>)> {
 /// What `static_files` in `filters` does with requests, if it serves any.
 fn files(filters: &Value) -> Option<Destination> {
     let settings = &filters["static_files"];
-    let end = if settings["fallback"] == "pool" { Destination::ExistingFiles } else { Destination::Files };
+    let end = if settings["fallback"] == "pool" {
+        Destination::ExistingFiles
+    } else {
+        Destination::Files
+    };
     settings["root"].is_string().then_some(end)
 }
 

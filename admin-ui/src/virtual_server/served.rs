@@ -200,7 +200,9 @@ impl Served {
             !IN_ROW.contains(&field) && FIELDS.iter().all(|(known, ..)| *known != field)
         };
         let others = self.record.iter().filter(|(field, _)| is_other(field));
-        known.chain(others.map(|(field, value)| (field.clone(), format_value(field, value)))).collect()
+        known
+            .chain(others.map(|(field, value)| (field.clone(), format_value(field, value))))
+            .collect()
     }
 }
 

@@ -11,7 +11,7 @@ use super::asked::{Asked, outcome};
 use super::branches::{Branch, branches};
 use super::problems::about;
 use super::reasons::Reasons;
-use super::served::{By, KEPT_MAX_COUNT, Log, FilterInput, filter};
+use super::served::{By, FilterInput, KEPT_MAX_COUNT, Log, filter};
 use crate::index::Index;
 
 fn told(branch: &Branch) -> String {
@@ -255,7 +255,8 @@ fn common_attributes_of_failures_are_reported() {
     let failed = |i: usize| json!({ "uri": format!("/{i}?q"), "status": 502, "member": "web-2", "client": "[::ffff:192.0.2.9]:5" });
     let well = |_| json!({ "uri": "/", "status": 200, "member": "web-1", "client": "192.0.2.1:5" });
     let log = log((0..6).map(failed).chain((0..20).map(well)));
-    let (failed_count, common) = log.in_common(&FilterInput::from([(By::Status, "502".to_owned())]));
+    let (failed_count, common) =
+        log.in_common(&FilterInput::from([(By::Status, "502".to_owned())]));
     assert_eq!(failed_count, 6);
     assert_eq!(
         common,

@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::Writer;
 use super::bulk::changed;
 use crate::i18n::say;
-use crate::kind;
 use crate::impact::Impact;
+use crate::kind;
 use crate::session::{explain, explain_write};
 
 /// Maximum number of attempts if the configuration is changed concurrently.

@@ -88,7 +88,11 @@ impl Preview {
 
 impl Writer {
     /// Previews `wanted`. Nothing is written.
-    pub(crate) async fn preview(self, wanted: &BulkChange, drafts: Drafts) -> Result<Preview, Problem> {
+    pub(crate) async fn preview(
+        self,
+        wanted: &BulkChange,
+        drafts: Drafts,
+    ) -> Result<Preview, Problem> {
         let client = self.session.client();
         let found = match wanted {
             BulkChange::Back { to, resources } => {

@@ -139,7 +139,12 @@ impl Declaration {
                 Resolver { variable, directory: source.path.parent().unwrap_or(Path::new("")) };
             for mut document in documents {
                 let mut references = References::default();
-                resolver.resolve(&mut document.value, &document.places, &mut String::new(), &mut references);
+                resolver.resolve(
+                    &mut document.value,
+                    &document.places,
+                    &mut String::new(),
+                    &mut references,
+                );
                 strings::convert(&mut document.value, &mut Vec::new());
                 for missing in &references.missing {
                     let message = declaration.fault(file, missing.line, &missing.why).to_string();
@@ -151,7 +156,10 @@ impl Declaration {
                     }
                 }
                 errors.extend(
-                    declaration.add(file, document, &references).err().map(|error| error.to_string()),
+                    declaration
+                        .add(file, document, &references)
+                        .err()
+                        .map(|error| error.to_string()),
                 );
             }
         }
@@ -186,7 +194,12 @@ impl Declaration {
     }
 
     /// Adds a document: lists by kind, one resource with its `kind`, or a list of such resources.
-    fn add(&mut self, file: usize, document: Document, references: &References) -> Result<(), Failure> {
+    fn add(
+        &mut self,
+        file: usize,
+        document: Document,
+        references: &References,
+    ) -> Result<(), Failure> {
         let Document { value, places } = document;
         let fields = match value {
             Value::Object(ref fields)
@@ -307,7 +320,8 @@ impl Declaration {
                     self.names[origin.file]
                 ));
             }
-            self.taken.push((resource_ref.clone(), ExternalValue { pointer, text: it.text.clone() }));
+            self.taken
+                .push((resource_ref.clone(), ExternalValue { pointer, text: it.text.clone() }));
         }
         let position = self.origins.get(key).map_or(0, Vec::len);
         let unresolved = references.missing.iter().filter_map(|it| within(&it.pointer));

@@ -454,7 +454,11 @@ fn is_own_account(resource: &ResourceRef, actor: &str) -> bool {
 }
 
 /// Adapts `draft` to a cluster that may have different nodes and members. Returns `None` if it must be skipped.
-fn adapt_to_cluster(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Option<AnyDraft> {
+fn adapt_to_cluster(
+    mut draft: AnyDraft,
+    config: &Config,
+    notes: &mut Vec<Message>,
+) -> Option<AnyDraft> {
     match &mut draft {
         AnyDraft::Node(draft) => {
             let Some(node) = config.nodes.get(&draft.name) else {

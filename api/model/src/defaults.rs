@@ -59,7 +59,13 @@ impl Defaults {
     }
 
     /// Removes fields that have their default from `value`, which is located at `path`.
-    fn shorten(&mut self, whole: FullDocument<'_>, value: &mut Value, path: &mut Vec<Step>, place: &str) {
+    fn shorten(
+        &mut self,
+        whole: FullDocument<'_>,
+        value: &mut Value,
+        path: &mut Vec<Step>,
+        place: &str,
+    ) {
         match value {
             Value::Object(fields) => {
                 // Fields with the same name can have different defaults in different variants.
@@ -90,7 +96,12 @@ impl Defaults {
         }
     }
 
-    fn default_of(&mut self, whole: FullDocument<'_>, path: &[Step], place: &str) -> Option<&Value> {
+    fn default_of(
+        &mut self,
+        whole: FullDocument<'_>,
+        path: &[Step],
+        place: &str,
+    ) -> Option<&Value> {
         self.known.entry(place.to_owned()).or_insert_with(|| discover_default(whole, path)).as_ref()
     }
 }

@@ -307,7 +307,11 @@ async fn gather(
     Ok(samples)
 }
 
-async fn capture_on_peer(app: &App, id: u64, ask: &CaptureRequest) -> Result<Vec<PacketSample>, String> {
+async fn capture_on_peer(
+    app: &App,
+    id: u64,
+    ask: &CaptureRequest,
+) -> Result<Vec<PacketSample>, String> {
     let limit = Duration::from_millis(ask.wait_ms) + PEER_TIMEOUT;
     let answer: Result<Result<Vec<PacketSample>, String>, PeerError> =
         app.store.peers().call(id, PACKETS, ask, limit).await;

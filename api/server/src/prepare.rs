@@ -275,7 +275,8 @@ fn monitor(
     // An invalid password is left for validation to report.
     let Some(password) = spec.password.take_if(|password| password.is_valid()) else { return };
     let stored = previous.and_then(|previous| previous.password_sealed.clone());
-    spec.password_sealed = Some(crate::backup::seal_if_changed(keys, password.0.as_bytes(), stored));
+    spec.password_sealed =
+        Some(crate::backup::seal_if_changed(keys, password.0.as_bytes(), stored));
 }
 
 fn certificate(

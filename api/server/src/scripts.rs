@@ -54,7 +54,8 @@ pub(crate) async fn prepare(
     let previous = config.scripts.get(&draft.name).map(|it| &it.spec);
     if let Some(secret) = draft.spec.secret.take() {
         let stored = previous.and_then(|previous| previous.secret_sealed.clone());
-        draft.spec.secret_sealed = Some(seal_if_changed(app.store.keys(), secret.as_bytes(), stored));
+        draft.spec.secret_sealed =
+            Some(seal_if_changed(app.store.keys(), secret.as_bytes(), stored));
     }
     let (name, spec) = (draft.name.clone(), draft.spec.clone());
     let has_secret = spec.sealed().or_else(|| previous?.sealed()).is_some();

@@ -98,7 +98,10 @@ async fn test(call: &Call) -> Answer {
 }
 
 /// Sends the request from this node.
-pub(crate) async fn send(node: &dyn NodeView, ask: &DelegatedTest) -> Result<ServerTestReport, String> {
+pub(crate) async fn send(
+    node: &dyn NodeView,
+    ask: &DelegatedTest,
+) -> Result<ServerTestReport, String> {
     let address = reachable(node.listens_at(ask.declared));
     let (host, request) =
         request(&ask.wanted, address).map_err(|failure| failure.problem.detail)?;

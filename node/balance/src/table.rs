@@ -73,7 +73,13 @@ impl LookupTable {
         slots.map(|(index, slot)| self.member_for_slot(*index, slot, shares, &eligible)).collect()
     }
 
-    fn member_for_slot(&self, declared: u16, slot: u64, shares: &Shares, eligible: &EligibleMembers) -> u16 {
+    fn member_for_slot(
+        &self,
+        declared: u16,
+        slot: u64,
+        shares: &Shares,
+        eligible: &EligibleMembers,
+    ) -> u16 {
         if self.accepts_slot(declared, slot, shares) {
             return declared;
         }

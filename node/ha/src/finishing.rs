@@ -82,7 +82,8 @@ impl Inner {
             let notification = ClientsFinished { group: group.to_owned(), node_id };
             let peers = attached.store.peers();
             // A new owner that misses the notification stops relaying after a timeout.
-            let _acknowledged = peers.call::<_, ()>(to, CLIENTS_FINISHED, &notification, NOTIFY_TIMEOUT).await;
+            let _acknowledged =
+                peers.call::<_, ()>(to, CLIENTS_FINISHED, &notification, NOTIFY_TIMEOUT).await;
         }
         self.command(Command::StopLingering { group: group.to_owned() });
         // Keep quiescing until the addresses are removed, so that no new client stays connected to this node.

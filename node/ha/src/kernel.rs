@@ -10,9 +10,9 @@ use rustix::process::{Resource, getrlimit};
 use rustix::thread::{CapabilitySet, capabilities};
 use rustix::time::{ClockId, clock_gettime};
 
+mod arp_suppressor;
 mod classifier;
 mod frame;
-mod arp_suppressor;
 mod madvise;
 mod neighbour;
 mod probe;
@@ -21,9 +21,9 @@ mod relay;
 mod settings;
 mod socket;
 
+pub use arp_suppressor::ArpSuppressor;
 pub use ballast_netlink::{Device, DeviceAddress, Macvlan, Monitor, Netlink};
 pub use frame::multicast_frame;
-pub use arp_suppressor::ArpSuppressor;
 pub use neighbour::NeighbourSocket;
 pub use probe::multicast_passes;
 pub use relay::{Ends, Relay};

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
-use ballast_ha::kernel::{Device, Ends, ArpSuppressor, Netlink, Relay};
+use ballast_ha::kernel::{ArpSuppressor, Device, Ends, Netlink, Relay};
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use socket2::{Domain, SockRef, Socket, Type};
 

@@ -101,7 +101,8 @@ impl Round {
             let silent_s = now_s.saturating_sub(flow.seen_s);
             // Evaluated lazily, so that only the flows that depend on it pay for the system call.
             let may_answer = || silent_s <= CLOSING_S || is_up(maps, flow);
-            let has_passed = |service: &Service| silent_s > idle_timeout_s(flow, service, may_answer);
+            let has_passed =
+                |service: &Service| silent_s > idle_timeout_s(flow, service, may_answer);
             let newer = || maps.services.get(&flow.service).ok().flatten().unwrap_or_default();
             image.is_deleted(flow.service)
                 || services
@@ -266,7 +267,9 @@ fn other_direction(
         return Ok(None);
     }
     let (answer, expected) = reverse(key, flow);
-    let other = flows.get(protocol, &answer)?.filter(|other| other.translated_key == expected.translated_key);
+    let other = flows
+        .get(protocol, &answer)?
+        .filter(|other| other.translated_key == expected.translated_key);
     Ok(other.map(|other| (answer, other)))
 }
 

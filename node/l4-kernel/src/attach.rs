@@ -24,7 +24,7 @@ mod targets;
 pub(crate) mod turn;
 pub(crate) mod xdp_features;
 
-pub(crate) use targets::{Network, AttachTargets, Spare, below, frames, no_ethernet};
+pub(crate) use targets::{AttachTargets, Network, Spare, below, frames, no_ethernet};
 
 /// How long a condition must persist before a device in use switches between native and generic XDP. The switch resets
 /// many NICs, and routes change for a few seconds during a reset.

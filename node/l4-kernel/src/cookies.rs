@@ -47,8 +47,9 @@ impl CookieSwitch {
         let would_be_open = seen.half_open.saturating_add(from_cookies);
         let is_calm = would_be_open <= max_count / 2;
         self.calm_since_ms = is_calm.then(|| self.calm_since_ms.unwrap_or(now_ms));
-        let was_calm_for_long =
-            self.calm_since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= COOLDOWN_MS);
+        let was_calm_for_long = self
+            .calm_since_ms
+            .is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= COOLDOWN_MS);
         self.is_on = match policy {
             SynCookies::Always => true,
             SynCookies::Never => false,

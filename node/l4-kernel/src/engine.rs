@@ -24,7 +24,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::attach::turn::AttachTurn;
 use crate::events::Consumers;
-use crate::forwarding::{Forwarding, ApplyContext, LoadError, is_wanted, sweep, unserved};
+use crate::forwarding::{ApplyContext, Forwarding, LoadError, is_wanted, sweep, unserved};
 use crate::inbox::{Inbox, Pending, Request, Sampled};
 use crate::options::{Interfaces, KernelOptions};
 use crate::pins;

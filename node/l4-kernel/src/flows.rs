@@ -30,14 +30,14 @@ mod refresh;
 mod table;
 mod wire;
 
-pub use inbox::ReceiveCounts;
 use inbox::Inbox;
+pub use inbox::ReceiveCounts;
 pub use outbox::FlowPeerCounts;
 use outbox::{Draft, Next, Outboxes};
 use refresh::Refresh;
 pub use table::{FlowCursor, FlowTable};
 pub use wire::FlowWireError;
-use wire::{LiveFlow, SyncMessage, MessageWriter, Splice, SyncedFlow, Translation};
+use wire::{LiveFlow, MessageWriter, Splice, SyncMessage, SyncedFlow, Translation};
 
 /// Extra idle timeout for a flow that was learned from a peer, in seconds. While the peer forwards its packets, it
 /// refreshes the flow within a third of this time.
@@ -382,9 +382,10 @@ fn coalesce(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &Fl
 
 /// Whether the local entry of a flow takes precedence over the peer's.
 fn local_entry_wins(own: &Flow, told: &SyncedFlow) -> bool {
-    let is_ending = told.live.as_ref().is_none_or(|live| {
-        live.state == flow_state::CLOSING && own.state == flow_state::OPEN
-    });
+    let is_ending = told
+        .live
+        .as_ref()
+        .is_none_or(|live| live.state == flow_state::CLOSING && own.state == flow_state::OPEN);
     if own.flags & flow_flags::FROM_PEER != 0 {
         // A message that was delayed makes its flows look more recent, on top of the rounding.
         own.seen_s > told.seen_s.saturating_add(2 * ROUNDING_S)
@@ -416,7 +417,8 @@ fn heard(
     if let Some(Translation { source, source_port, member_port }) = live.translation {
         let destination = live.member.ip().into();
         flow.flags |= flow_flags::TRANSLATED;
-        flow.translated_key = FlowKey { source, destination, source_port, destination_port: member_port };
+        flow.translated_key =
+            FlowKey { source, destination, source_port, destination_port: member_port };
     }
     if let Some(Splice { sequence_delta, timestamp_delta, window_shift }) = live.splice {
         flow.flags |= flow_flags::SPLICED;

@@ -27,11 +27,11 @@ use crate::options::KernelOptions;
 use crate::ownership::Ownership;
 use crate::pins::Pins;
 use crate::program::Program;
+use crate::routes::NextHop;
 use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
 use crate::upkeep::Upkeep;
 use crate::watch::{Counters, Watch};
-use crate::routes::NextHop;
 
 pub(crate) mod connections;
 mod devices;
@@ -167,7 +167,8 @@ impl Forwarding {
             self.due.ageing = Instant::now();
         }
         // Pool updates are frequent and need no reattachment. Route changes are monitored separately.
-        if std::mem::replace(&mut self.attached_index, context.snapshot.index) != context.snapshot.index
+        if std::mem::replace(&mut self.attached_index, context.snapshot.index)
+            != context.snapshot.index
         {
             self.sweep_scans();
             self.attach(context);
@@ -295,10 +296,13 @@ impl Forwarding {
     fn watch_load(&mut self, now_ms: u64) -> HashSet<String> {
         let Ok((services, members)) = self.counters() else { return HashSet::new() };
         let counters = Counters { services: &services, members: &members };
-        let mut runtime_states = self.watch.update_states(&self.image, &self.tally, counters, now_ms);
+        let mut runtime_states =
+            self.watch.update_states(&self.image, &self.tally, counters, now_ms);
         if !self.is_fully_loaded && !self.has_predecessor {
             // The programs for SYN cookies are not loaded yet.
-            runtime_states.values_mut().for_each(|runtime_state| runtime_state.asks_cookies = false);
+            runtime_states
+                .values_mut()
+                .for_each(|runtime_state| runtime_state.asks_cookies = false);
         }
         let changes = self.image.update_states(&runtime_states);
         self.write_and_report(&changes);
@@ -494,7 +498,12 @@ pub(crate) fn is_wanted(snapshot: &Snapshot) -> bool {
 }
 
 /// Collects the inputs of the image.
-fn inputs<'a>(context: ApplyContext<'a>, network: &'a Network, watch: &'a Watch, round: u64) -> ImageInputs<'a> {
+fn inputs<'a>(
+    context: ApplyContext<'a>,
+    network: &'a Network,
+    watch: &'a Watch,
+    round: u64,
+) -> ImageInputs<'a> {
     let now_ms = ballast_clock::now_ms();
     ImageInputs {
         config: &context.snapshot.state.config,

@@ -17,10 +17,10 @@ use rustc_hash::FxHashSet;
 
 pub(crate) mod blocks;
 pub(crate) mod changes;
+pub(crate) mod indexes;
 pub(crate) mod listeners;
 pub(crate) mod lists;
 pub(crate) mod members;
-pub(crate) mod indexes;
 pub(crate) mod pools;
 pub(crate) mod services;
 pub(crate) mod sources;
@@ -28,10 +28,10 @@ pub(crate) mod spans;
 
 use blocks::Blocks;
 use changes::Changes;
+use indexes::IndexAllocator;
 use listeners::{Entry, Listeners};
 use lists::{Content, Lists};
-use indexes::IndexAllocator;
-use pools::{Conditions, PreviousPools, Pools, Wanted};
+use pools::{Conditions, Pools, PreviousPools, Wanted};
 use services::{Part, RuntimeState};
 use sources::{Sources, port_share};
 
@@ -129,7 +129,8 @@ impl Image {
         let mut changes = Changes { has_address_changes: true, ..Changes::default() };
         let (mut touched, mut networks) = (HashSet::new(), Vec::new());
         let wanted = wanted(inputs);
-        let mut problems = self.pools.follow(&wanted, inputs.conditions, &mut changes, &mut touched);
+        let mut problems =
+            self.pools.follow(&wanted, inputs.conditions, &mut changes, &mut touched);
         self.sources.set_share(port_share(inputs.config, inputs.node_id), &mut changes);
         let (mut numbers, mut stays) = (HashMap::new(), HashSet::new());
         for resource in declared(inputs.config) {
@@ -155,7 +156,11 @@ impl Image {
     }
 
     /// Applies changes in member state and changes due to time, without rereading the configuration.
-    pub(crate) fn refresh(&mut self, inputs: &ImageInputs<'_>, is_due: impl Fn(&str) -> bool) -> Changes {
+    pub(crate) fn refresh(
+        &mut self,
+        inputs: &ImageInputs<'_>,
+        is_due: impl Fn(&str) -> bool,
+    ) -> Changes {
         let (mut changes, mut touched) = (Changes::default(), HashSet::new());
         self.pools.refresh(inputs.conditions, is_due, &mut changes, &mut touched);
         self.touch(&touched);
@@ -171,7 +176,8 @@ impl Image {
     pub(crate) fn update_states(&mut self, runtime_states: &HashMap<u32, RuntimeState>) -> Changes {
         let mut changes = Changes::default();
         for served in self.served.values_mut() {
-            served.runtime_state = runtime_states.get(&served.index).copied().unwrap_or(served.runtime_state);
+            served.runtime_state =
+                runtime_states.get(&served.index).copied().unwrap_or(served.runtime_state);
         }
         self.emit_services(&mut changes);
         changes
@@ -319,7 +325,8 @@ impl Image {
         changes: &mut Changes,
     ) -> (services::Indexes, Vec<Arc<str>>) {
         let (spec, packets) = (&resource.spec, resource.spec.packet_settings());
-        let uids: Vec<Arc<str>> = services::pools(spec).map(|it| uid_of(inputs.pools, it)).collect();
+        let uids: Vec<Arc<str>> =
+            services::pools(spec).map(|it| uid_of(inputs.pools, it)).collect();
         let index_of = |uid: &Arc<str>| self.pools.index(uid, part.reach(spec)).unwrap_or(0);
         let pool = index_of(&uids[0]);
         let regions = packets.region_pools.iter().zip(&uids[1..]);
@@ -341,7 +348,8 @@ impl Image {
             sources: None,
         };
         let sources = part.sources(packets);
-        let sources = if sources.is_empty() { None } else { self.sources.allocate(&sources, changes) };
+        let sources =
+            if sources.is_empty() { None } else { self.sources.allocate(&sources, changes) };
         (services::Indexes { sources, ..indexes }, uids)
     }
 

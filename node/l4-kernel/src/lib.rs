@@ -35,13 +35,13 @@ mod ownership;
 mod pins;
 mod program;
 mod requirements;
+mod routes;
 mod signals;
 mod store;
 mod tally;
 mod upkeep;
 mod vlan;
 mod watch;
-mod routes;
 
 use std::fmt;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -56,7 +56,7 @@ use ballast_model::status::KernelStatus;
 use tokio::sync::{mpsc, oneshot, watch as channel};
 
 pub use attach::turn::{AttachTurn, Coordinator};
-use engine::{Engine, Vitals, Outputs};
+use engine::{Engine, Outputs, Vitals};
 pub use gate::{ActiveBans, Defenses};
 use inbox::{Inbox, Request};
 pub use maps::flows::Flows;
@@ -239,11 +239,7 @@ impl KernelPlane {
     }
 
     /// Sends a request to the thread and waits for the reply. Returns `None` if none arrives in time.
-    fn ask<T>(
-        &self,
-        limit: Duration,
-        request: impl FnOnce(SyncSender<T>) -> Request,
-    ) -> Option<T> {
+    fn ask<T>(&self, limit: Duration, request: impl FnOnce(SyncSender<T>) -> Request) -> Option<T> {
         let (reply, answer) = sync_channel(1);
         self.0.inbox.ask(request(reply));
         answer.recv_timeout(limit).ok()

@@ -91,7 +91,8 @@ impl Network {
 
     /// Looks up the routes to new members, and returns whether there were any.
     pub(crate) fn add_members(&mut self, members: &HashSet<IpAddr>) -> io::Result<bool> {
-        let unknown = members.iter().filter(|address| self.routes.to(**address) == Reachability::Unknown);
+        let unknown =
+            members.iter().filter(|address| self.routes.to(**address) == Reachability::Unknown);
         let unknown: Vec<IpAddr> = unknown.copied().collect();
         self.ask(&unknown)
     }

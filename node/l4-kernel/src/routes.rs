@@ -62,7 +62,12 @@ impl RouteCache {
     }
 
     /// Stores the result of a route lookup, and returns whether it changed.
-    pub(crate) fn note(&mut self, address: IpAddr, route: Option<NetlinkRoute>, links: &[Link]) -> bool {
+    pub(crate) fn note(
+        &mut self,
+        address: IpAddr,
+        route: Option<NetlinkRoute>,
+        links: &[Link],
+    ) -> bool {
         let has_moved = match route.is_some_and(|route| route.is_local) {
             true => self.local.insert(address),
             false => self.local.remove(&address),

@@ -43,7 +43,8 @@ impl Tally {
         }
         let open = self.services.entry(flow.service).or_default();
         open.open += 1;
-        open.half_open += u64::from(matches!(flow.state, flow_state::OPENING | flow_state::CONNECTING));
+        open.half_open +=
+            u64::from(matches!(flow.state, flow_state::OPENING | flow_state::CONNECTING));
         *self.members.entry(flow.member).or_default() += 1;
     }
 

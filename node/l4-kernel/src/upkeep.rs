@@ -115,8 +115,8 @@ impl Round {
         uids.sort_unstable();
         uids.dedup();
         let indexes = uids.into_iter().flat_map(|uid| image.pools().members_of(uid));
-        let recounts =
-            indexes.map(|(_, index, _)| (index, Recount { before: maps.loads.of(index), found: 0 }));
+        let recounts = indexes
+            .map(|(_, index, _)| (index, Recount { before: maps.loads.of(index), found: 0 }));
         Self { flows_at: Some((TCP, 0)), recounts: recounts.collect(), sweep: Sweep::default() }
     }
 

@@ -10,7 +10,7 @@ use std::io;
 use ballast_model::{Message, message};
 use ballast_netlink::Link;
 
-use crate::attach::{Network, AttachTargets};
+use crate::attach::{AttachTargets, Network};
 
 /// Commands, and the flag that `ethtool` calls `rxvlan` (linux/ethtool.h).
 const GET_FLAGS: u32 = 0x25;

@@ -2,8 +2,6 @@
 
 #[path = "program/behaviours.rs"]
 mod behaviours;
-#[path = "program/random.rs"]
-mod random;
 #[path = "program/cookies.rs"]
 mod cookies;
 #[path = "program/errors.rs"]
@@ -22,6 +20,8 @@ mod modes;
 mod namespace;
 #[path = "program/packets.rs"]
 mod packets;
+#[path = "program/random.rs"]
+mod random;
 #[path = "program/selection.rs"]
 mod selection;
 #[path = "program/shortcut.rs"]

@@ -2,17 +2,17 @@
 //!
 //! Invariant: a challenged client gets a flow only after it has returned a value that was sent only to its address.
 
-use crate::new_flow::admit;
-use crate::forward::{Context, Served, count_in, counted, is_usable, served, to_member};
 use crate::checksum::Sum;
 use crate::cookie;
+use crate::forward::{Context, Served, count_in, counted, is_usable, served, to_member};
 use crate::frame::Frame;
 use crate::layout::{Drop, Flow, Proof, flow_flags, flow_state, mode, service_flags};
+use crate::new_flow::admit;
+use crate::next_hop;
 use crate::options;
 use crate::packet::{Packet, tcp_flags};
-use crate::segment::{TcpFields, Options, Segment};
+use crate::segment::{Options, Segment, TcpFields};
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 use crate::world::World;
 
 /// How long a client in mode `dr` or `tunnel` is exempt from further challenges, in seconds.

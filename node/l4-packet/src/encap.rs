@@ -7,9 +7,9 @@ use crate::checksum::{Sum, pseudo_header};
 use crate::frame::Frame;
 use crate::header::{Header, header_bytes};
 use crate::layout::{Drop, Hop, Member, mode};
+use crate::next_hop;
 use crate::packet::{IPV6_BYTES, Packet, UDP_BYTES, ether_type, marks, protocol};
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 
 /// The first dynamic port (RFC 6335 §6). The GUE source port carries a flow hash, so that receive side scaling (RSS) on
 /// the member spreads flows across its cores.

@@ -3,16 +3,16 @@
 //! Invariant: any other ICMP error is passed to the network stack unmodified.
 
 use crate::bytes::{half, set_half, set_word, word};
-use crate::forward::{Context, Served, counted, is_ttl_expired, served, to_member};
 use crate::checksum::{Sum, changed, changed_udp};
 use crate::choice::choose;
+use crate::forward::{Context, Served, counted, is_ttl_expired, served, to_member};
 use crate::frame::Frame;
 use crate::icmp::{HEADER_BYTES, concerns_flows};
 use crate::layout::{Drop, Flow, FlowKey, flow_flags, mode};
+use crate::next_hop;
 use crate::packet::{IPV4_BYTES, IPV6_BYTES, Packet, marks, protocol};
 use crate::translate::{rewrite_addresses, set_addresses};
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 use crate::world::World;
 
 /// Processes an ICMP error.
@@ -47,7 +47,11 @@ pub fn error<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         && flow.flags & flow_flags::TO_CLIENT != 0
     {
         let service = flow.service;
-        return counted(world, service, forward_error_to_client(frame, &context, &packet, &quoted, &flow));
+        return counted(
+            world,
+            service,
+            forward_error_to_client(frame, &context, &packet, &quoted, &flow),
+        );
     }
     if mtu == 0 { Verdict::PASS } else { Verdict::of(Fate::Relay) }
 }

@@ -3,16 +3,18 @@
 //! Invariant: a packet that belongs to no virtual server is passed unmodified. An existing flow keeps its member while
 //! that member serves, unless a QUIC connection ID names another.
 
-use crate::new_flow::start_flow;
 use crate::bytes::word;
 use crate::checksum::Sum;
 use crate::cut::is_cut;
+use crate::encap::{self, Encapsulation};
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{
     Drop, Flow, LISTENER_DRAINING, ListenerKey, Member, RateKey, Service, Settings, flow_flags,
     flow_state, member_flags, mode, service_flags,
 };
+use crate::new_flow::start_flow;
+use crate::next_hop;
 use crate::oversized::may_fragment;
 use crate::packet::{Packet, marks, protocol, tcp_flags};
 use crate::progress;
@@ -20,9 +22,7 @@ use crate::rate;
 use crate::select::names_another_member;
 use crate::translate::{decrement_ttl, translate};
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 use crate::world::{Time, World};
-use crate::encap::{self, Encapsulation};
 
 /// The standard Ethernet MTU. Replies up to this size are not checked against the MTU of the client-side interface.
 pub(crate) const ETHERNET_MTU: usize = 1_500;
@@ -304,7 +304,8 @@ pub(crate) fn to_member<W: World>(
         if is_direct {
             let is_last_hop = served.service.flags & service_flags::LAST_HOP != 0;
             let hops = if is_last_hop { packet.ttl.wrapping_sub(1) } else { 1 };
-            decrement_ttl(frame, packet, frame.barrier_var(hops.into()) as u8).ok_or(Drop::Malformed)?;
+            decrement_ttl(frame, packet, frame.barrier_var(hops.into()) as u8)
+                .ok_or(Drop::Malformed)?;
         } else {
             translate(frame, packet, &flow.translated_key, change).ok_or(Drop::Malformed)?;
         }
@@ -354,7 +355,11 @@ pub(crate) fn count_in(world: &impl World, service: u32, member: u32, packet: &P
 
 /// Forwards a member's reply to the client of its flow.
 #[inline(always)]
-fn from_member<W: World>(frame: &mut W::Frame, context: &Context<'_, W>, packet: &Packet) -> Verdict {
+fn from_member<W: World>(
+    frame: &mut W::Frame,
+    context: &Context<'_, W>,
+    packet: &Packet,
+) -> Verdict {
     let key = packet.key;
     let Some(mut flow) = context.world.flow(packet.protocol, &key) else { return Verdict::PASS };
     if flow.flags & flow_flags::TO_CLIENT == 0 {

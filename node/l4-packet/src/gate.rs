@@ -12,8 +12,8 @@
 
 use core::hint::black_box;
 
-use crate::forward::Context;
 use crate::cut;
+use crate::forward::Context;
 use crate::frame::Frame;
 use crate::layout::gate::{
     AddressBits, GateCount, HAS_BANS, HAS_NAMES, IS_PROXIED, NUMBER_MASK, NameKey, Scan,
@@ -175,15 +175,17 @@ fn scan_segment<W: Gate>(frame: &mut W::Frame, world: &W) -> Option<Next> {
         if let Some(next) = advance(frame, &mut scan, origin, end) {
             return Some(next);
         }
-        let count =
-            match scan.scanner.verdict(|hash| frame.barrier_var(world.name(&[number.into(), hash]))) {
-                NameVerdict::Allowed => {
-                    world.end_scan(&packet.key);
-                    return Some(Next::Forward);
-                }
-                NameVerdict::Denied => GateCount::DeniedName,
-                NameVerdict::Missing => GateCount::MissingName,
-            };
+        let count = match scan
+            .scanner
+            .verdict(|hash| frame.barrier_var(world.name(&[number.into(), hash])))
+        {
+            NameVerdict::Allowed => {
+                world.end_scan(&packet.key);
+                return Some(Next::Forward);
+            }
+            NameVerdict::Denied => GateCount::DeniedName,
+            NameVerdict::Missing => GateCount::MissingName,
+        };
         world.count(number, count);
     }
     cut::make_reset(frame, world, &mut packet)?;

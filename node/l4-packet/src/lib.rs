@@ -10,17 +10,17 @@
 #[cfg(any(test, feature = "model", feature = "node"))]
 extern crate std;
 
-mod challenge_response;
-mod new_flow;
 pub mod bytes;
-mod forward;
+mod challenge_response;
 pub mod checksum;
 mod choice;
-mod port_allocation;
 pub mod cookie;
 mod cut;
+mod encap;
 mod error;
 pub mod flow;
+mod forward;
+mod fragment;
 pub mod frame;
 pub mod gate;
 mod guard;
@@ -30,12 +30,13 @@ pub mod layout;
 mod mac;
 #[cfg(any(test, feature = "model"))]
 pub mod model;
+mod new_flow;
+mod next_hop;
 pub mod options;
 mod oversized;
 pub mod packet;
-mod fragment;
+mod port_allocation;
 mod progress;
-mod syn_challenge;
 pub mod quic;
 pub mod rate;
 mod receive;
@@ -46,25 +47,24 @@ mod select;
 pub mod server_name;
 pub mod shortcut;
 mod spliced;
+mod syn_challenge;
 pub mod table;
 mod too_big;
 mod translate;
 pub mod verdict;
-mod next_hop;
 #[cfg(any(test, feature = "model", feature = "node"))]
 pub mod wire;
 pub mod world;
-mod encap;
 
 pub use challenge_response::challenge_response;
 pub use error::error;
+pub use fragment::fragment;
 pub use mac::virtual_mac;
 pub use oversized::oversized;
-pub use fragment::fragment;
-pub use syn_challenge::syn_challenge;
 pub use receive::receive;
 pub use reject::{reject, reset_client};
 pub use relay::relay;
 pub use select::select;
 pub use spliced::{acknowledge, spliced};
+pub use syn_challenge::syn_challenge;
 pub use too_big::too_big;

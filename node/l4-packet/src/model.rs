@@ -15,10 +15,10 @@ use self::elements::{Element, element};
 use crate::flow::Draft;
 use crate::frame::Frame as _;
 use crate::layout::{
-    Address, Block, Client, ClientKey, Counts, DROP_COUNT, Drops, Flow, FlowKey, FragmentKey,
-    FragmentPorts, FrameEvent, CachedHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData,
-    Pool, Proof, RangeData, Rate, RateKey, SLOTS_PER_CHUNK, Selection, Service, Settings,
-    SlotChunk, SourceAddress, block,
+    Address, Block, CachedHop, Client, ClientKey, Counts, DROP_COUNT, Drops, Flow, FlowKey,
+    FragmentKey, FragmentPorts, FrameEvent, Link, ListenerKey, Mac, Member, MemberCounts,
+    NetworkData, Pool, Proof, RangeData, Rate, RateKey, SLOTS_PER_CHUNK, Selection, Service,
+    Settings, SlotChunk, SourceAddress, block,
 };
 use crate::rate::Budget;
 use crate::verdict::{Fate, Verdict};

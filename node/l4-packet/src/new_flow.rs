@@ -2,16 +2,16 @@
 //!
 //! Invariant: a flow is inserted only after its client has passed every check that can reject it.
 
-use crate::forward::{Context, Served, is_ttl_expired, limit};
 use crate::choice::choose;
-use crate::port_allocation::allocate_port;
 use crate::flow::Draft;
+use crate::forward::{Context, Served, is_ttl_expired, limit};
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{Drop, Flow, flow_flags, flow_state, mode, service_flags};
-use crate::packet::{Packet, tcp_flags};
-use crate::verdict::{Fate, Verdict};
 use crate::next_hop;
+use crate::packet::{Packet, tcp_flags};
+use crate::port_allocation::allocate_port;
+use crate::verdict::{Fate, Verdict};
 use crate::world::World;
 
 /// Creates a flow in `draft`. If the packet starts no flow here, returns its verdict as the error.
@@ -35,7 +35,9 @@ pub(crate) fn start_flow<W: World>(
                 return Err(Verdict::PASS);
             }
             // The segment may be the response to a SYN cookie or a challenge.
-            if is_nat && context.world.sends_challenges() || asks && packet.tcp_flags & tcp_flags::RST != 0 {
+            if is_nat && context.world.sends_challenges()
+                || asks && packet.tcp_flags & tcp_flags::RST != 0
+            {
                 return Err(Verdict::of(Fate::ChallengeResponse));
             }
         } else if asks && (is_nat || !is_proven(context, packet)) {

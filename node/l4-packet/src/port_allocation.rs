@@ -37,7 +37,8 @@ pub(crate) fn allocate_port<W: World>(
     for _ in 0..TRY_MAX_COUNT {
         if needs_port {
             let port = port(world, port_at, port_count);
-            (draft.flow.translated_key.source_port, draft.reply_key.destination_port) = (port, port);
+            (draft.flow.translated_key.source_port, draft.reply_key.destination_port) =
+                (port, port);
         }
         if is_one_way || world.insert_flow(protocol, &draft.reply_key, &draft.reply, is_new) {
             return Ok(());
@@ -80,7 +81,8 @@ pub(crate) fn port(world: &impl World, first: u32, count: u32) -> u16 {
 #[inline(always)]
 fn is_same_client<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
     world.flow(protocol, &draft.reply_key).is_some_and(|known| {
-        known.flags & flow_flags::TO_CLIENT != 0 && known.translated_key.is(&draft.reply.translated_key)
+        known.flags & flow_flags::TO_CLIENT != 0
+            && known.translated_key.is(&draft.reply.translated_key)
     })
 }
 

@@ -2,12 +2,12 @@
 //!
 //! Invariant: both directions of a NAT flow have the same state, except briefly while one of them is updated.
 
-use crate::forward::Context;
 use crate::choice::choose;
+use crate::forward::Context;
 use crate::frame::Frame;
 use crate::layout::{Flow, FlowKey, Service, flow_flags, flow_state};
-use crate::packet::{Packet, tcp_flags};
 use crate::next_hop;
+use crate::packet::{Packet, tcp_flags};
 use crate::world::World;
 
 /// The two directions of a flow refresh each other's timestamp once every 2^`TOUCH_SHIFT` seconds.
@@ -68,8 +68,10 @@ pub(crate) fn fast_from_client(
     flow: &mut Flow,
     now_s: u32,
 ) -> bool {
-    let is_same_way =
-        || next_hop::return_hop(frame, packet).is_some_and(|return_hop| return_hop.difference(&flow.return_hop) == 0);
+    let is_same_way = || {
+        next_hop::return_hop(frame, packet)
+            .is_some_and(|return_hop| return_hop.difference(&flow.return_hop) == 0)
+    };
     let is_unusual = packet.tcp_flags & (tcp_flags::SYN | tcp_flags::FIN | tcp_flags::RST) != 0;
     !(is_unusual || packet.is_tcp() && flow.state != flow_state::OPEN && can_establish(flow))
         && flow.epoch == service.epoch
@@ -118,11 +120,7 @@ pub(crate) fn from_member<W: World>(context: &Context<'_, W>, packet: &Packet, f
 #[inline(always)]
 pub(crate) fn fast_from_member(packet: &Packet, flow: &mut Flow, now_s: u32) -> bool {
     !packet.is_fin_or_rst()
-        && if flow.state == flow_state::OPENING {
-            packet.is_tcp()
-        } else {
-            touch_fast(flow, now_s)
-        }
+        && if flow.state == flow_state::OPENING { packet.is_tcp() } else { touch_fast(flow, now_s) }
 }
 
 /// Updates the timestamp, at most once a second. Returns false instead if the opposite direction is due for a refresh.
@@ -168,7 +166,12 @@ pub(crate) fn open<W: World>(context: &Context<'_, W>, flow: &mut Flow, updates:
 
 /// Handles a FIN or RST.
 #[inline(always)]
-fn end<W: World>(context: &Context<'_, W>, packet: &Packet, flow: &mut Flow, updates: &mut Updates) {
+fn end<W: World>(
+    context: &Context<'_, W>,
+    packet: &Packet,
+    flow: &mut Flow,
+    updates: &mut Updates,
+) {
     // Without NAT the member's FIN is never seen, so the client's is the last that other nodes can hear.
     if flow.flags & (flow_flags::COUNTED | flow_flags::TRANSLATED) != flow_flags::TRANSLATED
         && flow_state::is_active(flow.state)
@@ -208,7 +211,12 @@ pub(crate) fn supersede<W: World>(
 
 /// Propagates the changes in this direction to the opposite direction, and reports them to the node.
 #[inline(always)]
-pub(crate) fn propagate<W: World>(context: &Context<'_, W>, packet: &Packet, flow: &mut Flow, updates: Updates) {
+pub(crate) fn propagate<W: World>(
+    context: &Context<'_, W>,
+    packet: &Packet,
+    flow: &mut Flow,
+    updates: Updates,
+) {
     if updates.for_other | updates.for_nodes == 0 {
         return;
     }

@@ -8,7 +8,7 @@ use crate::bytes::half;
 use crate::forward::forward;
 use crate::frame::Frame;
 use crate::mac;
-use crate::packet::{IPV4_BYTES, IPV6_BYTES, ETHERNET_BYTES, Packet, ether_type, protocol};
+use crate::packet::{ETHERNET_BYTES, IPV4_BYTES, IPV6_BYTES, Packet, ether_type, protocol};
 use crate::verdict::{Fate, Verdict};
 use crate::world::World;
 

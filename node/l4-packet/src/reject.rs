@@ -5,18 +5,18 @@
 //! `budget_per_s` responses in a second.
 
 use crate::bytes::word;
-use crate::forward::served;
 use crate::choice::pool_of;
+use crate::forward::served;
 use crate::frame::Frame;
 use crate::guard;
 use crate::icmp;
 use crate::layout::{Drop, Hop, POOL_IS_DOWN};
+use crate::next_hop;
 use crate::options::SynOptions;
 use crate::packet::{Packet, TCP_BYTES, marks, tcp_flags};
 use crate::segment::{Options, Segment};
 use crate::too_big;
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 use crate::world::World;
 
 /// Responds to a packet that was counted as dropped for `reason`, a [`Drop`].

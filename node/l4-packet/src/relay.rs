@@ -2,15 +2,15 @@
 //!
 //! Invariant: the client gets the error as if that router were between it and the virtual server (RFC 2003 §4).
 
-use crate::forward::{Context, served};
 use crate::error::{mtu, quoted};
+use crate::forward::{Context, served};
 use crate::frame::Frame;
 use crate::icmp::{HEADER_BYTES, concerns_flows};
 use crate::layout::{Drop, mode};
+use crate::next_hop;
 use crate::packet::{Packet, UDP_BYTES, marks, protocol};
 use crate::too_big;
 use crate::verdict::Verdict;
-use crate::next_hop;
 use crate::world::World;
 
 /// Processes an ICMP error that matched no flow.

@@ -7,9 +7,9 @@ use crate::checksum::pseudo_header;
 use crate::frame::Frame;
 use crate::header::{Header, header_bytes};
 use crate::layout::{FlowKey, Hop};
+use crate::next_hop;
 use crate::options::{self, SynOptions, WRITTEN_BYTES};
 use crate::packet::{Packet, TCP_BYTES, marks, protocol};
-use crate::next_hop;
 
 /// The fields of a TCP header, in host byte order.
 pub(crate) struct TcpFields {

@@ -5,8 +5,8 @@
 //!
 //! Invariant: without a server ID, a persistence entry or a less loaded member, the flow gets the member of the lookup table.
 
-use crate::forward::{Context, Served, counted, limit, served};
 use crate::choice::{choose_in, pool_of};
+use crate::forward::{Context, Served, counted, limit, served};
 use crate::frame::Frame;
 use crate::layout::{
     Address, CLIENT_PROTOCOL, Client, ClientKey, Drop, Selection, Service, member_flags, mode,

@@ -7,17 +7,19 @@
 //! Invariant: a packet ends as it would on the long way, or it is left to that way before anything has changed.
 
 use crate::bytes::half;
+use crate::encap;
 use crate::forward::{count_in, counted, may_be_reply};
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{Drop, FlowKey, ListenerKey, Mac, Service, Settings, service_flags};
 use crate::mac;
 use crate::packet::protocol::{TCP, UDP};
-use crate::packet::{IPV4_BYTES, IPV6_BYTES, ETHERNET_BYTES, TCP_BYTES, UDP_BYTES, ether_type, marks};
+use crate::packet::{
+    ETHERNET_BYTES, IPV4_BYTES, IPV6_BYTES, TCP_BYTES, UDP_BYTES, ether_type, marks,
+};
 use crate::table::{Bucket, Place, Shape, Slot, Ways};
 use crate::verdict::Verdict;
 use crate::world::{Time, World};
-use crate::encap;
 
 mod client;
 mod head;
@@ -152,10 +154,11 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
         Sent::Unwrapped { member_at, member, hop, encapsulation } => {
             let packet = head.packet();
             frame.forget_bounds_checks();
-            let wrapped = encap::encapsulate(frame, &packet, member, &hop, encapsulation).map(|()| {
-                count_in(world, at, member_at, &packet);
-                Verdict::send(hop.interface)
-            });
+            let wrapped =
+                encap::encapsulate(frame, &packet, member, &hop, encapsulation).map(|()| {
+                    count_in(world, at, member_at, &packet);
+                    Verdict::send(hop.interface)
+                });
             Some(counted(world, at, wrapped))
         }
     }

@@ -15,17 +15,17 @@
 //! See [`acknowledge`].
 
 use crate::bytes::{set_half, set_word};
-use crate::forward::{Context, counted, served, to_client, to_member};
 use crate::checksum::Sum;
 use crate::cut;
+use crate::forward::{Context, counted, served, to_client, to_member};
 use crate::frame::Frame;
 use crate::layout::{Drop, Flow, FrameEvent, flow_flags, flow_state, frame_event};
+use crate::next_hop;
 use crate::options::{self, Deltas, SynOptions, Timestamps};
 use crate::packet::{Packet, TCP_BYTES, tcp_flags};
 use crate::progress::{self, Updates};
-use crate::segment::{TcpFields, Options, Segment};
+use crate::segment::{Options, Segment, TcpFields};
 use crate::verdict::Verdict;
-use crate::next_hop;
 use crate::world::World;
 
 /// The window that the node advertises to the member on behalf of the client. It is enough for a new connection's first

@@ -2,17 +2,17 @@
 //!
 //! Invariant: a spoofed SYN causes only a reply to the spoofed address, which is barely larger than the SYN.
 
-use crate::forward::{Context, Served, counted, limit, served};
 use crate::choice::choose;
 use crate::cookie;
+use crate::forward::{Context, Served, counted, limit, served};
 use crate::frame::Frame;
 use crate::layout::{Drop, mode};
+use crate::next_hop;
 use crate::options::{self, SynOptions};
 use crate::packet::{IPV4_BYTES, IPV6_BYTES, Packet, TCP_BYTES, marks, tcp_flags};
-use crate::segment::{TcpFields, Options, Segment};
+use crate::segment::{Options, Segment, TcpFields};
 use crate::select::persistent_member;
 use crate::verdict::Verdict;
-use crate::next_hop;
 use crate::world::World;
 
 /// The MTU to assume if the route to the member has none.

@@ -2,17 +2,17 @@
 //!
 //! Invariant: each CPU sends at most `budget_per_s` errors per second.
 
-use crate::forward::Context;
 use crate::checksum::Sum;
+use crate::forward::Context;
 use crate::frame::Frame;
 use crate::header::{Header, header_bytes};
 use crate::icmp::{
     HEADER_BYTES, IPV4_QUOTED_BYTES, IPV6_QUOTED_BYTES, fragmentation_needed, packet_too_big,
 };
 use crate::layout::{Drop, Hop};
+use crate::next_hop;
 use crate::packet::{Packet, marks, protocol};
 use crate::verdict::Verdict;
-use crate::next_hop;
 use crate::world::World;
 
 /// Sends an ICMP error to the sender of a packet that exceeds the MTU.

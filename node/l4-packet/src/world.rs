@@ -8,8 +8,8 @@ use core::ops::DerefMut;
 use crate::flow::Draft;
 use crate::frame::Frame;
 use crate::layout::{
-    Address, Client, ClientKey, Counts, Flow, FlowKey, FragmentKey, FragmentPorts, FrameEvent, Hop,
-    CachedHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, Proof, Rate,
+    Address, CachedHop, Client, ClientKey, Counts, Flow, FlowKey, FragmentKey, FragmentPorts,
+    FrameEvent, Hop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, Proof, Rate,
     RateKey, Selection, Service, Settings, SourceAddress,
 };
 

@@ -217,7 +217,12 @@ impl Runner for Traffic<'_, '_> {
 
 impl<'a> Routing<'a> {
     /// Applies the policies' ruling to the request.
-    fn apply_ruling(&mut self, worker: &HttpWorker, ruling: &PolicyRuling<'a, '_>, text: &mut Vec<u8>) {
+    fn apply_ruling(
+        &mut self,
+        worker: &HttpWorker,
+        ruling: &PolicyRuling<'a, '_>,
+        text: &mut Vec<u8>,
+    ) {
         let PolicyRuling { policies, decision, denied, .. } = ruling;
         let policies: &'a PolicySet = policies;
         self.rule = decision.rules().last();

@@ -39,12 +39,12 @@ mod ejection;
 mod error_pages;
 #[path = "plane/explain.rs"]
 mod explain;
+#[path = "plane/explain_properties.rs"]
+mod explain_properties;
 #[path = "plane/faults.rs"]
 mod faults;
 #[path = "plane/filters.rs"]
 mod filters;
-#[path = "plane/explain_properties.rs"]
-mod explain_properties;
 #[path = "plane/forwarding.rs"]
 mod forwarding;
 #[path = "plane/grammar.rs"]

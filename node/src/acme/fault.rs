@@ -25,7 +25,9 @@ pub(super) enum Fault {
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         match error {
-            Error::Api(problem) if is_transient_problem(&problem) => Self::Interrupted(problem_message(&problem)),
+            Error::Api(problem) if is_transient_problem(&problem) => {
+                Self::Interrupted(problem_message(&problem))
+            }
             Error::Api(problem) => Self::Refused(problem_message(&problem)),
             Error::Timeout(_) => Self::Interrupted(message!(
                 "acme.order_timeout",

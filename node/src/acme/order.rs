@@ -20,8 +20,11 @@ use instant_acme::{
 
 use super::authority::CaClient;
 use super::dns::Records;
-use super::fault::{Fault, about, is_unknown_order, is_transient_problem, kind, problem_message};
-use super::{Context, COOLDOWN_AFTER_CHANGE, COOLDOWN_AFTER_UNRECORDED_FAILURE, account, note, request, secrets, preflight};
+use super::fault::{Fault, about, is_transient_problem, is_unknown_order, kind, problem_message};
+use super::{
+    COOLDOWN_AFTER_CHANGE, COOLDOWN_AFTER_UNRECORDED_FAILURE, Context, account, note, preflight,
+    request, secrets,
+};
 
 /// How long to wait for all nodes to apply the challenges. Validation then starts without the nodes that are late.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -359,7 +362,10 @@ async fn open_challenges(
 }
 
 /// Asks the CA to validate the challenges, and waits for the result.
-async fn validate_challenges(order: &mut instant_acme::Order, challenge: ChallengeType) -> Result<(), Fault> {
+async fn validate_challenges(
+    order: &mut instant_acme::Order,
+    challenge: ChallengeType,
+) -> Result<(), Fault> {
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
@@ -373,7 +379,9 @@ async fn validate_challenges(order: &mut instant_acme::Order, challenge: Challen
     let error = match order.poll_ready(&POLL_POLICY).await {
         Ok(OrderStatus::Ready) => return Ok(()),
         Ok(_) => None,
-        Err(Error::Api(problem)) if !is_transient_problem(&problem) => Some(problem_message(&problem)),
+        Err(Error::Api(problem)) if !is_transient_problem(&problem) => {
+            Some(problem_message(&problem))
+        }
         Err(error) => return Err(error.into()),
     };
     let why = refusal(order).await.or(error);
@@ -388,7 +396,8 @@ async fn refusal(order: &mut instant_acme::Order) -> Option<Message> {
     let mut authorizations = order.authorizations();
     while let Some(Ok(authorization)) = authorizations.next().await {
         let error = authorization.challenges.iter().find_map(|challenge| challenge.error.as_ref());
-        refusals.extend(error.map(|error| about(authorization.identifier(), &problem_message(error))));
+        refusals
+            .extend(error.map(|error| about(authorization.identifier(), &problem_message(error))));
     }
     (!refusals.is_empty()).then(|| Message::clauses(refusals))
 }

@@ -25,17 +25,17 @@ use serde::{Deserialize, Serialize};
 mod block;
 mod coding;
 mod columns;
+mod compactor;
 mod files;
 mod histogram;
-mod compactor;
 mod marks;
 pub mod names;
 mod recorder;
 mod series;
 
 pub use columns::{Columns, Grid, STEP_MAX_COUNT};
-pub use histogram::Histogram;
 pub use compactor::{Compactor, Merge};
+pub use histogram::Histogram;
 pub use recorder::{Field, Reading, SAMPLE_INTERVAL_S};
 pub use series::{Series, Subject};
 

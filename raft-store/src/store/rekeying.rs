@@ -64,7 +64,8 @@ impl Store {
     pub(super) async fn report_key_steps(self) {
         let mut snapshots = self.watch();
         loop {
-            let unreported = snapshots.wait_for(|snapshot| self.unreported_step(snapshot).is_some());
+            let unreported =
+                snapshots.wait_for(|snapshot| self.unreported_step(snapshot).is_some());
             let unreported = async { unreported.await.is_ok() };
             if self.0.stop.run_until_cancelled(unreported).await != Some(true) {
                 return;

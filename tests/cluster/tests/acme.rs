@@ -238,7 +238,8 @@ async fn certificates_are_issued_and_renewed_and_orders_survive_leader_loss() ->
     let leader = cluster.leader().await?;
     cluster.nodes[leader].sigkill()?;
     fs::remove_file(&held)?;
-    wait_for_issuance(cluster.client(), "wild", "another node to go on with the order", is_there).await?;
+    wait_for_issuance(cluster.client(), "wild", "another node to go on with the order", is_there)
+        .await?;
     ensure!(pebble.has_issued_for(&order.url), "another order was made:\n{}", pebble.log());
     Ok(())
 }

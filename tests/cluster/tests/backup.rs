@@ -63,8 +63,7 @@ async fn another_cluster_serves_the_same_certificate_from_a_backup() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn scheduled_and_pre_upgrade_backups_can_be_decrypted_with_the_key()
--> Result<()> {
+async fn scheduled_and_pre_upgrade_backups_can_be_decrypted_with_the_key() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut cluster = Cluster::one_node(&lab).await?;
     let section = format!("\n[backup]\nrecipients = [\"{RECIPIENT}\"]\n");

@@ -59,7 +59,10 @@ fn declared_fields(declared: &Value, answer: &Value) -> Value {
     match (declared, answer) {
         (Value::Object(declared), Value::Object(answer)) => {
             let field = |(name, value): (&String, &Value)| {
-                (name.clone(), answer.get(name).map_or(Value::Null, |it| declared_fields(value, it)))
+                (
+                    name.clone(),
+                    answer.get(name).map_or(Value::Null, |it| declared_fields(value, it)),
+                )
             };
             declared.iter().map(field).collect()
         }

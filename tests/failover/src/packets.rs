@@ -155,7 +155,12 @@ impl PacketWorld {
     ///
     /// # Errors
     /// If the load generator cannot be started.
-    pub async fn start_persistent_clients(&self, mode: Mode, shop: SocketAddr, clients: u16) -> Result<Load> {
+    pub async fn start_persistent_clients(
+        &self,
+        mode: Mode,
+        shop: SocketAddr,
+        clients: u16,
+    ) -> Result<Load> {
         let options = LoadOptions {
             connections: clients,
             rate: Some(f64::from(clients) * 5.0),

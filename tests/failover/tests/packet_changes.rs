@@ -9,7 +9,9 @@ use ballast_model::status::{Health, KernelDriver, ServedBy};
 use ballast_model::{Draft, Mode, Protocol, VirtualServerSpec};
 use ballast_test_support::{ExchangeOptions, Load, exchange, wait_for};
 use ballast_tests_failover::LIMIT;
-use ballast_tests_failover::packets::{GATEWAY, PacketWorld, expect_connections_survive, write_until_applied};
+use ballast_tests_failover::packets::{
+    GATEWAY, PacketWorld, expect_connections_survive, write_until_applied,
+};
 use serde_json::json;
 
 /// Ports of the shop and of the UDP service.
@@ -95,7 +97,11 @@ async fn drain_or_disable(
 }
 
 /// Checks that the next 100 new connections succeed, and that none goes to `origin`.
-async fn expect_no_new_connections(world: &PacketWorld, shop: SocketAddr, origin: &str) -> Result<()> {
+async fn expect_no_new_connections(
+    world: &PacketWorld,
+    shop: SocketAddr,
+    origin: &str,
+) -> Result<()> {
     let mut new = world.start_short_connections(Mode::Nat, shop).await?;
     new.wait_for_requests(100).await?;
     let report = new.stop().await?;

@@ -11,7 +11,9 @@ use ballast_model::{
     VirtualServerSpec,
 };
 use ballast_test_support::{ExchangeOptions, Host, Load, LoadOptions, process, wait_for};
-use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, expect_connections_survive};
+use ballast_tests_failover::packets::{
+    DIRECT, GATEWAY, PacketWorld, SOURCE, expect_connections_survive,
+};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT};
 use serde_json::json;
 
@@ -231,7 +233,8 @@ async fn without_capabilities(world: &mut PacketWorld) -> Result<()> {
     let status = world.kernel_status(0).await?;
     ensure!(!status.available && status.problem.is_some(), "{status:?}");
     wait_until_served(&world.world.client, shop, true).await?;
-    let (seen, node) = (world.client_ip_seen_by_shop(Mode::Nat, shop).await?, &world.world.cluster.nodes[0]);
+    let (seen, node) =
+        (world.client_ip_seen_by_shop(Mode::Nat, shop).await?, &world.world.cluster.nodes[0]);
     ensure!(seen == node.host().ip(), "members see {seen}");
     Ok(())
 }

@@ -41,7 +41,12 @@ impl Variant {
         Self { name, mode, at, pool, packets, uses_snat: false, outer_protocol: None }
     }
 
-    fn tunnel(name: &'static str, port: u16, pool: &'static str, outer_protocol: &'static str) -> Self {
+    fn tunnel(
+        name: &'static str,
+        port: u16,
+        pool: &'static str,
+        outer_protocol: &'static str,
+    ) -> Self {
         let outer_protocol = Some(outer_protocol);
         Self { outer_protocol, ..Self::new(name, Mode::Tunnel, (DIRECT, port), pool) }
     }
@@ -61,8 +66,14 @@ fn variants(world: &PacketWorld) -> Result<Vec<Variant>> {
         Variant::new("dr", Mode::Dr, (DIRECT, direct), "members"),
         Variant::tunnel("tunnel-by-ipv4", by_ipv4, "members-v4", "IPv4"),
         Variant::tunnel("tunnel-by-ipv6", by_ipv6, "members-v6", "IPv6"),
-        Variant { packets: gue(), ..Variant::tunnel("gue-by-ipv4", gue_by_ipv4, "members-v4", "UDP") },
-        Variant { packets: gue(), ..Variant::tunnel("gue-by-ipv6", gue_by_ipv6, "members-v6", "UDP") },
+        Variant {
+            packets: gue(),
+            ..Variant::tunnel("gue-by-ipv4", gue_by_ipv4, "members-v4", "UDP")
+        },
+        Variant {
+            packets: gue(),
+            ..Variant::tunnel("gue-by-ipv6", gue_by_ipv6, "members-v6", "UDP")
+        },
     ])
 }
 

@@ -14,7 +14,9 @@ use ballast_model::{
 };
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Load, Process, process, programs, wait_for};
-use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, expect_connections_survive};
+use ballast_tests_failover::packets::{
+    DIRECT, GATEWAY, PacketWorld, SOURCE, expect_connections_survive,
+};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 use serde_json::json;
 

@@ -13,7 +13,9 @@ use ballast_model::{
 };
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Decapsulator, Load, Process, Segment, process, wait_for};
-use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, GROUP, PacketWorld, SOURCE, expect_connections_survive};
+use ballast_tests_failover::packets::{
+    DIRECT, FREE, GATEWAY, GROUP, PacketWorld, SOURCE, expect_connections_survive,
+};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 
 const NODES: [(&str, NodeRole); 3] =
@@ -78,14 +80,18 @@ async fn connections_survive_failover_and_failback() -> Result<()> {
             Loss::Power => world.world.cluster.nodes[0].power_off()?,
         }
         world.world.wait_for_holder(vip, 1).await?;
-        expect_all_survive(&mut loads).await.with_context(|| format!("{loss:?}: at the other node"))?;
+        expect_all_survive(&mut loads)
+            .await
+            .with_context(|| format!("{loss:?}: at the other node"))?;
         let is_answered = waiting.wait(RETURN_LIMIT).await.is_ok_and(|status| status.success());
         ensure!(is_answered, "{loss:?}: the client that waits got no answer");
         world.world.cluster.nodes[0].host().plug_in()?;
         world.world.bring_back(0).await?;
         // The first node is preferred, so it takes the group back.
         world.world.wait_for_holder(vip, 0).await?;
-        expect_all_survive(&mut loads).await.with_context(|| format!("{loss:?}: back at the first node"))?;
+        expect_all_survive(&mut loads)
+            .await
+            .with_context(|| format!("{loss:?}: back at the first node"))?;
     }
     Ok(())
 }

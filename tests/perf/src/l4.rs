@@ -20,10 +20,10 @@ use crate::procfs::{Usage, idle_us};
 use crate::report::{Bar, Report};
 use crate::statistics::median;
 
-mod testbed;
 mod forwarding;
+mod testbed;
 
-use testbed::{Testbed, Subject};
+use testbed::{Subject, Testbed};
 
 /// The CPU for ballastd, and the CPU for everything else.
 const NODE_CPU: &[&str] = &["taskset", "-c", "0"];
@@ -119,7 +119,12 @@ async fn packets(testbed: &Testbed, rounds: u32) -> Result<Report> {
 }
 
 /// Sends the same load through each subject in turn. With `closes`, each request uses a new connection.
-async fn compare_with_peers(testbed: &Testbed, name: &str, closes: bool, rounds: u32) -> Result<Report> {
+async fn compare_with_peers(
+    testbed: &Testbed,
+    name: &str,
+    closes: bool,
+    rounds: u32,
+) -> Result<Report> {
     let mut costs: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     let mut ratios: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     // Warm up, and discard the results.

@@ -21,7 +21,8 @@ words! {
 #[component]
 pub(crate) fn EventList(frame: Frame, max_count: usize) -> impl IntoView {
     let words = Words::chosen();
-    let all = Memo::new(move |_| frame.past.with(|it| timeline_events(&it.marks)).unwrap_or_default());
+    let all =
+        Memo::new(move |_| frame.past.with(|it| timeline_events(&it.marks)).unwrap_or_default());
     let is_whole = RwSignal::new(false);
     let count = move || if is_whole.get() { usize::MAX } else { max_count };
     let lines = move || {

@@ -8,7 +8,7 @@ use web_sys::js_sys::Date;
 use super::history::MetricsHistory;
 use crate::format::f64_of;
 use crate::live::clock;
-use crate::measured::marks::{Tick, timeline_events, ticks};
+use crate::measured::marks::{Tick, ticks, timeline_events};
 use crate::measured::panels::steps;
 use crate::measured::view::{Period, View};
 use crate::plot::{gaps, time_ticks};

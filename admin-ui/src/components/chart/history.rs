@@ -6,11 +6,11 @@ use ballast_model::measurements::{Measurements, POINT_DEFAULT_COUNT, plain_step_
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use crate::subscribe::subscribe;
 use crate::live::Live;
 use crate::measured::view::{Period, View};
 use crate::rates::Subject;
 use crate::session::{Session, explain};
+use crate::subscribe::subscribe;
 
 /// Delay between the end of a step and the availability of its data point, in ms.
 const LATE_MS: u64 = 1_000;

@@ -10,8 +10,8 @@ use crate::document::{merged, merged_policy, merged_rules};
 use crate::forms::rules;
 use crate::forms::rules::changes::Changes;
 use crate::forms::rules::merge::{Choices, Merge};
-use crate::index::reference;
 use crate::impact::Impact;
+use crate::index::reference;
 use crate::past::who;
 use crate::session::explain;
 

@@ -52,7 +52,8 @@ pub(super) fn RulesCard(
     let concerned = Memo::new(move |_| {
         read.with(|read| {
             let all = read.iter().flatten().flat_map(|all| all.iter());
-            let is_missing = |user: &&Value| SignInSecurity::of(user, chosen.get()) == SignInSecurity::Missing;
+            let is_missing =
+                |user: &&Value| SignInSecurity::of(user, chosen.get()) == SignInSecurity::Missing;
             let names = all.filter(is_missing).filter_map(|user| user["name"].as_str());
             names.map(str::to_owned).collect::<Vec<_>>()
         })

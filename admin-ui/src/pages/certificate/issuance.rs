@@ -6,12 +6,12 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{Button, Foreign, ObjectLink, Symbol, clock_to_s};
-use crate::subscribe::subscribe;
 use crate::i18n::{either, say, words};
 use crate::index::reference;
 use crate::live::Live;
 use crate::pages::object::pair;
 use crate::session::Session;
+use crate::subscribe::subscribe;
 use crate::writing::Writer;
 
 words! {

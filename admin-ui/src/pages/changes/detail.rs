@@ -74,7 +74,9 @@ fn Named(about: ChangeSelector) -> impl IntoView {
         ChangeSelector::Between(from, Some(to)) => {
             say!("From change {from} to {to}", "从更改 {from} 到 {to}")
         }
-        ChangeSelector::Between(from, None) => say!("From change {from} until now", "从更改 {from} 至今"),
+        ChangeSelector::Between(from, None) => {
+            say!("From change {from} until now", "从更改 {from} 至今")
+        }
     };
     name_page(&title);
     let session = Session::here();
@@ -140,7 +142,11 @@ async fn read(client: &Client, about: ChangeSelector) -> Result<ChangeData, Clie
 
 /// The Undo and Roll back buttons.
 #[component]
-fn RollbackButtons(about: ChangeSelector, wanted: RwSignal<Option<BulkChange>>, undo: bool) -> impl IntoView {
+fn RollbackButtons(
+    about: ChangeSelector,
+    wanted: RwSignal<Option<BulkChange>>,
+    undo: bool,
+) -> impl IntoView {
     let words = Words::chosen();
     let (ChangeSelector::Change(to) | ChangeSelector::Between(to, _)) = about;
     let undo = undo.then(|| {

@@ -43,7 +43,8 @@ pub(crate) fn HistoryList(reader: HistoryReader, undo: Option<Callback<u64>>) ->
         let problem = reader.problem.get()?;
         Some(view! { <Failure title=words.unreadable problem /> })
     };
-    let key = |dated: &DatedLine| (dated.line.key.clone(), dated.line.actor.clone(), dated.day.clone());
+    let key =
+        |dated: &DatedLine| (dated.line.key.clone(), dated.line.actor.clone(), dated.day.clone());
     let content = move || match (is_read.get(), is_empty.get()) {
         (false, _) if reader.problem.with(Option::is_some) => ().into_any(),
         (false, _) => view! { <Loading /> }.into_any(),

@@ -68,7 +68,8 @@ fn waiting() -> RwSignal<Vec<PendingChange>> {
     let index = Memo::new(move |_| {
         live.status.with(|status| {
             let status = status.as_ref()?;
-            let is_one = |it: &Diagnostic| matches!(it.code.as_str(), UNCONFIRMED | ROLLBACK_FAILED);
+            let is_one =
+                |it: &Diagnostic| matches!(it.code.as_str(), UNCONFIRMED | ROLLBACK_FAILED);
             status.diagnostics.iter().any(is_one).then_some(status.index)
         })
     });
@@ -177,7 +178,8 @@ fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
 /// The reason that a change can't be rolled back, if there is one.
 fn rollback_error(live: Live, index: u64) -> Option<AnyView> {
     let is_it = |it: &&Diagnostic| {
-        it.code == ROLLBACK_FAILED && it.parameters.get("change").is_some_and(|change| *change == index)
+        it.code == ROLLBACK_FAILED
+            && it.parameters.get("change").is_some_and(|change| *change == index)
     };
     let found = live.status.with(|status| {
         status.as_ref().and_then(|status| status.diagnostics.iter().find(is_it).cloned())

@@ -11,12 +11,12 @@ use leptos_router::hooks::use_query_map;
 use super::times::{Days, Span};
 use crate::components::recalled;
 use crate::editor::forms;
-use crate::subscribe::subscribe;
 use crate::i18n::{Language, language};
 use crate::live::Live;
 use crate::past::digest::Digest;
 use crate::past::{Feed, Line, What, seen, together};
 use crate::session::{Session, explain};
+use crate::subscribe::subscribe;
 
 /// Number of entries per request. This is the API's maximum page size.
 const PAGE_COUNT: u32 = 500;
@@ -320,7 +320,8 @@ impl HistoryReader {
             let (asked, oldest_ms) = (self.asked(), oldest_ms.get());
             let now_ms = self.live.now_ms.get_untracked();
             let (since_ms, until_ms) = asked.span.bounds(now_ms);
-            let since_ms = since_ms.max(oldest_ms).unwrap_or(now_ms.saturating_sub(EVENT_RETENTION_MS));
+            let since_ms =
+                since_ms.max(oldest_ms).unwrap_or(now_ms.saturating_sub(EVENT_RETENTION_MS));
             let client = self.session.client();
             spawn_local(async move {
                 match node_events(&client, since_ms, until_ms).await {

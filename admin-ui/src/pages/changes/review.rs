@@ -14,7 +14,7 @@ use crate::i18n::{either, say, texts, words};
 use crate::impact::Impact;
 use crate::past::{Line, who};
 use crate::session::{Session, may_be_done};
-use crate::writing::{Preview, BulkChange, Writer};
+use crate::writing::{BulkChange, Preview, Writer};
 
 /// The choices for the confirmation timeout, in minutes.
 const WITHIN_MIN: [u64; 4] = [1, 5, 15, 60];

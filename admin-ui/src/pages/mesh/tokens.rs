@@ -12,10 +12,10 @@ use crate::components::{
     Button, Copyable, Dialog, Failure, Look, SelectField, Symbol, TextField, focus_first,
     focus_first_fault,
 };
-use crate::subscribe::subscribe;
 use crate::i18n::{either, say, texts};
 use crate::mesh;
 use crate::session::explain;
+use crate::subscribe::subscribe;
 
 pub(super) fn section(page: Page, services: Memo<Vec<String>>) -> AnyView {
     let service = service_choice(page, services);

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use crate::components::{Chart, Failure, Frame, EventList};
+use crate::components::{Chart, EventList, Failure, Frame};
 use crate::i18n::{texts, words};
 use crate::measured::panels::health_panels;
 use crate::measured::view::View;

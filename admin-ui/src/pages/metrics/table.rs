@@ -5,9 +5,9 @@ use web_sys::js_sys::{Date, encode_uri_component};
 
 use crate::components::{Frame, clock_to_s};
 use crate::format::f64_of;
-use crate::subscribe::subscribe;
 use crate::i18n::words;
 use crate::measured::panels::{Panel, csv};
+use crate::subscribe::subscribe;
 
 words! {
     /// UI strings of the table.

@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use crate::components::{Column, List};
 use crate::format::{self, f64_of};
-use crate::subscribe::subscribe;
 use crate::i18n::{texts, words};
 use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::{Live, clock};
 use crate::pages::member::note;
+use crate::subscribe::subscribe;
 use crate::summary::Reports;
 
 words! {

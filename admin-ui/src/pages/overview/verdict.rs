@@ -6,15 +6,15 @@ use ballast_model::{Diagnostic, Kind};
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use crate::components::{Badge, Icon, ObjectLink, MetricsHistory, Said, Symbol, Tone};
+use crate::components::{Badge, Icon, MetricsHistory, ObjectLink, Said, Symbol, Tone};
 use crate::format;
 use crate::i18n::{either, say, texts};
 use crate::index::reference;
 use crate::live::Live;
 use crate::measured::panels::{RecentErrors, recent_errors};
 use crate::pages::{ImportLink, NewSiteLink, grave_concern};
-use crate::summary;
 use crate::problem_groups::{ProblemGroup, problem_groups};
+use crate::summary;
 
 /// Maximum number of problem groups shown initially.
 const TROUBLE_MAX_COUNT: usize = 8;

@@ -17,10 +17,10 @@ use crate::list::{Cell, Row};
 use crate::live::Live;
 use crate::pages::member::{ActionButtons, Actions, MemberDialog, down_reason, note};
 use crate::pages::object::mesh_link;
+use crate::problem_groups::monitor_of;
 use crate::rates::{Meter, Subject};
 use crate::session::Session;
 use crate::summary::{Condition, MemberRow};
-use crate::problem_groups::monitor_of;
 
 /// A list of up to this many members needs no summary of the unhealthy ones.
 const FEW_COUNT: usize = 10;

@@ -12,9 +12,9 @@ use crate::components::{
 use crate::editor::Editor;
 use crate::format::sentence;
 use crate::i18n::{either, say, texts};
+use crate::impact::Impact;
 use crate::kind;
 use crate::live::Live;
-use crate::impact::Impact;
 use crate::session::{Session, explain, may_be_done, unreachable};
 use crate::site::hosts::{self, shown, shown_all};
 use crate::site::listing::Listed;

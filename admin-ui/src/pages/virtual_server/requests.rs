@@ -20,7 +20,7 @@ use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::live::{Live, clock};
 use crate::session::Session;
-use crate::virtual_server::served::{By, Log, Served, FilterInput, filter};
+use crate::virtual_server::served::{By, FilterInput, Log, Served, filter};
 
 /// How long a hidden tab keeps its stream open, in ms. A node allows only a limited number of viewers.
 const HIDDEN_MAX_MS: u64 = 10 * 60 * 1_000;
@@ -260,7 +260,8 @@ fn controls(watch: Watch) -> AnyView {
         event.prevent_default();
         watch.start();
     };
-    let is_off = Memo::new(move |_| matches!(watch.link.get(), StreamState::Off | StreamState::Refused));
+    let is_off =
+        Memo::new(move |_| matches!(watch.link.get(), StreamState::Off | StreamState::Refused));
     let toggle = move |_| if is_off.get_untracked() { watch.start() } else { watch.stop() };
     view! {
         <div class="watch-bar">

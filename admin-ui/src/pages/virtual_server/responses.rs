@@ -12,7 +12,7 @@ use crate::components::{
 use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::measured::marks::{TimelineEvent, timeline_events};
-use crate::virtual_server::answers::{ResponseStats, NO_RESPONSE, percent};
+use crate::virtual_server::answers::{NO_RESPONSE, ResponseStats, percent};
 use crate::virtual_server::served::{By, FilterInput};
 
 /// Width of the bar, in SVG user units.

@@ -7,9 +7,9 @@ use leptos::task::spawn_local;
 use serde_json::Value;
 
 use super::Hosts;
-use crate::subscribe::subscribe;
 use crate::live::Live;
 use crate::session::Session;
+use crate::subscribe::subscribe;
 
 /// Reads all policies and certificates.
 pub(crate) async fn load(client: &Client) -> Result<Hosts, ClientError> {

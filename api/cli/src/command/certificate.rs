@@ -74,7 +74,10 @@ impl Renew {
 }
 
 /// Waits until a certificate newer than the one in `before` is issued.
-async fn wait_for_renewal(client: &Client, before: &IssuanceReport) -> Result<IssuanceReport, Failure> {
+async fn wait_for_renewal(
+    client: &Client,
+    before: &IssuanceReport,
+) -> Result<IssuanceReport, Failure> {
     let name = &before.certificate;
     for _ in 0..POLL_MAX_COUNT {
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -98,7 +98,12 @@ impl Resolver<'_> {
                 }
                 Err(why) => {
                     let (line, absent) = (places.line, self.absent(key, argument));
-                    all.missing.push(UnresolvedReference { line, why, pointer: pointer.clone(), absent });
+                    all.missing.push(UnresolvedReference {
+                        line,
+                        why,
+                        pointer: pointer.clone(),
+                        absent,
+                    });
                     argument.replace(|c: char| !c.is_ascii_alphanumeric(), "").into()
                 }
             };

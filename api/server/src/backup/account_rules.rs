@@ -66,7 +66,8 @@ pub(super) fn would_pass(call: &Call, snapshot: &Snapshot, edits: &CommandBody) 
     let after = Some(&after.config);
     Ok(!matches!(outcome, Outcome::Rejected { .. })
         && scope::check_command(call.scope(), before, edits, after).is_ok()
-        && maker.is_none_or(|it| scope::check_no_escalation(it, &before.config, edits, after).is_ok()))
+        && maker
+            .is_none_or(|it| scope::check_no_escalation(it, &before.config, edits, after).is_ok()))
 }
 
 /// Writes the requirement and returns the index of that entry.

@@ -190,7 +190,9 @@ impl Connection {
                 steps.done("account", format!("bound as {dn}"));
                 Ok(())
             }
-            (code, text) => Err(unavailable(format!("cannot bind as {dn}: {}", describe_result(code, &text)))),
+            (code, text) => {
+                Err(unavailable(format!("cannot bind as {dn}: {}", describe_result(code, &text))))
+            }
         }
     }
 
@@ -210,7 +212,12 @@ impl Connection {
                 );
                 return Err(Refusal::Credentials);
             }
-            code => return Err(unavailable(format!("cannot bind as {dn}: {}", describe_result(code, &text)))),
+            code => {
+                return Err(unavailable(format!(
+                    "cannot bind as {dn}: {}",
+                    describe_result(code, &text)
+                )));
+            }
         }
         Ok(())
     }
@@ -290,7 +297,8 @@ impl Connection {
                 Answer::Reference => {}
                 Answer::Done { code: 0 | SIZE_LIMIT_EXCEEDED, .. } => return Ok(entries),
                 Answer::Done { code, text } => {
-                    let why = format!("search under {base} failed: {}", describe_result(code, &text));
+                    let why =
+                        format!("search under {base} failed: {}", describe_result(code, &text));
                     return Err(unavailable(why));
                 }
             }
@@ -323,7 +331,9 @@ impl Connection {
 /// data from the TLS session.
 async fn start_tls(mut tcp: TcpStream) -> Result<TcpStream, Refusal> {
     let id = 1;
-    tcp.write_all(&wire::message(id, &wire::start_tls())).await.map_err(|error| connection_lost(&error))?;
+    tcp.write_all(&wire::message(id, &wire::start_tls()))
+        .await
+        .map_err(|error| connection_lost(&error))?;
     match receive(&mut tcp, id).await? {
         Answer::Done { code: 0, .. } => Ok(tcp),
         Answer::Done { code, text } => {
@@ -357,9 +367,10 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
     match wire::read(&content) {
         Some((answered, answer)) if answered == id => Ok(answer),
         // Notice of Disconnection (RFC 4511 §4.4.1).
-        Some((0, Answer::Done { code, text })) => {
-            Err(unavailable(format!("the server closed the connection: {}", describe_result(code, &text))))
-        }
+        Some((0, Answer::Done { code, text })) => Err(unavailable(format!(
+            "the server closed the connection: {}",
+            describe_result(code, &text)
+        ))),
         _ => Err(malformed()),
     }
 }

@@ -18,7 +18,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{AuthorizedUser, secret_of, session, authorize};
+use super::{AuthorizedUser, authorize, secret_of, session};
 use crate::app::{equal_in_constant_time, random_id, sha256_hex};
 use crate::auth::sealed::Carried;
 use crate::auth::session::{from_cookies, marked};

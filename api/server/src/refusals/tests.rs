@@ -2,7 +2,13 @@ use super::*;
 
 fn note(refusals: &Refusals, actor: &str, source: &str) {
     let request = "POST /api/v1/sessions".to_owned();
-    refusals.note(&RefusedRequest { actor, source, request, target: None, code: "credentials_invalid" });
+    refusals.note(&RefusedRequest {
+        actor,
+        source,
+        request,
+        target: None,
+        code: "credentials_invalid",
+    });
 }
 
 #[test]

@@ -54,7 +54,8 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
             let mut all = kernels.iter().flat_map(|(_, kernel)| &kernel.sysctls);
             match setting.state {
                 SysctlState::SwitchedOff => {
-                    severe.push(PacketProblem::ForwardingOff { node: node(), sysctl, error }.into());
+                    severe
+                        .push(PacketProblem::ForwardingOff { node: node(), sysctl, error }.into());
                 }
                 SysctlState::Off
                     if all.any(|it| it.name == sysctl && it.state == SysctlState::On) =>

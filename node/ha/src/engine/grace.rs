@@ -19,7 +19,7 @@ use ballast_vrrp::announce::MacAddress;
 use ballast_vrrp::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::kernel::{Ends, ArpSuppressor, Relay};
+use crate::kernel::{ArpSuppressor, Ends, Relay};
 use crate::wanted::Layout;
 
 /// How long the owner before keeps its addresses at least once it has heard the new one: until then segments are on their
@@ -149,7 +149,8 @@ impl Grace {
     /// had, neighbours get two answers: the time is short then.
     pub(super) fn keep(&mut self, devices: &[u32], addresses: &[IpAddr], now: Time) {
         // All addresses on each device: Linux answers ARP for an address on any interface.
-        let started = devices.iter().map(|device| ArpSuppressor::start(*device, addresses, LINGER_MAX_TIME));
+        let started =
+            devices.iter().map(|device| ArpSuppressor::start(*device, addresses, LINGER_MAX_TIME));
         let started: io::Result<Vec<_>> = started.collect();
         let time = if started.is_ok() { LINGER_MAX_TIME } else { LINGER_MIN_TIME };
         let lingering = self.lingering.get_or_insert_default();

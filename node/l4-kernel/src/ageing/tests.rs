@@ -28,7 +28,10 @@ fn nat_flow_half_closed_by_the_client_keeps_the_full_idle_timeout() {
     // Clients give up on a member that is down.
     let (state, flags) = (flow_state::CLOSING, flow_flags::TRANSLATED | flow_flags::FIN_SEEN);
     let service = Service { idle_s: 3_600, ..Service::default() };
-    assert_eq!(idle_timeout_s(&Flow { state, flags, ..Flow::default() }, &service, || false), CLOSING_S);
+    assert_eq!(
+        idle_timeout_s(&Flow { state, flags, ..Flow::default() }, &service, || false),
+        CLOSING_S
+    );
 }
 
 #[test]

@@ -100,7 +100,11 @@ impl Inbox {
     }
 
     /// Takes the queued flows with their arrival times, if the names have changed since they were last resolved.
-    pub(crate) fn take_waiting(&mut self, names_version: u64, now_s: u32) -> Vec<(SyncedFlow, u32)> {
+    pub(crate) fn take_waiting(
+        &mut self,
+        names_version: u64,
+        now_s: u32,
+    ) -> Vec<(SyncedFlow, u32)> {
         let waiting_count = self.waiting.len();
         self.waiting.retain(|_, (_, since_s)| now_s.saturating_sub(*since_s) <= WAITING_MAX_S);
         self.counts.unknown_count += (waiting_count - self.waiting.len()) as u64;

@@ -140,7 +140,8 @@ impl FlowTable for Fake {
     }
 
     fn read_clients(&self, from: u32, max_count: usize, out: &mut Vec<FlowEvent>) -> Option<u32> {
-        self.read(FlowCursor { map: CLIENTS_MAP, position: from }, max_count, out).map(|it| it.position)
+        self.read(FlowCursor { map: CLIENTS_MAP, position: from }, max_count, out)
+            .map(|it| it.position)
     }
 
     fn find(&self, protocol: u8, key: &FlowKey) -> Option<Flow> {
@@ -228,10 +229,14 @@ fn synced_flow_has_both_directions_and_the_peers_own_indexes() {
     let told = one.client_flow(4_000).unwrap();
     let heard = other.client_flow(4_000).expect("it was told");
     assert_eq!((heard.service, heard.member, heard.epoch), (500, 500, 0));
-    assert_eq!((heard.translated_key, heard.sequence_delta), (told.translated_key, told.sequence_delta));
+    assert_eq!(
+        (heard.translated_key, heard.sequence_delta),
+        (told.translated_key, told.sequence_delta)
+    );
     assert_eq!(heard.seen_s, 9_995, "as long ago as there, by the clock here");
     assert_eq!(heard.flags & (flow_flags::FROM_PEER | flow_flags::SYNCED), flow_flags::FROM_PEER);
-    let back = other.table.find(TCP, &heard.translated_key.reversed()).expect("the member's direction");
+    let back =
+        other.table.find(TCP, &heard.translated_key.reversed()).expect("the member's direction");
     assert_eq!(back.translated_key, key(4_000).reversed());
     assert_eq!(back.flags, heard.flags | flow_flags::TO_CLIENT);
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ballast_model::Message;
 use ballast_netlink::Netlink;
 
-use super::{Forwarding, POLL_INTERVAL, POLL_SHARE, ApplyContext};
+use super::{ApplyContext, Forwarding, POLL_INTERVAL, POLL_SHARE};
 use crate::attach::{self, AttachTargets, offloads};
 use crate::obstacles::Obstacles;
 use crate::pins::Hook;
@@ -35,7 +35,8 @@ impl Forwarding {
     /// Attaches the XDP program where it should be.
     pub(super) fn attach(&mut self, context: ApplyContext<'_>) {
         let (ApplyContext { options, snapshot, turn, .. }, began) = (context, Instant::now());
-        let (mut used, default_interfaces) = (self.network.used(), self.network.default_interfaces());
+        let (mut used, default_interfaces) =
+            (self.network.used(), self.network.default_interfaces());
         // Announced addresses are on the loopback interface, but their packets come from the routers.
         let peers = snapshot.state.config.bgp_peers.iter().filter(|it| it.spec.enabled);
         used.extend(self.network.toward(&peers.map(|it| it.spec.address).collect::<Vec<_>>()));

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ballast_l4_packet::layout::flow_state;
 use ballast_l4_packet::packet::protocol::TCP;
 
-use super::{Forwarding, ApplyContext};
+use super::{ApplyContext, Forwarding};
 use crate::gate::{Gate, Inputs};
 use crate::maps::gate::Content;
 use crate::store::monotonic_s;

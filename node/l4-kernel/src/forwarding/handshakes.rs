@@ -330,7 +330,8 @@ impl Record {
 
 /// The counts for a flow's member; none for flows that this node does not forward.
 fn counted<'a>(members: &'a mut FxHashMap<Pair, Counted>, flow: &Flow) -> Option<&'a mut Counted> {
-    let is_own = flow.flags & (flow_flags::TO_CLIENT | flow_flags::FROM_PEER | flow_flags::LOCAL) == 0;
+    let is_own =
+        flow.flags & (flow_flags::TO_CLIENT | flow_flags::FROM_PEER | flow_flags::LOCAL) == 0;
     is_own.then(|| members.entry((flow.service, flow.member)).or_default())
 }
 

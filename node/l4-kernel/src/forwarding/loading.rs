@@ -13,7 +13,7 @@ use ballast_l4_packet::packet::protocol::{TCP, UDP};
 use ballast_model::{Message, message};
 use tokio::runtime::Handle;
 
-use super::{BUDGET_PER_S, Due, Forwarding, Gating, Handshakes, Needs, ApplyContext, Sysctls};
+use super::{ApplyContext, BUDGET_PER_S, Due, Forwarding, Gating, Handshakes, Needs, Sysctls};
 use crate::attach::Attachments;
 use crate::events::{self, Consumers};
 use crate::image::Image;

@@ -10,8 +10,8 @@ use super::handshakes::{Census, Member, Service};
 use super::sysctls::{Family, Needs};
 use crate::image::Served;
 use crate::maps::ByMember;
-use crate::store::monotonic_s;
 use crate::routes::Reachability;
+use crate::store::monotonic_s;
 
 impl Forwarding {
     /// Why another node should own the floating addresses.
@@ -37,7 +37,9 @@ impl Forwarding {
             for address in addresses.filter(|address| served.part.has(*address)) {
                 let family = Family::of(address.is_ipv4());
                 needs.lookups.insert(family);
-                if let (true, Reachability::Via(route)) = (is_gateway, self.network.routes.to(address)) {
+                if let (true, Reachability::Via(route)) =
+                    (is_gateway, self.network.routes.to(address))
+                {
                     gateways.insert((family, route.interface));
                 }
             }

@@ -16,8 +16,8 @@ use crate::attach::queued;
 use crate::explain;
 use crate::image::Served;
 use crate::maps::ByMember;
-use crate::watch::open_flows;
 use crate::routes::Reachability;
+use crate::watch::open_flows;
 
 /// How long port exhaustion stays in the status.
 const SHORTAGE_REPORT_TIME: Duration = Duration::from_secs(60);
@@ -169,7 +169,8 @@ impl Forwarding {
                     flows: counted.flows,
                     open_flows: self.tally.member(index, &counted),
                     is_node: self.network.routes.is_local(member.address.ip()),
-                    off_link: is_direct && matches!(route, Reachability::Via(route) if !route.is_on_link),
+                    off_link: is_direct
+                        && matches!(route, Reachability::Via(route) if !route.is_on_link),
                     handshakes_failing: self.handshakes.is_failing((served.index, index)),
                     ejected: self.handshakes.is_ejected_or_on_trial(index),
                 }

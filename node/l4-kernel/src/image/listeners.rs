@@ -7,7 +7,8 @@ use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 use ballast_l4_packet::layout::{
-    Address, FlowKey, LISTENER_DRAINING, LISTENER_MAX_COUNT, ListenerKey, RANGE_MAX_COUNT, RangeData,
+    Address, FlowKey, LISTENER_DRAINING, LISTENER_MAX_COUNT, ListenerKey, RANGE_MAX_COUNT,
+    RangeData,
 };
 use ballast_model::{Transport, VirtualServerSpec};
 
@@ -132,7 +133,8 @@ impl Listeners {
     /// Starts draining the previous process's entries that this process has not added again.
     pub(crate) fn leave_unclaimed(&mut self, changes: &mut Changes) {
         for entry in self.leaving.keys() {
-            if let Some(owner) = self.owners.get_mut(entry).filter(|it| **it & LISTENER_DRAINING == 0)
+            if let Some(owner) =
+                self.owners.get_mut(entry).filter(|it| **it & LISTENER_DRAINING == 0)
             {
                 *owner |= LISTENER_DRAINING;
                 changes.enter(*entry, *owner);

@@ -13,8 +13,8 @@ use ballast_l4_packet::layout::{
 };
 
 use super::changes::Changes;
-use super::members::{self, MemberIndexes};
 use super::indexes::IndexAllocator;
+use super::members::{self, MemberIndexes};
 use super::spans::{Span, Spans};
 use crate::routes::{Reachability, RouteCache};
 
@@ -49,8 +49,8 @@ impl Reach {
     /// Whether a member is reachable. A member whose route has not been looked up yet counts as reachable.
     pub(crate) fn has(self, address: std::net::IpAddr, routes: &RouteCache) -> bool {
         let route = routes.to(address);
-        let is_there =
-            route != Reachability::Unreachable && !matches!(route, Reachability::Via(route) if !route.is_ethernet);
+        let is_there = route != Reachability::Unreachable
+            && !matches!(route, Reachability::Via(route) if !route.is_ethernet);
         match self {
             Self::Anywhere => is_there,
             Self::Family { is_ipv4 } => is_there && address.is_ipv4() == is_ipv4,

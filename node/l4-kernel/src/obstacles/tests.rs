@@ -35,8 +35,13 @@ fn left(mode: Mode, address: [u8; 4], behind: &[u8], is_native: bool) -> Option<
     }
     let missing = [Missing { name: "eth4".to_owned(), why: "rejected".into() }];
     let hidden = HashMap::from([(3, "strips tags".into())]);
-    let network =
-        Network { links: &links, devices: &devices, served: &[], used: &[], default_interfaces: &[] };
+    let network = Network {
+        links: &links,
+        devices: &devices,
+        served: &[],
+        used: &[],
+        default_interfaces: &[],
+    };
     let mut obstacles = Obstacles::new(network, &routes);
     obstacles.note_hidden(&hidden);
     obstacles.note_missing(&missing, is_native);

@@ -1,8 +1,8 @@
 //! Tests how flows, members and lists affect packets.
 
 use ballast_l4_packet::layout::{
-    Block, Drop, LISTENER_DRAINING, ListenerKey, NetworkData, Pool, RangeData, SourceAddress, block,
-    flow_flags, flow_state, member_flags, mode, service_flags,
+    Block, Drop, LISTENER_DRAINING, ListenerKey, NetworkData, Pool, RangeData, SourceAddress,
+    block, flow_flags, flow_state, member_flags, mode, service_flags,
 };
 
 use crate::packets::{ACK, FIN, Packet, RST, SYN};

@@ -9,8 +9,8 @@ use aya::programs::{ProgramError, Xdp};
 use aya::{Ebpf, EbpfLoader, Pod};
 use ballast_l4_kernel::Flows;
 use ballast_l4_packet::layout::{
-    Address, Client, ClientKey, Counts, DROP_COUNT, Flow, FlowKey, FragmentKey, FragmentPorts,
-    CachedHop, Link, ListenerKey, MemberCounts, NetworkData, Proof, RangeData, Rate, RateKey,
+    Address, CachedHop, Client, ClientKey, Counts, DROP_COUNT, Flow, FlowKey, FragmentKey,
+    FragmentPorts, Link, ListenerKey, MemberCounts, NetworkData, Proof, RangeData, Rate, RateKey,
     Selection, program,
 };
 

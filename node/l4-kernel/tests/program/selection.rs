@@ -179,7 +179,9 @@ fn a_burst_is_spread_by_weight_and_closed_connections_are_replaced() {
             }
         }
         assert_eq!(loads(&site), [10, 14, 30], "each counts once");
-        assert!(site.model.take_reported().iter().any(|(.., flow)| flow.state == flow_state::CLOSING));
+        assert!(
+            site.model.take_reported().iter().any(|(.., flow)| flow.state == flow_state::CLOSING)
+        );
         for port in 3_000..3_006 {
             assert_eq!(connect(&mut site, server, &client(family, 1, port)), 2);
         }

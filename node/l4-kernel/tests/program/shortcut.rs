@@ -246,7 +246,8 @@ fn events() -> impl Strategy<Value = Event> {
     let of_members = select(vec![0, member_flags::SERVES, all, all]);
     let (keeps, by_source) = (service_flags::KEEP_PORT, service_flags::BY_SOURCE);
     let of_service = select(vec![0, 0, keeps, by_source, service_flags::DRAINING]);
-    let of_flows = [flow_flags::FROM_PEER, flow_flags::FROM_PEER, flow_flags::FROM_PEER, flow_flags::LOCAL];
+    let of_flows =
+        [flow_flags::FROM_PEER, flow_flags::FROM_PEER, flow_flags::FROM_PEER, flow_flags::LOCAL];
     let listed = (prop::bool::weighted(0.2), prop::bool::weighted(0.8));
     prop_oneof![
         50 => packet.prop_map(|(client, flags, is_answer, oddity)| {

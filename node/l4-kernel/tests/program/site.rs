@@ -12,8 +12,8 @@ use aya::programs::Xdp;
 use aya::{Ebpf, Pod, TestRun, TestRunOptions};
 use ballast_l4_kernel::Flows;
 use ballast_l4_packet::layout::{
-    Address, Block, Client, ClientKey, Counts, DROP_COUNT, Drop, Drops, Flow, FlowKey, Hop,
-    CachedHop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, RangeData,
+    Address, Block, CachedHop, Client, ClientKey, Counts, DROP_COUNT, Drop, Drops, Flow, FlowKey,
+    Hop, Link, ListenerKey, Mac, Member, MemberCounts, NetworkData, Pool, RangeData,
     SLOTS_PER_CHUNK, Selection, Service, SlotChunk, SourceAddress, member_flags, mode, program,
 };
 use ballast_l4_packet::model::{Model, Wire};

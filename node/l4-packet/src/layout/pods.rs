@@ -5,8 +5,8 @@
 
 use super::gate::Scan;
 use super::{
-    Address, Block, Client, ClientKey, Counts, Drops, Explained, Flow, FlowEvent, FlowKey,
-    FragmentKey, FragmentPorts, FrameEvent, CachedHop, Link, ListenerKey, Mac, Member, MemberCounts,
+    Address, Block, CachedHop, Client, ClientKey, Counts, Drops, Explained, Flow, FlowEvent,
+    FlowKey, FragmentKey, FragmentPorts, FrameEvent, Link, ListenerKey, Mac, Member, MemberCounts,
     NeighbourEvent, NetworkData, Pool, Proof, RangeData, Rate, RateKey, SampleEvent, Selection,
     Service, Settings, SlotChunk, SourceAddress,
 };

@@ -85,7 +85,7 @@ fn reply_swaps_the_mac_addresses() {
 
 #[test]
 fn flows_are_active_until_one_side_closes() {
-    use flow_state::{CONNECTING, CLOSED, CLOSING, OPEN, OPENING, is_active};
+    use flow_state::{CLOSED, CLOSING, CONNECTING, OPEN, OPENING, is_active};
     assert_eq!([OPENING, OPEN, CONNECTING].map(is_active), [true; 3]);
     assert_eq!([CLOSING, CLOSED].map(is_active), [false; 2]);
 }

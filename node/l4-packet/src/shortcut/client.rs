@@ -5,15 +5,15 @@
 use super::head::Plain;
 use super::start::start;
 use super::{Found, Memo, Shortcuts, Target, find};
-use crate::forward::{Context, Served, count_in, counted, fits, limit, may_ack_cookie, serves};
 use crate::checksum::Sum;
-use crate::layout::{Flow, Hop, CachedHop, Member, flow_flags, flow_state, mode, service_flags};
+use crate::encap::Encapsulation;
+use crate::forward::{Context, Served, count_in, counted, fits, limit, may_ack_cookie, serves};
+use crate::layout::{CachedHop, Flow, Hop, Member, flow_flags, flow_state, mode, service_flags};
+use crate::next_hop;
 use crate::progress;
 use crate::translate::{decrement_ttl, translate};
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 use crate::world::{Time, World};
-use crate::encap::Encapsulation;
 
 /// How far a packet has got.
 pub(super) enum Sent<'a> {

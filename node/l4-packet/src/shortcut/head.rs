@@ -4,7 +4,7 @@
 //! look-up, and a header is read as fast as the stack.
 
 use crate::frame::Frame;
-use crate::packet::{IPV4_BYTES, IPV6_BYTES, ETHERNET_BYTES, Packet};
+use crate::packet::{ETHERNET_BYTES, IPV4_BYTES, IPV6_BYTES, Packet};
 
 /// A frame without tags, options or fragments, as far as its headers go.
 pub(super) trait Plain: Frame {

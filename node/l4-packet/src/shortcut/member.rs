@@ -4,15 +4,15 @@
 
 use super::head::Plain;
 use super::{Found, Memo, Shortcuts, find};
-use crate::forward::{ETHERNET_MTU, Context, count_out};
 use crate::checksum::Sum;
+use crate::forward::{Context, ETHERNET_MTU, count_out};
 use crate::layout::{Hop, Settings, flow_flags};
 use crate::mac;
+use crate::next_hop;
 use crate::packet::marks;
 use crate::progress;
 use crate::translate::translate;
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 
 /// Decides about a packet that may be a member's answer.
 #[inline(always)]
@@ -47,7 +47,13 @@ pub(super) fn from_member<W: Shortcuts>(
     }
     let packet = head.packet();
     translate(head, &packet, &flow.translated_key, Sum::default());
-    next_hop::write(head, &packet, &Hop { tags: [0; 2], ..flow.return_hop }, 0, packet.ether_type());
+    next_hop::write(
+        head,
+        &packet,
+        &Hop { tags: [0; 2], ..flow.return_hop },
+        0,
+        packet.ether_type(),
+    );
     count_out(world, flow.service, &packet);
     Some(Verdict::send(flow.return_hop.interface))
 }

@@ -7,18 +7,18 @@
 use super::client::{Sent, open_way, send};
 use super::head::Plain;
 use super::{Shortcuts, Spot, Target, Word};
-use crate::new_flow::count_new;
 use crate::choice::choose_in;
-use crate::port_allocation;
 use crate::flow::reverse;
 use crate::guard;
 use crate::layout::{
     Address, Flow, FlowKey, Member, Service, flow_flags, flow_state, mode, service_flags,
 };
+use crate::new_flow::count_new;
+use crate::next_hop;
 use crate::packet::{Packet, marks};
+use crate::port_allocation;
 use crate::table::{Shape, Slot, Ways};
 use crate::verdict::{Fate, Verdict};
-use crate::next_hop;
 use crate::world::{Time, World};
 
 /// Decides about a packet that has no flow.
@@ -34,7 +34,8 @@ pub(super) fn start<'a, W: Shortcuts>(
         return None;
     }
     if packet.is_tcp() && service.flags & service_flags::COOKIES != 0 {
-        return (service.mode == mode::NAT).then_some(Sent::Decided(Verdict::of(Fate::SynChallenge)));
+        return (service.mode == mode::NAT)
+            .then_some(Sent::Decided(Verdict::of(Fate::SynChallenge)));
     }
     // A rate would be charged twice if the long way had to go on.
     if service.region_list != 0
@@ -110,7 +111,8 @@ fn translated_key(
     let mut translated_key = port_allocation::towards(&packet.key, service, member);
     if service.flags & service_flags::OWN_SOURCE != 0 {
         let source = port_allocation::own_source(world, service)?;
-        translated_key.source_port = port_allocation::port(world, source.port_at.into(), source.port_count.into());
+        translated_key.source_port =
+            port_allocation::port(world, source.port_at.into(), source.port_count.into());
         translated_key.source = source.address;
     }
     if packet.has(marks::IPV4) {

@@ -97,8 +97,11 @@ impl Exchange<'_> {
             AttemptError::Tls { fault, text, is_repeatable } => {
                 self.note_error(member_tls::text(tried.chosen.member.address, &text));
                 // Treated like a failed handshake, which is how TLS 1.2 reports it.
-                let kind =
-                    if is_repeatable { AttemptFailure::ConnectFailed } else { AttemptFailure::Final };
+                let kind = if is_repeatable {
+                    AttemptFailure::ConnectFailed
+                } else {
+                    AttemptFailure::Final
+                };
                 (kind, member_tls::reason(fault).into())
             }
             AttemptError::Refused => return self.refuse_stream(closed_early).map(Some),

@@ -85,7 +85,12 @@ impl Exchange<'_> {
                 // Another member does not help if this node is short of something.
                 Err(failure) if !failure.reason.is_members_fault() => return Err(failure),
                 Err(failure) => {
-                    self.note_failure(&mut attempts, tried, AttemptFailure::ConnectFailed, failure)?;
+                    self.note_failure(
+                        &mut attempts,
+                        tried,
+                        AttemptFailure::ConnectFailed,
+                        failure,
+                    )?;
                     continue;
                 }
             };

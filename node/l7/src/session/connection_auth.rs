@@ -40,7 +40,9 @@ impl Session {
     pub(crate) fn take_authenticated(&self, member: &Chosen) -> Option<MemberStream> {
         let mut authenticated = self.authenticated().borrow_mut();
         loop {
-            let at = authenticated.iter().rposition(|one| one.member.can_share_connection_with(member))?;
+            let at = authenticated
+                .iter()
+                .rposition(|one| one.member.can_share_connection_with(member))?;
             let mut connection = authenticated.remove(at);
             if connection.stream.is_alive() {
                 return Some(connection.stream);

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use crate::panels::{Threshold, PanelKind, Panel, ROWS};
+use crate::panels::{Panel, PanelKind, ROWS, Threshold};
 use crate::query::QueryRefs;
 use crate::rules::{checked, record_names};
 

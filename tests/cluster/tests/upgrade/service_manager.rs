@@ -85,7 +85,9 @@ async fn activated_sockets_are_used_if_configured_and_refuse_clients_otherwise()
         wait_for("others to be refused", LIMIT, async || is_refused(unwanted).await).await?;
         wait_for("it to be enabled", LIMIT, async || enable(true).await).await?;
         wait_for("clients to be served", LIMIT, async || {
-            send_request(served).await.is_some_and(|answer| answer.is_ok_and(|it| it.contains(" 200 ")))
+            send_request(served)
+                .await
+                .is_some_and(|answer| answer.is_ok_and(|it| it.contains(" 200 ")))
         })
         .await?;
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use ballast_test_support::{Host, process, programs};
 
-use super::testbed::{BALLAST, Testbed, HAPROXY, NFTABLES};
+use super::testbed::{BALLAST, HAPROXY, NFTABLES, Testbed};
 use super::{HAPROXY_LIMIT, LOAD_CPU, NFTABLES_LIMIT, SLACK, wait_fixed};
 use crate::driver::replay::{CONNECTION_COUNT, Costs};
 use crate::procfs::ThreadTimes;
@@ -26,7 +26,8 @@ const CLEARED: Duration = Duration::from_secs(18);
 pub(super) async fn run(testbed: &Testbed, rounds: u32) -> Result<Report> {
     let node = testbed.subject(BALLAST)?.pid.context("the node runs")?;
     let proxy = testbed.haproxy.1.id();
-    let subjects = [(BALLAST, &testbed.node), (NFTABLES, &testbed.nftables), (HAPROXY, &testbed.haproxy.0)];
+    let subjects =
+        [(BALLAST, &testbed.node), (NFTABLES, &testbed.nftables), (HAPROXY, &testbed.haproxy.0)];
     // Give the node time to finish loading its XDP program.
     wait_fixed(IDLE).await;
     let idle_before_ns = idle_ns(node).await?;

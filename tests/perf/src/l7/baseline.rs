@@ -33,7 +33,8 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
     let mut samples: Vec<_> = rows.iter().map(|row| (*row, Vec::new())).collect();
     let has_recent = rows.iter().any(|row| row.listener.is_recent());
     for number in 0..rounds * PAIR_MAX_COUNT {
-        let open: Vec<_> = samples.iter_mut().filter(|(_, ratios)| is_inconclusive(ratios)).collect();
+        let open: Vec<_> =
+            samples.iter_mut().filter(|(_, ratios)| is_inconclusive(ratios)).collect();
         if open.is_empty() {
             break;
         }

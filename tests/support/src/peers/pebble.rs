@@ -141,7 +141,12 @@ impl Pebble {
     /// If the DNS server does not respond.
     pub async fn add_a_record(&self, name: &str, address: IpAddr) -> Result<()> {
         let record: Value = json!({"host": format!("{name}."), "addresses": [address]});
-        self.curl(&["--data", &record.to_string(), &format!("{}/add-a", self.dns_management_url())]).await?;
+        self.curl(&[
+            "--data",
+            &record.to_string(),
+            &format!("{}/add-a", self.dns_management_url()),
+        ])
+        .await?;
         Ok(())
     }
 

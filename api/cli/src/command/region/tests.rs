@@ -20,7 +20,11 @@ fn network_inside_a_larger_network_cannot_be_removed() {
     let mut region = RegionSpec::new(vec![cidr("192.0.2.0/24"), cidr("192.0.2.7")]);
     let why = remove_network(&mut region, cidr("192.0.2.7")).unwrap_err();
     assert!(why.contains("part of 192.0.2.0/24"), "{why}");
-    assert_eq!(remove_network(&mut region, cidr("203.0.113.7")), Ok(false), "it is not there anyway");
+    assert_eq!(
+        remove_network(&mut region, cidr("203.0.113.7")),
+        Ok(false),
+        "it is not there anyway"
+    );
     assert_eq!(remove_network(&mut region, cidr("192.0.2.0/24")), Ok(true));
     assert_eq!(region, RegionSpec::default());
 }

@@ -122,8 +122,13 @@ fn nics_with_an_address_get_the_program_in_advance() {
         device(4, "172.17.0.1", 16),
         device(5, "fe80::1", 64),
     ];
-    let network =
-        Network { links: &links, devices: &devices, served: &[], used: &[], default_interfaces: &[] };
+    let network = Network {
+        links: &links,
+        devices: &devices,
+        served: &[],
+        used: &[],
+        default_interfaces: &[],
+    };
     let spare = |interfaces, attach_at_start| {
         let options = KernelOptions {
             defenses: None,

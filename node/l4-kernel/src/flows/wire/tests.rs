@@ -41,11 +41,7 @@ fn any_flow() -> impl Strategy<Value = SyncedFlow> {
     any::<bool>().prop_flat_map(|is_ipv4| {
         let live = prop::option::of(any_live_flow(is_ipv4));
         (any::<(bool, [u8; 16], [u8; 16], u16, u16)>(), 0..=NOW_S, live).prop_map(
-            move |(
-                (is_udp, source, destination, source_port, destination_port),
-                seen_s,
-                live,
-            )| {
+            move |((is_udp, source, destination, source_port, destination_port), seen_s, live)| {
                 let source = address(is_ipv4, source);
                 let destination = address(is_ipv4, destination);
                 let key = FlowKey { source, destination, source_port, destination_port };

@@ -25,7 +25,7 @@ mod tidy;
 const OPENAPI: &str = "api/server/openapi.json";
 
 /// It is no member of the workspace.
-const KERNEL_PROGRAM: &str = "--manifest-path=node/l4-xdp/Cargo.toml";
+const KERNEL_PROGRAM: &str = "--manifest-path=node/xdp/program/Cargo.toml";
 
 /// Runs every check, also those after a failed one; changes nothing.
 pub(crate) fn run() -> Result<()> {

@@ -20,6 +20,8 @@ struct Artifact {
     name: &'static str,
     /// The crate that only this build compiles in full.
     folder: &'static str,
+    /// Where that crate was at [`LINTED_AFTER`].
+    former_folder: &'static str,
     /// With the hashes of the sources and of the result.
     stamp: &'static str,
     /// Other files that decide the result.
@@ -33,8 +35,9 @@ struct Artifact {
 const ARTIFACTS: [Artifact; 2] = [
     Artifact {
         name: "XDP program",
-        folder: "node/l4-xdp",
-        stamp: "node/l4-kernel/program/SOURCE",
+        folder: "node/xdp/program",
+        former_folder: "node/l4-xdp",
+        stamp: "node/xdp/loader/program/SOURCE",
         recipe: &["xtask/src/xdp.rs", "xtask/src/setup.rs"],
         check: xdp::check,
         reproduce: xdp::reproduce,
@@ -43,6 +46,7 @@ const ARTIFACTS: [Artifact; 2] = [
     Artifact {
         name: "console",
         folder: "admin-ui",
+        former_folder: "admin-ui",
         stamp: "api/server/console/SOURCE",
         recipe: &["xtask/src/console.rs", "xtask/src/setup.rs", "tests/browser/package-lock.json"],
         check: console::check,
@@ -97,7 +101,8 @@ impl Artifact {
     fn new_files(&self) -> Result<Vec<String>> {
         let folder = workspace::root().join(self.folder);
         let mut git = Command::new("git");
-        git.args(["ls-tree", "-r", "--name-only", LINTED_AFTER]).current_dir(&folder);
+        let tree = format!("{LINTED_AFTER}:{}", self.former_folder);
+        git.args(["ls-tree", "-r", "--name-only", &tree]).current_dir(workspace::root());
         let exempt = process::output(&mut git).context(
             "the Git history is needed; in a shallow clone, run `git fetch --unshallow`",
         )?;

@@ -1,4 +1,4 @@
-//! Builds the XDP program into `node/l4-kernel/program`. The object is committed, so building `ballastd` does not
+//! Builds the XDP program into `node/xdp/loader/program`. The object is committed, so building `ballastd` does not
 //! require an eBPF toolchain.
 //!
 //! Nothing is built if the committed object is up to date with its sources. A new object is stamped only after the
@@ -19,11 +19,11 @@ use crate::vm;
 use crate::workspace;
 
 /// The source directories of the XDP program.
-const FOLDERS: [&str; 2] = ["node/l4-packet", "node/l4-xdp"];
+const FOLDERS: [&str; 2] = ["node/xdp/packet", "node/xdp/program"];
 /// The test model, which is in one of those directories but is not part of the program.
 const MODEL: &str = "/src/model";
 /// The directory of the committed object, in the crate that embeds it.
-const OUTPUT_DIR: &str = "node/l4-kernel/program";
+const OUTPUT_DIR: &str = "node/xdp/loader/program";
 
 const TARGET: &str = "bpfel-unknown-none";
 const TARGET_DIR: &str = "target/xdp";

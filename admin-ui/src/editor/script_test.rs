@@ -20,7 +20,7 @@ use crate::{document, format};
 
 /// The name that a script runs under until it has one.
 const UNNAMED: &str = "draft";
-const DEFINITIONS: &str = include_str!("../../../node/script/ballast.d.luau");
+const DEFINITIONS: &str = include_str!("../../../node/features/scripts/engine/ballast.d.luau");
 
 words! {
     /// The labels of the panel.

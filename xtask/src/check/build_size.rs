@@ -28,7 +28,7 @@ pub(super) fn features() -> Result<()> {
         ensure!(
             differences.is_empty(),
             "these dependencies would be compiled twice, because {package} alone has fewer features. Add the missing ones \
-             to features/Cargo.toml:{differences}"
+             to xtask/dependency-features/Cargo.toml:{differences}"
         );
     }
     Ok(())

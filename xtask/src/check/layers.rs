@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 
 use crate::workspace;
 
-const SOURCES: &str = "node/l7/src";
+const SOURCES: &str = "node/proxy/l7/src";
 /// Its top-level modules, lowest first. Each may import only from those before it.
 const LAYERS: &[&str] =
     &["io", "codec", "upstream", "session", "routing", "exchange", "server", "explain", "handlers"];

@@ -15,19 +15,19 @@ const FUNCTION_LINES_AIM: usize = 70;
 
 /// Crates without runtime, clock, sockets or randomness: their packages and sources.
 const PURE_CRATES: &[(&str, &str)] = &[
-    ("ballast-balance", "node/balance/src/"),
-    ("ballast-cgi", "node/cgi/src/"),
-    ("ballast-http", "node/http/src/"),
+    ("ballast-balance", "node/core/balance/src/"),
+    ("ballast-cgi", "node/proxy/cgi/src/"),
+    ("ballast-http", "node/core/http/src/"),
     ("ballast-import", "api/import/src/"),
     ("ballast-kubernetes", "kubernetes/translate/src/"),
-    ("ballast-l4-packet", "node/l4-packet/src/"),
+    ("ballast-l4-packet", "node/xdp/packet/src/"),
     ("ballast-ldap", "api/ldap/src/"),
     ("ballast-model", "api/model/src/"),
-    ("ballast-policy", "node/policy/src/"),
-    ("ballast-timeline", "node/timeline/src/"),
-    ("ballast-twin", "node/twin/src/"),
-    ("ballast-vrrp", "node/vrrp/src/"),
-    ("ballast-waf", "node/waf/src/"),
+    ("ballast-policy", "node/core/policy/src/"),
+    ("ballast-timeline", "node/daemon/timeline/src/"),
+    ("ballast-twin", "node/features/autopilot/twin/src/"),
+    ("ballast-vrrp", "node/ha/vrrp/src/"),
+    ("ballast-waf", "node/features/security/waf/src/"),
 ];
 
 /// What pure crates may not depend on, not even through others.
@@ -47,7 +47,7 @@ const IMPURE_CODE: &[(&str, &str)] = &[
 ];
 
 /// Sources that say what is served, and what belongs to those who serve it.
-const WHAT_IS_SERVED: &str = "node/virtual-servers/src/";
+const WHAT_IS_SERVED: &str = "node/proxy/virtual-servers/src/";
 const OF_WHO_SERVES: &[&str] =
     &["tokio::net", "tokio::spawn", "tokio::task", "tokio::time", "std::thread", "socket2"];
 
@@ -144,7 +144,7 @@ fn examine(name: &str, text: &str) -> Findings {
         name.starts_with("tests/") || name.contains("/tests/") || name.ends_with("tests.rs");
     if name.starts_with(WHAT_IS_SERVED) && !is_test {
         let found = OF_WHO_SERVES.iter().filter(|word| text.contains(**word));
-        findings.faults.extend(found.map(|word| format!("{name}: {word} belongs in node/workers")));
+        findings.faults.extend(found.map(|word| format!("{name}: {word} belongs in node/proxy/workers")));
     }
     let is_pure = !is_test && PURE_CRATES.iter().any(|(_, folder)| name.starts_with(folder));
     for (index, line) in lines.iter().enumerate() {
@@ -180,7 +180,7 @@ fn examine_line(place: &str, lines: &[&str], index: usize, is_test: bool, into: 
     if is_test && code.contains(concat!("sle", "ep(")) && !explained(lines, index, "tidy:") {
         into.faults.push(format!("{place}: a test that sleeps; wait for the condition instead"));
     }
-    let is_clock = place.starts_with("clock/") || place.starts_with("xtask/");
+    let is_clock = place.starts_with("node/core/clock/") || place.starts_with("xtask/");
     if !is_test && !is_clock && code.contains("SystemTime::now") {
         into.faults.push(format!("{place}: `ballast_clock` tells the time of day"));
     }
@@ -236,8 +236,8 @@ mod tests {
     #[test]
     fn what_is_served_needs_nobody_who_serves() {
         let text = "//! A.\nuse tokio::net::TcpStream;\n";
-        assert_eq!(examine("node/virtual-servers/src/slot.rs", text).faults.len(), 1);
-        assert_eq!(examine("node/workers/src/worker.rs", text).faults.len(), 0);
+        assert_eq!(examine("node/proxy/virtual-servers/src/slot.rs", text).faults.len(), 1);
+        assert_eq!(examine("node/proxy/workers/src/worker.rs", text).faults.len(), 0);
     }
 
     #[test]
@@ -258,8 +258,8 @@ mod tests {
     fn a_pure_crate_reads_no_clock() {
         let text = "//! A.\nfn f() {\n    Instant::now();\n}\n";
         let faults = |name| examine(name, text).faults.len();
-        assert_eq!((faults("node/balance/src/a.rs"), faults("node/dns/src/a.rs")), (1, 0));
-        assert_eq!(faults("node/balance/src/a/tests.rs"), 0);
+        assert_eq!((faults("node/core/balance/src/a.rs"), faults("node/proxy/dns/src/a.rs")), (1, 0));
+        assert_eq!(faults("node/core/balance/src/a/tests.rs"), 0);
     }
 
     #[test]

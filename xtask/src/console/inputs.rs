@@ -24,7 +24,7 @@ pub(super) fn hash() -> Result<String> {
     }
     let read = |name: &str| fs::read_to_string(root.join(name)).with_context(|| name.to_owned());
     // The script editor shows it.
-    hash.update(read("node/script/ballast.d.luau")?.as_bytes());
+    hash.update(read("node/features/scripts/engine/ballast.d.luau")?.as_bytes());
     let packages = packages(&read("Cargo.lock")?);
     for package in &packages {
         hash.update(package.as_bytes());

@@ -19,7 +19,7 @@ use crate::scenario::{HOSTS, Request};
 
 /// RFC 9204 Appendix A. The tests with aioquic check the table itself.
 #[expect(dead_code, reason = "only the entries are needed")]
-#[path = "../../../../node/l7/src/codec/http3/static_table.rs"]
+#[path = "../../../../node/proxy/l7/src/codec/http3/static_table.rs"]
 mod static_table;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

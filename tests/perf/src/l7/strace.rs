@@ -12,6 +12,8 @@ use super::subject::Subject;
 use super::{LOAD_CPU, TRACE_S, wrk};
 
 const ATTACH_LIMIT: Duration = Duration::from_secs(20);
+/// With fewer requests, the calls that open connections would dominate the count.
+const REQUEST_MIN_COUNT: u64 = 128;
 
 /// System calls per request of all the subject's threads.
 pub(super) async fn count(lab: &Lab, subject: &Subject) -> Result<f64> {
@@ -28,13 +30,20 @@ pub(super) async fn count(lab: &Lab, subject: &Subject) -> Result<f64> {
         fs::read_to_string(&log).is_ok_and(|text| text.contains("attached"))
     })
     .await?;
-    let result = wrk::run(lab, &url, TRACE_S).await?;
+    let mut requests = 0;
+    // On a busy machine, a traced process can spend the whole first run accepting connections.
+    for seconds in [TRACE_S, 4 * TRACE_S, 16 * TRACE_S] {
+        requests += wrk::run(lab, &url, seconds).await?.requests;
+        if requests >= REQUEST_MIN_COUNT {
+            break;
+        }
+    }
     tracer.signal(Signal::INT)?;
     tracer.wait(ATTACH_LIMIT).await?;
     let text = fs::read_to_string(&summary).context("strace's summary")?;
     let calls = total(&text).with_context(|| format!("strace said:\n{text}"))?;
-    ensure!(result.requests > 0, "{} answered nothing under strace", subject.name);
-    Ok(calls / result.requests as f64)
+    ensure!(requests > 0, "{} answered nothing under strace", subject.name);
+    Ok(calls / requests as f64)
 }
 
 /// The calls in the summary's last line: `100.00 1.23 5 24680 12 total`.

@@ -12,14 +12,13 @@ use arc_swap::ArcSwap;
 use ballast_model::pem::text_of;
 use ballast_raft_store::Identity;
 use ballast_tls::pem;
+use ballastd_config::NodeConfig;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
-
-use crate::config::NodeConfig;
 
 /// How often it is looked whether there is a new certificate.
 const LOOK_INTERVAL: Duration = Duration::from_secs(60);

@@ -17,27 +17,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use ballast_api::TaskGroup;
 use ballast_model::NodeRole;
 use ballast_raft_store::identity::Leaving;
 use ballast_raft_store::{Identity, Store, StoreFailure};
 use ballast_telemetry::otlp;
 use ballast_upgrade::{CommandLine, Successor, manager};
 use ballast_workers::{Inheritance, Inherited};
+use ballastd_config::NodeConfig;
+use ballastd_exports::otlp::Collector;
+use ballastd_process::signals::{SignalEvent, Signals, Stop};
+use ballastd_routing::Routing;
+use ballastd_traffic::Traffic;
+use ballastd_traffic::measuring::MetricsHistory;
 
 use crate::api_tls::ApiTls;
-use crate::config::NodeConfig;
+use crate::assembly::reopening::Reopened;
 use crate::control_plane::{ControlPlane, Shared};
 use crate::ha;
-use crate::leaving;
-use crate::measuring::MetricsHistory;
-use crate::otlp::Collector;
-use crate::reopening::Reopened;
-use crate::routing::Routing;
-use crate::signals::{SignalEvent, Signals, Stop};
-use crate::tasks::TaskGroup;
-use crate::traffic::Traffic;
 use crate::upgrade::{PredecessorChannel, Upgraded};
+use crate::upkeep::leaving;
 use crate::view::View;
+
+pub(crate) mod reopening;
 
 /// Threads of the control runtime: Raft, API and probes. Traffic has threads of its own.
 const CONTROL_THREAD_COUNT: usize = 2;
@@ -132,7 +134,7 @@ pub(crate) struct Node {
 impl Node {
     async fn start(options: NodeOptions) -> Result<Self> {
         let NodeOptions { config, identity, listeners, origin } = options;
-        crate::http_client::configure(&config.outbound);
+        ballastd_outbound::configure(&config.outbound);
         let (line, predecessor, sockets) = match origin {
             Origin::Alone => (None, None, Inherited::default()),
             Origin::Fresh { line, sockets } => (Some(line), None, sockets),
@@ -155,7 +157,7 @@ impl Node {
             None => None,
         };
         let mut reporting = TaskGroup::default();
-        let parts = (&config, &identity, &listeners);
+        let parts = (&config, &identity, &listeners.cluster);
         let routing = traffic
             .as_ref()
             .zip(ha.as_ref())
@@ -167,7 +169,7 @@ impl Node {
             &config.state_dir,
             traffic.clone(),
             ha.clone(),
-            routing.clone(),
+            ballastd_registry::features(Some(&config), traffic.as_deref(), routing.clone()),
             measuring.clone(),
         ));
         let tls = Arc::new(ApiTls::new(&config, &identity)?);

@@ -11,7 +11,6 @@ pub(crate) mod recover_admin;
 pub(crate) mod rejoin;
 pub(crate) mod replay;
 pub(crate) mod run;
-pub(crate) mod sidecar;
 
 use std::io::Read;
 

@@ -8,29 +8,21 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use anyhow::Result;
-use ballast_api::{Api, NodeView as _};
+use ballast_api::{Api, NodeView as _, TaskGroup};
 use ballast_ha::Ha;
 use ballast_raft_store::{Identity, Listen, SnapshotPolicy, Store, StoreConfig, StoreFailure};
+use ballastd_check_network::known;
+use ballastd_config::NodeConfig;
+use ballastd_exports::audit_syslog;
+use ballastd_traffic::fetched::{jwks, ocsp};
+use ballastd_traffic::measuring::MetricsHistory;
+use ballastd_traffic::{Traffic, adopt};
 use futures_util::FutureExt;
 
-use crate::acme;
-use crate::adopt;
-use crate::alone;
 use crate::api_tls::ApiTls;
 use crate::assembly::Listeners;
-use crate::audit_syslog;
-use crate::backups;
-use crate::check_network::known;
-use crate::config::NodeConfig;
-use crate::exposed_keys;
-use crate::fetched::{jwks, ocsp};
-use crate::leaving;
-use crate::measuring::MetricsHistory;
-use crate::mesh;
-use crate::tasks::TaskGroup;
-use crate::tickets;
-use crate::traffic::{self, Traffic};
 use crate::upgrade::PredecessorChannel;
+use crate::upkeep::{alone, backups, exposed_keys, leaving, tickets};
 use crate::view::View;
 
 /// What lasts longer than a control plane.
@@ -42,7 +34,7 @@ pub(crate) struct Shared {
     /// None on a witness.
     pub(crate) ha: Option<Ha>,
     /// None on a witness.
-    pub(crate) routing: Option<crate::routing::Routing>,
+    pub(crate) routing: Option<ballastd_routing::Routing>,
     /// None where nothing is measured for charts.
     pub(crate) measuring: Option<Arc<MetricsHistory>>,
     /// What the API is served with.
@@ -142,7 +134,7 @@ async fn open_store(shared: &Shared, identity: Identity) -> Result<Store> {
         listen: Listen::Bound(listeners.cluster.try_clone()?),
         snapshots: SnapshotPolicy::default(),
     };
-    let mut peer_routes = ballast_api::peer_router(Arc::<View>::clone(view));
+    let mut peer_routes = ballast_api::peer_router(Arc::<View>::clone(view), &view.features);
     if let Some(ha) = ha {
         peer_routes = peer_routes.merge(ha.peer_router());
     }
@@ -161,33 +153,27 @@ fn follow(shared: &Shared, store: &Store) -> TaskGroup {
     let mut group = TaskGroup::default();
     let Some((traffic, ha)) = shared.traffic.as_ref().zip(shared.ha.as_ref()) else { return group };
     group.spawn("XDP attach coordination", |stop| {
-        traffic::attach_turn::coordinate(traffic, ha.clone(), store.clone(), stop)
+        ballastd_traffic::attach_turn::coordinate(traffic, ha.clone(), store.clone(), stop)
     });
     group.spawn("cache purge forwarding", |stop| {
-        traffic::purges::forward(Arc::clone(&traffic.filters.purges), store.clone(), stop)
-    });
-    group.spawn("security", |stop| {
-        traffic::security::maintain(Arc::clone(&traffic.filters.security), stop)
-    });
-    group.spawn("shared table sync", |stop| {
-        let (scripts, store) = (Arc::clone(&traffic.filters.scripts), store.clone());
-        async move {
-            stop.run_until_cancelled(ballast_api::sync_shared_tables(&scripts, &store)).await;
-        }
+        ballastd_traffic::purges::forward(Arc::clone(&traffic.filters.purges), store.clone(), stop)
     });
     group.spawn("configuration watch", |stop| {
-        traffic::follow(Arc::clone(traffic), ha.clone(), store.watch(), stop)
+        ballastd_traffic::follow(Arc::clone(traffic), ha.clone(), store.watch(), stop)
     });
     group.spawn_finite("initial member health sync", |stop| {
         adopt::from_peers(store.clone(), Arc::clone(traffic), stop)
     });
     group.spawn_finite("inherited socket cleanup", |stop| {
-        traffic::settle(Arc::clone(traffic), store.clone(), stop)
+        ballastd_traffic::settle(Arc::clone(traffic), store.clone(), stop)
     });
-    group.spawn("member observation", |stop| traffic::observe(Arc::clone(traffic), stop));
-    group.spawn("adaptive balancing", |stop| traffic::adaptive::learn(traffic.plane.pools(), stop));
+    group.spawn("member observation", |stop| ballastd_traffic::observe(Arc::clone(traffic), stop));
     group.spawn("standby tracking", |stop| {
-        traffic::failback::follow(traffic.plane.pools(), traffic.active_members_path.clone(), stop)
+        ballastd_traffic::failback::follow(
+            traffic.plane.pools(),
+            traffic.active_members_path.clone(),
+            stop,
+        )
     });
     group.spawn("JWKS refresh", |stop| jwks::follow(traffic.plane.providers(), stop));
     group.spawn("OCSP refresh", |stop| ocsp::follow(traffic.plane.certificates(), stop));
@@ -203,24 +189,13 @@ fn serve(shared: &Shared, store: &Store, listeners: Vec<TcpListener>) -> (TaskGr
         let share = traffic.sharing.clone();
         group.spawn("runtime state sync", |stop| share.run(store.clone(), stop));
         group.spawn("events", |stop| Arc::clone(view).gather_events(stop));
-        group.spawn("mesh control plane", |stop| {
-            mesh::listener::serve(store.clone(), Arc::clone(traffic), stop)
-        });
-        group.spawn("workload registration", |stop| {
-            mesh::registrar::run(store.clone(), Arc::clone(traffic), stop)
-        });
     }
     if let Some(measuring) = measuring {
         let (node, events) = (store.node_name().to_owned(), view.events());
         group.spawn("chart markers", |stop| Arc::clone(measuring).note(node, events, stop));
         group.spawn("metrics history compaction", |stop| Arc::clone(measuring).merge(stop));
     }
-    group.spawn("workload cleanup", |stop| mesh::reaper::run(store.clone(), traffic.clone(), stop));
     group.spawn("session ticket key rotation", |stop| tickets::rotate(store.clone(), stop));
-    group.spawn("ACME orders", |stop| {
-        acme::follow(store.clone(), Arc::clone(view), config.acme.clone(), stop)
-    });
-    group.spawn("ACME renewal information", |stop| acme::renewal::follow(store.clone(), stop));
     group.spawn("exposed key removal", |stop| exposed_keys::remove(store.clone(), stop));
     if let Some(settings) = &config.backup {
         let (settings, view) = (settings.clone(), Arc::clone(view));
@@ -239,7 +214,13 @@ fn serve(shared: &Shared, store: &Store, listeners: Vec<TcpListener>) -> (TaskGr
         });
     }
     group.spawn("API certificate reload", |stop| Arc::clone(tls).keep_fresh(stop));
-    let api = Api::start(store.clone(), Arc::<View>::clone(view), group.stop_token());
+    let api = Api::start(
+        store.clone(),
+        Arc::<View>::clone(view),
+        view.features.clone(),
+        group.stop_token(),
+    );
+    view.features.iter().for_each(|feature| feature.spawn(&api.app, &mut group));
     let (tls, router) = (Arc::clone(tls.config()), api.router());
     group.spawn("API server", |stop| async move {
         if let Err(error) = ballast_api::serve(listeners, tls, router, stop).await {

@@ -6,43 +6,14 @@
 #![forbid(unsafe_code)]
 
 mod account;
-mod acme;
-mod adopt;
-mod alone;
 mod api_tls;
 mod assembly;
-mod audit_syslog;
-mod backups;
-mod buffering;
-mod check_network;
 mod command;
-mod config;
 mod control_plane;
-mod exposed_keys;
-mod fetched;
-mod file_roots;
 mod ha;
-mod http_client;
-mod leaving;
-mod logging;
-mod measuring;
-mod mesh;
-mod metrics;
-mod otlp;
-mod pool_metrics;
-mod reopening;
-mod revocation_metrics;
-mod routing;
-mod server_test;
-mod share;
-mod sidecar;
-mod signals;
-mod tasks;
-mod tickets;
-mod traffic;
 mod upgrade;
+mod upkeep;
 mod view;
-mod web;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -81,11 +52,11 @@ enum Command {
     /// Run a single-node test cluster on loopback; requires neither root nor a configuration file
     Dev(command::dev::Arguments),
     /// Run a service mesh sidecar beside an application; does not require root
-    Sidecar(Box<command::sidecar::Arguments>),
+    Sidecar(Box<ballast_sidecar::command::Arguments>),
     /// Take a running sidecar out of its pool until it restarts; its application can still make calls
-    SidecarDrain(command::sidecar::DrainArguments),
+    SidecarDrain(ballast_sidecar::command::DrainArguments),
     /// Check this machine's network for problems and suggest fixes
-    CheckNetwork(check_network::Arguments),
+    CheckNetwork(ballastd_check_network::Arguments),
     /// Replay a traffic group recording to verify that this version makes the same decisions
     Replay(command::replay::Arguments),
     /// Recover the cluster from one surviving node after a majority of nodes is permanently lost
@@ -103,14 +74,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    // The allocator asks for huge pages, of which each that is touched is resident as a whole: a node that
-    // does nothing would be twice as large.
-    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        eprintln!(
-            "ballastd: cannot disable transparent huge pages, so memory usage may be higher: \
-             {error}"
-        );
-    }
+    ballastd_process::machine::disable_huge_pages("ballastd");
     let command = Arguments::parse().command;
     let is_join = matches!(command, Command::Join(_));
     let result = match command {
@@ -120,9 +84,9 @@ fn main() -> ExitCode {
         Command::Leave(arguments) => command::leave::run(&arguments),
         Command::Run { config } => command::run::run(&config),
         Command::Dev(arguments) => command::dev::run(&arguments),
-        Command::Sidecar(arguments) => command::sidecar::run(*arguments),
-        Command::SidecarDrain(arguments) => command::sidecar::drain(&arguments),
-        Command::CheckNetwork(arguments) => check_network::run(&arguments),
+        Command::Sidecar(arguments) => ballast_sidecar::command::run(*arguments),
+        Command::SidecarDrain(arguments) => ballast_sidecar::command::drain(&arguments),
+        Command::CheckNetwork(arguments) => ballastd_check_network::run(&arguments),
         Command::Recover(arguments) => command::recover::run(&arguments),
         Command::RecoverAdmin(arguments) => command::recover_admin::run(&arguments),
         Command::Replay(arguments) => command::replay::run(&arguments),

@@ -24,12 +24,12 @@ use ballast_raft_store::identity;
 use ballast_upgrade::channel::{DESCRIPTOR_MAX_COUNT, pack, pack_bytes};
 use ballast_upgrade::message::OwnedGroup;
 use ballast_upgrade::{ChannelError, Hello, Successor, ToNew, ToOld, manager};
+use ballastd_process::signals::{SignalEvent, Signals, Stop};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::assembly::Node;
-use crate::backups;
 use crate::control_plane::ControlPlane;
-use crate::signals::{SignalEvent, Signals, Stop};
+use crate::upkeep::backups;
 
 mod lingering;
 mod moved;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ballast_api::{
-    Applied, AuditExport, Ledger, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest, TailFeed,
+    Applied, AuditExport, Features, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest, TailFeed,
     TokenUses, WebAnswer, WebRequest,
 };
 use ballast_clock::now_ms;
@@ -17,7 +17,6 @@ use ballast_model::backup::KeptBackups;
 use ballast_model::cache::{CacheStats, PurgeRequest};
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
-use ballast_model::gslb::{DnsExplainRequest, DnsExplanation};
 use ballast_model::ha::{HaTransition, MoveReport};
 use ballast_model::packets::connections::{Connection, ConnectionFilter};
 use ballast_model::packets::{FiveTuple, PacketSample, PacketVerdict};
@@ -25,26 +24,26 @@ use ballast_model::server_test::ServerTestReport;
 use ballast_model::status::{NodeStatus, PlaneStatus, RaftStatus, UnavailableRoot};
 use ballast_model::tail::TailFilter;
 use ballast_raft_store::{Identity, Store};
-use ballast_script::ScriptStore;
 use ballast_telemetry::process::write_process;
 use ballast_telemetry::{Metrics, TailReader};
 use ballast_timeline::{Ask, Measured};
+use ballastd_exports::audit_syslog::ExportStatus;
+use ballastd_process::logging;
+use ballastd_traffic::measuring::MetricsHistory;
+use ballastd_traffic::revocation_metrics::RevocationLists;
+use ballastd_traffic::{Traffic, share};
 use futures_util::future::BoxFuture;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use crate::audit_syslog::ExportStatus;
-use crate::file_roots::{self, FileRoots};
-use crate::logging;
-use crate::measuring::MetricsHistory;
-use crate::metrics::{write_clock, write_node, write_state_dir};
-use crate::revocation_metrics::RevocationLists;
-use crate::routing::{self, Routing};
-use crate::server_test;
-use crate::share;
-use crate::traffic::Traffic;
-use crate::web;
+use crate::view::file_roots::FileRoots;
+use crate::view::metrics::{write_clock, write_node, write_state_dir};
+
+pub(crate) mod file_roots;
+pub(crate) mod metrics;
+pub(crate) mod server_test;
+pub(crate) mod web;
 
 /// Events that a slow reader may be behind.
 const EVENT_MAX_COUNT: usize = 1_024;
@@ -77,8 +76,7 @@ pub(crate) struct View {
     traffic: Option<Arc<Traffic>>,
     /// None on a witness.
     ha: Option<Ha>,
-    /// None on a witness.
-    routing: Option<Routing>,
+    pub(crate) features: Features,
     /// None where nothing is measured for charts.
     measuring: Option<Arc<MetricsHistory>>,
     /// The backups that the node makes by itself, once it has looked for them.
@@ -89,7 +87,6 @@ pub(crate) struct View {
     token_uses: TokenUses,
     revocation_lists: RevocationLists,
     file_roots: FileRoots,
-    predictions: Arc<Ledger>,
 }
 
 impl View {
@@ -98,7 +95,7 @@ impl View {
         state_dir: &Path,
         traffic: Option<Arc<Traffic>>,
         ha: Option<Ha>,
-        routing: Option<Routing>,
+        features: Features,
         measuring: Option<Arc<MetricsHistory>>,
     ) -> Self {
         Self {
@@ -112,13 +109,12 @@ impl View {
             audit_export: ExportStatus::default(),
             traffic,
             ha,
-            routing,
+            features,
             measuring,
             events: broadcast::channel(EVENT_MAX_COUNT).0,
             token_uses: TokenUses::default(),
             revocation_lists: RevocationLists::default(),
             file_roots: FileRoots::default(),
-            predictions: Arc::new(Ledger::open(state_dir)),
         }
     }
 
@@ -208,12 +204,9 @@ impl NodeView for View {
         if let Some(inherited) = traffic.and_then(|traffic| traffic.inherited_status.load_full()) {
             return NodeStatus::clone(&inherited);
         }
-        NodeStatus {
+        let mut status = NodeStatus {
             old_processes: traffic.map(Traffic::old_processes).unwrap_or_default(),
             ha: self.ha.as_ref().map(Ha::status),
-            adaptive_pools: traffic.map(Traffic::adaptive_pools).unwrap_or_default(),
-            bgp: self.routing.as_ref().and_then(Routing::bgp_status),
-            gslb: self.routing.as_ref().and_then(|it| it.gslb.status()),
             geoip_databases: traffic.map(|it| it.geoip.databases.databases()).unwrap_or_default(),
             dns: traffic.map(|t| t.names.statuses()).unwrap_or_default(),
             jwt_providers: traffic.map(Traffic::jwt_providers).unwrap_or_default(),
@@ -230,13 +223,19 @@ impl NodeView for View {
             listeners: traffic.map(|t| t.plane.listener_statuses()).unwrap_or_default(),
             members: traffic.map(Traffic::member_statuses).unwrap_or_default(),
             unavailable_roots: self.file_roots.unavailable(),
-            scripts: self.scripts().map(ScriptStore::statuses).unwrap_or_default(),
-            waf_rule_sets: self.security().map(|it| it.rule_sets.statuses()).unwrap_or_default(),
-            defenses: self.security().map(|it| it.statuses(now_ms())).unwrap_or_default(),
             pool_outages: traffic.map(Traffic::pool_outages).unwrap_or_default(),
             virtual_servers: traffic.map(|t| t.plane.virtual_server_statuses()).unwrap_or_default(),
             raft,
-        }
+            // Filled in by the features.
+            adaptive_pools: Vec::new(),
+            bgp: None,
+            defenses: Vec::new(),
+            gslb: None,
+            scripts: Vec::new(),
+            waf_rule_sets: Vec::new(),
+        };
+        self.features.iter().for_each(|feature| feature.report(&mut status));
+        status
     }
 
     fn planes(&self) -> Vec<PlaneStatus> {
@@ -259,10 +258,6 @@ impl NodeView for View {
     fn check_roots(&self, roots: BTreeSet<String>) -> Vec<UnavailableRoot> {
         let Some(traffic) = &self.traffic else { return Vec::new() };
         file_roots::check(&traffic.filters.directories, roots)
-    }
-
-    fn explain_dns(&self, name: &str, request: &DnsExplainRequest) -> Option<DnsExplanation> {
-        self.routing.as_ref()?.gslb.explain(name, request)
     }
 
     fn lacks_address(&self, address: std::net::IpAddr) -> bool {
@@ -389,20 +384,17 @@ impl NodeView for View {
         write_node(&mut metrics, &status);
         write_state_dir(&mut metrics, &self.state_dir);
         self.audit_export.write_metrics(&mut metrics);
+        let snapshot = self.store().map(|store| store.snapshot()).unwrap_or_default();
         if let Some(traffic) = &self.traffic {
             traffic.write_metrics(&mut metrics, &status);
-            let snapshot = self.store().map(|store| store.snapshot()).unwrap_or_default();
-            let servers = &snapshot.state.config.virtual_servers;
-            self.revocation_lists.write(&mut metrics, servers);
-            crate::mesh::metrics::write(&mut metrics, &traffic.mesh, &snapshot.state);
-            let refused = traffic.plane.applied().borrow().refused.clone();
-            crate::acme::metrics::write(&mut metrics, &snapshot.state, &refused);
+            self.revocation_lists.write(&mut metrics, &snapshot.state.config.virtual_servers);
         }
         if let Some(ha) = &self.ha {
             ha.write_metrics(&mut metrics);
         }
-        crate::traffic::adaptive::write_metrics(&mut metrics, &status.adaptive_pools);
-        routing::metrics::write(&mut metrics, &status);
+        for feature in self.features.iter() {
+            feature.write_metrics(&mut metrics, &snapshot.state, &status);
+        }
         write_process(&mut metrics);
         metrics.finish()
     }
@@ -421,26 +413,6 @@ impl NodeView for View {
 
     fn rule_hits(&self, query: &RuleHitsQuery) -> NodeRuleHits {
         self.traffic.as_ref().map(|traffic| traffic.rule_hits(query)).unwrap_or_default()
-    }
-
-    fn mesh_report(&self, with_traffic: bool) -> ballast_mesh::protocol::NodeReport {
-        self.traffic.as_ref().map(|traffic| traffic.mesh.report(with_traffic)).unwrap_or_default()
-    }
-
-    fn security(&self) -> Option<&ballast_security::SecurityStore> {
-        self.traffic.as_ref().map(|traffic| &*traffic.filters.security)
-    }
-
-    fn scripts(&self) -> Option<&ScriptStore> {
-        self.traffic.as_ref().map(|traffic| &*traffic.filters.scripts)
-    }
-
-    fn pool(&self, name: &str) -> Option<Arc<ballast_balance::Pool>> {
-        self.traffic.as_ref()?.plane.pools().borrow().get(name).cloned()
-    }
-
-    fn predictions(&self) -> Option<&Arc<Ledger>> {
-        Some(&self.predictions)
     }
 
     fn cache_stats(&self, virtual_server: &str) -> CacheStats {

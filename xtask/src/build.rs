@@ -54,17 +54,19 @@ pub(crate) const RELEASE_PACKAGES: [&str; 4] =
 /// A setting for cargo. Profiles need the names, which `cargo install` leaves out.
 const KEEP_FUNCTION_NAMES: &str = "profile.release.package.ballastd.strip='debuginfo'";
 
-/// The console, `ballastd` and `ballastctl`.
+/// The console, `ballastd`, `ballastctl` and `ballast-sidecar`.
 pub(crate) fn run(profile: Profile) -> Result<()> {
     let ballastd = if profile == Profile::Dist {
-        packages(profile, &["ballast-cli"])?;
+        packages(profile, &["ballast-cli", "ballast-sidecar"])?;
         layout::ballastd()?
     } else {
-        packages(profile, &["ballastd", "ballast-cli"])?;
+        packages(profile, &["ballastd", "ballast-cli", "ballast-sidecar"])?;
         profile.folder().join("ballastd")
     };
     eprintln!("  {}", ballastd.display());
-    eprintln!("  {}", profile.folder().join("ballastctl").display());
+    for program in ["ballastctl", "ballast-sidecar"] {
+        eprintln!("  {}", profile.folder().join(program).display());
+    }
     Ok(())
 }
 

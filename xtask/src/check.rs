@@ -11,6 +11,7 @@ use crate::workspace;
 
 mod build_size;
 mod collection;
+mod crate_graph;
 mod dependencies;
 mod layers;
 mod links;
@@ -52,7 +53,8 @@ fn run_with(mut check_console: fn() -> Result<()>) -> Result<()> {
     check("test retries", &mut retries::check);
     check("links in documents", &mut links::run);
     check("pure crates stay pure", &mut tidy::pure_crates);
-    check("layers of the HTTP data plane", &mut layers::check);
+    check("direction of imports", &mut layers::check);
+    check("direction of dependencies", &mut crate_graph::check);
     check("console", &mut check_console);
     check("program for the kernel", &mut crate::xdp::check);
     check("features of dependencies", &mut build_size::features);

@@ -52,7 +52,7 @@ enum Task {
         #[arg(long)]
         all: bool,
     },
-    /// Build the console, then ballastd and ballastctl; `--profile dist` is what is shipped.
+    /// Build the console, then ballastd, ballastctl and ballast-sidecar; `--profile dist` is what is shipped.
     Build {
         /// Cargo profile: dev, release or dist.
         #[arg(long, default_value = "release")]

@@ -11,8 +11,14 @@ use crate::process::{self, Step};
 use crate::test;
 
 /// What users and `bench` build by itself. Beside the others a package may use features that it does not ask for.
-const BUILT_ALONE: [&str; 5] =
-    ["ballast-model", "ballast-client", "ballast-cli", "ballastd", "ballast-perf"];
+const BUILT_ALONE: [&str; 6] = [
+    "ballast-model",
+    "ballast-client",
+    "ballast-cli",
+    "ballastd",
+    "ballast-sidecar",
+    "ballast-perf",
+];
 /// Cases of a property that has no number of its own; 256 in `test`.
 const CASE_COUNT: &str = "20000";
 /// The tests and seeds of the properties of combinations. Five run on a data plane, and two on a whole node.

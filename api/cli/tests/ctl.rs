@@ -14,6 +14,7 @@ use ballast_model::status::NodeStatus;
 use ballast_model::tail::TailFilter;
 use ballast_raft_store::identity::{self, InitOptions};
 use ballast_raft_store::{Listen, Store, StoreConfig};
+use ballastd_registry::without_node;
 use futures_util::future::BoxFuture;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -164,7 +165,7 @@ impl Cluster {
         let identity = identity::load(&state).unwrap();
         let tls = tls(&identity);
         let view = Arc::new(View(std::sync::OnceLock::new(), broadcast::channel(4).0));
-        let peer_routes = ballast_api::peer_router(Arc::<View>::clone(&view));
+        let peer_routes = ballast_api::peer_router(Arc::<View>::clone(&view), &without_node());
         let config = StoreConfig {
             identity,
             state_dir: state,
@@ -177,7 +178,7 @@ impl Cluster {
         let made = watch.wait_for(|snapshot| !snapshot.state.cluster.uid.is_empty());
         tokio::time::timeout(Duration::from_secs(20), made).await.unwrap().unwrap();
         let shutdown = CancellationToken::new();
-        let api = Api::start(store.clone(), view, shutdown.clone());
+        let api = Api::start(store.clone(), view, without_node(), shutdown.clone());
         let url = format!("https://{}", listener.local_addr().unwrap());
         let serving = ballast_api::serve(vec![listener], tls, api.router(), shutdown.clone());
         let server = tokio::spawn(serving);

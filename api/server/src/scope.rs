@@ -6,10 +6,9 @@
 mod domains;
 mod errors;
 mod escalation;
-pub(crate) mod history;
-mod listeners;
+pub(crate) mod listeners;
 mod mesh;
-mod observed;
+pub(crate) mod observed;
 mod requests;
 mod unconfirmed;
 mod warnings;
@@ -25,25 +24,16 @@ use ballast_model::{
     Precondition, ResourceRef, Scope, Snapshot, Spec, State, message,
 };
 
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
 
 pub(crate) use errors::without_others;
 pub(crate) use escalation::check_no_escalation;
-pub(crate) use observed::{
-    limit_diagnostics, limit_event, limit_metrics, limit_node, limit_status, sees,
-};
-pub(crate) use requests::{limit_explanation, limit_matches, limit_packet, limit_record};
+pub use observed::sees;
+pub(crate) use observed::{limit_diagnostics, limit_event, limit_metrics};
+pub use requests::limit_matches;
+pub(crate) use requests::{limit_explanation, limit_packet, limit_record};
 pub(crate) use unconfirmed::owns_change;
 pub(crate) use warnings::limit_plan;
-
-/// How a route treats requests from scoped accounts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Limited {
-    /// The handler runs, and omits or refuses anything outside the caller's scope.
-    Decided,
-    /// The request is refused, because it concerns the whole cluster.
-    Refused,
-}
 
 /// The error for a request that is outside the caller's scope.
 pub(crate) fn refused(detail: Message) -> Failure {
@@ -96,7 +86,7 @@ pub(crate) fn owned_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Con
 }
 
 /// Whether a scoped account can change resources of this kind at all.
-fn is_for_teams(kind: Kind) -> bool {
+pub(crate) fn is_for_teams(kind: Kind) -> bool {
     kind.is_declarable()
         && !matches!(kind, Kind::AcmeAccount | Kind::Mesh | Kind::TrafficGroup)
         && !is_routing(kind)

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -14,40 +13,39 @@ use ballast_model::spec::node::NodeRole;
 use ballast_model::status::{CertificateState, ClusterStatus, NodeReport, NodeStatus, RaftStatus};
 use ballast_model::{
     AnyResource, CertificateSpec, Config, Diagnostic, IdentityProviderSpec, Kind, LdapSettings,
-    Message, Snapshot, State, message,
+    Message, Snapshot, message,
 };
-use ballast_raft_store::PeerError;
 use ballast_tls::leaf;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::app::App;
-use crate::call::Call;
-use crate::events::leader_name;
-use crate::failure::{self, Answer, Failure};
-use crate::peer::{DatedStatus, dated_status};
-use crate::{ha, scope, unconfirmed};
+use crate::base::failure::{self, Answer, Failure};
+use crate::context::app::App;
+use crate::context::call::Call;
+use crate::context::feature::{Features, Problems};
+use crate::peers::reports::{leader_name, reports_with_clocks};
+use crate::scope;
+use crate::scope::observed::sentences;
 
-mod adaptive;
 pub(crate) mod audit;
-mod clocks;
+pub(crate) mod file_roots;
+pub(crate) mod groups;
+pub(crate) mod ha;
+pub(crate) mod identity;
 pub(crate) mod lists;
 mod members;
 mod memory;
 pub(crate) mod missing_certificates;
 pub(crate) mod packets;
 mod replication;
-mod routing;
 pub(crate) mod rule_hits;
+pub(crate) mod scoped;
 mod server_errors;
 pub(crate) mod store;
 mod tokens;
+pub(crate) mod unconfirmed;
 pub(crate) mod unserved;
 
-use clocks::{Asked, Clocks};
-
-/// How long another node may take to answer.
-const PEER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Most problems that are listed one by one.
 const PROBLEM_MAX_COUNT: usize = 100;
 /// How many entries a node may lag behind before that is a problem.
@@ -56,7 +54,7 @@ const ENTRIES_BEHIND_MAX_COUNT: u64 = 100;
 /// `GET /status`.
 pub(crate) async fn cluster(call: &Call) -> Answer {
     let mut status = gather(&call.app).await;
-    scope::limit_status(call.scope(), &call.app.snapshot().state.config, &mut status);
+    scoped::limit_status(call, &call.app.snapshot().state.config, &mut status);
     unconfirmed::add_own_problems(call, &mut status);
     failure::json(StatusCode::OK, &status)
 }
@@ -64,7 +62,7 @@ pub(crate) async fn cluster(call: &Call) -> Answer {
 /// `GET /status/local`.
 pub(crate) fn local(call: &Call) -> Answer {
     let mut status = call.app.node.status();
-    scope::limit_node(call.scope(), &call.app.snapshot().state.config, &mut status);
+    scoped::limit_node(call, &call.app.snapshot().state.config, &mut status);
     failure::json(StatusCode::OK, &status)
 }
 
@@ -108,20 +106,18 @@ pub(crate) async fn gather(app: &App) -> ClusterStatus {
     // Read together, so that `leader` and `writable` agree: an election may begin while a silent node is awaited.
     let (raft, leader) = (app.store.status(), leader_name(app));
     let reports = reports_with_clocks(app, &snapshot.state.config);
-    let ((nodes, clocks), audit, [mesh_outages, mesh_faults]) = tokio::join!(
-        reports,
-        audit::problems(app, &snapshot.state),
-        crate::mesh::problems(app, &snapshot.state)
+    let ((nodes, clocks), audit) = tokio::join!(reports, audit::problems(app, &snapshot.state));
+    let (without_certificate, of_features) = tokio::join!(
+        missing_certificates::problems(app, &snapshot.state, &nodes),
+        join_all(app.features.iter().map(|it| it.problems(app, &snapshot.state, &nodes)))
     );
-    let mut diagnostics = problems(&snapshot.state.config, &raft, &nodes);
-    let without_certificate = missing_certificates::problems(app, &snapshot.state, &nodes).await;
-    diagnostics.splice(..0, without_certificate.into_iter().chain(mesh_outages));
-    diagnostics.extend(mesh_faults);
+    let causes = of_features.iter().flat_map(|it| it.causes.clone());
+    let mut diagnostics: Vec<_> = without_certificate.into_iter().chain(causes).collect();
+    diagnostics.extend(problems(&snapshot.state.config, &raft, &nodes, &of_features));
     diagnostics.extend(clocks.problem().map(Diagnostic::from));
     diagnostics.extend(store::dropped(&snapshot.state));
     diagnostics.extend(unconfirmed::problems(app, &snapshot));
-    diagnostics.extend(crate::identity::problems(&snapshot.state));
-    diagnostics.extend(issuance_problems(&snapshot.state));
+    diagnostics.extend(identity::problems(&snapshot.state));
     diagnostics.extend(audit);
     ClusterStatus {
         cluster_name: snapshot.state.cluster.name.clone(),
@@ -134,84 +130,11 @@ pub(crate) async fn gather(app: &App) -> ClusterStatus {
     }
 }
 
-/// The same for people.
-pub(crate) fn sentences(diagnostics: &[Diagnostic]) -> Vec<String> {
-    diagnostics.iter().map(|diagnostic| diagnostic.message.clone()).collect()
-}
-
-/// What each node of the configuration says of itself.
-pub(crate) async fn reports(app: &App, config: &Config) -> Vec<NodeReport> {
-    reports_with_clocks(app, config).await.0
-}
-
-/// As [`reports`], with how far apart the nodes' clocks are.
-pub(crate) async fn reports_with_clocks(app: &App, config: &Config) -> (Vec<NodeReport>, Clocks) {
-    let reports = config.nodes.iter().map(|node| async {
-        let id = node.spec.node_id;
-        let mut ahead_ms = None;
-        let (status, error) = if id == app.store.node_id() {
-            ahead_ms = Some(0);
-            (Some(app.node.status()), None)
-        } else {
-            let asked = Asked::now();
-            match dated_status(&app.store, id, PEER_TIMEOUT).await {
-                Ok(DatedStatus { status, clock_ms }) => {
-                    ahead_ms = clock_ms.map(|clock_ms| asked.ahead_ms(clock_ms));
-                    (Some(status), None)
-                }
-                // It is told beside the node's name: a number besides would be taken for another one.
-                Err(error) => (None, Some(why_unreachable(&error))),
-            }
-        };
-        let error_key = error.as_ref().and_then(|error| error.key.clone());
-        let error = error.map(|error| error.text);
-        let report =
-            NodeReport { name: node.name.clone(), role: node.spec.role, status, error, error_key };
-        (report, ahead_ms.map(|ahead_ms| (node.name.clone(), ahead_ms)))
-    });
-    let (reports, clocks): (_, Vec<_>) = join_all(reports).await.into_iter().unzip();
-    (reports, Clocks(clocks.into_iter().flatten().collect()))
-}
-
-/// Why a node did not report, without its Raft ID: the report already has its name.
-fn why_unreachable(error: &PeerError) -> Message {
-    match error {
-        PeerError::Unreachable { why, .. } => {
-            message!("status.node_unreachable", "cannot connect: {why}", why)
-        }
-        PeerError::Timeout { timeout, .. } => message!(
-            "status.node_timeout",
-            "the request timed out after {ms} ms",
-            ms = timeout.as_millis()
-        ),
-        PeerError::Broken { why, .. } => {
-            message!("status.node_connection_lost", "lost the connection: {why}", why)
-        }
-        PeerError::Gone { .. } => message!("status.node_exited", "ballastd has exited"),
-        other => other.to_message(),
-    }
-}
-
 /// The problem of a node that did not report.
 pub(crate) fn node_silent(report: &NodeReport) -> Diagnostic {
     let (node, error) = (report.name.clone(), known(report.error.as_deref()));
     Diagnostic::from(ClusterProblem::NodeSilent { node, error })
         .with_error_key(report.error_key.as_deref())
-}
-
-/// An error and what caused it, in one line.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let next = error.to_string();
-        if !text.contains(&next) {
-            text.push_str(": ");
-            text.push_str(&next);
-        }
-        cause = error.source();
-    }
-    text
 }
 
 /// Everything that is not as it should be, the gravest first: clients that are turned away, then what takes its part
@@ -220,19 +143,17 @@ pub(crate) fn problems(
     config: &Config,
     raft: &RaftStatus,
     nodes: &[NodeReport],
+    of_features: &[Problems],
 ) -> Vec<Diagnostic> {
     let mut problems = unserved::problems(config, nodes);
     let [unforwarded, other_packets] = packets::problems(config, nodes);
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));
-    problems.extend(crate::file_roots::problems(config, nodes));
-    problems.extend(crate::scripts::problems(config, nodes));
-    problems.extend(crate::security::problems(nodes));
+    problems.extend(file_roots::problems(config, nodes));
+    problems.extend(of_features.iter().flat_map(|it| it.outages.clone()));
     problems.extend(memory::problems(nodes));
     problems.extend(server_errors::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
-    let (routing_outages, routing_faults) = routing::problems(config, nodes);
-    problems.extend(routing_outages);
     problems.extend(certificate_problems(nodes, true));
     let now_s = i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX);
     let servers = config.virtual_servers.iter().map(AsRef::as_ref);
@@ -240,10 +161,9 @@ pub(crate) fn problems(
     problems.extend(ended_lists.into_iter().map(Diagnostic::from));
     problems.extend(cluster_problems(config, raft, nodes));
     problems.extend(members::problems(config, nodes));
-    problems.extend(adaptive::problems(nodes));
     problems.extend(other_packets);
     problems.extend(ha::faults(config, nodes));
-    problems.extend(routing_faults);
+    problems.extend(of_features.iter().flat_map(|it| it.faults.clone()));
     problems.extend(key_problems(config));
     problems.extend(directory_problems(config));
     problems.extend(jwt_problems(nodes));
@@ -376,12 +296,6 @@ fn key_problems(config: &Config) -> impl Iterator<Item = Diagnostic> {
     exposed.map(|it| ClusterProblem::KeyExposed { certificate: it.name.clone() }.into())
 }
 
-/// Certificates that the cluster can't get by itself. Of very many the first are named.
-fn issuance_problems(state: &State) -> impl Iterator<Item = Diagnostic> {
-    let problems = state.issuance_problems(now_ms());
-    problems.into_iter().take(PROBLEM_MAX_COUNT).map(|problem| state.issuance_diagnostic(problem))
-}
-
 /// Directories that are asked without TLS.
 fn directory_problems(config: &Config) -> impl Iterator<Item = Diagnostic> {
     let is_exposed = |spec: &IdentityProviderSpec| {
@@ -437,7 +351,7 @@ fn dns_problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
 }
 
 /// What all nodes observe, to be shown with resources (`?status=true`).
-pub(crate) struct Observed(ClusterStatus, Option<tokens::Seen>, Arc<Snapshot>);
+pub(crate) struct Observed(ClusterStatus, Option<tokens::Seen>, Arc<Snapshot>, Features);
 
 impl Observed {
     /// What there is to show with resources of `kind`.
@@ -446,12 +360,12 @@ impl Observed {
             Kind::Token => Some(tokens::Seen::gather(app).await),
             _ => None,
         };
-        Self(gather(app).await, tokens, app.snapshot())
+        Self(gather(app).await, tokens, app.snapshot(), app.features.clone())
     }
 
     /// The same without what the caller may not see.
     pub(crate) fn limited(mut self, call: &Call) -> Self {
-        scope::limit_status(call.scope(), &self.2.state.config, &mut self.0);
+        scoped::limit_status(call, &self.2.state.config, &mut self.0);
         self
     }
 
@@ -502,24 +416,6 @@ impl Observed {
                 let mut providers = status.jwt_providers.iter();
                 json!({ "keys": providers.find(|provider| provider.name == name) })
             })),
-            AnyResource::WafRuleSet(_) => Some(per_node(
-                &|status| json!({ "rule_set": status.waf_rule_sets.iter().find(|it| it.name == name) }),
-            )),
-            AnyResource::BgpPeer(_) => Some(per_node(
-                &|status| json!({ "session": status.bgp.iter().flat_map(|it| &it.sessions).find(|it| it.peer == name) }),
-            )),
-            AnyResource::DnsZone(_) => Some(per_node(
-                &|status| json!({ "zone": status.gslb.iter().flat_map(|it| &it.zones).find(|it| it.zone == name) }),
-            )),
-            AnyResource::GlobalName(_) => Some(per_node(
-                &|status| json!({ "global_name": status.gslb.iter().flat_map(|it| &it.names).find(|it| it.name == name) }),
-            )),
-            AnyResource::GlobalSite(_) => Some(per_node(
-                &|status| json!({ "site": status.gslb.iter().flat_map(|it| &it.sites).find(|it| it.site == name) }),
-            )),
-            AnyResource::Script(_) => Some(per_node(
-                &|status| json!({ "script": status.scripts.iter().find(|script| script.name == name) }),
-            )),
             AnyResource::Certificate(certificate) => {
                 let mut value = per_node(&|status| {
                     let mut used = status.certificates.iter();
@@ -532,15 +428,10 @@ impl Observed {
                 Some(value)
             }
             AnyResource::Token(token) => self.1.as_ref().map(|seen| seen.of(token)),
-            AnyResource::AcmeAccount(_)
-            | AnyResource::CredentialSet(_)
-            | AnyResource::IdentityProvider(_)
-            | AnyResource::Mesh(_)
-            | AnyResource::MeshService(_)
-            | AnyResource::Monitor(_)
-            | AnyResource::Policy(_)
-            | AnyResource::Region(_)
-            | AnyResource::User(_) => None,
+            other => {
+                let field = self.3.observed(other.kind())?;
+                Some(per_node(&|status| json!({ field.name: (field.find)(status, name) })))
+            }
         }
     }
 }

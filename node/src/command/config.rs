@@ -4,9 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use ballast_geoip::Geoip;
+use ballastd_config::{EXAMPLE, NodeConfig};
 use clap::Subcommand;
-
-use crate::config::{EXAMPLE, NodeConfig};
 
 /// Commands for the node configuration file.
 #[derive(Debug, Subcommand)]

@@ -10,14 +10,15 @@ use ballast_model::NodeRole;
 use ballast_raft_store::IdentityError;
 use ballast_raft_store::identity::{self, InitOptions};
 use ballast_virtual_servers::RATE_LIMIT_KEY_COUNT;
+use ballastd_acme::settings::AcmeConfig;
+use ballastd_config::{KernelConfig, NodeConfig};
+use ballastd_outbound::settings::OutboundConfig;
+use ballastd_process::access_log::access_log_to;
+use ballastd_process::logging::{self, LogFormat};
 use clap::Args;
 
 use super::init::access;
 use crate::assembly::{self, Listeners, NodeOptions, Origin};
-use crate::config::{
-    AcmeConfig, KernelConfig, LogFormat, NodeConfig, OutboundConfig, access_log_to,
-};
-use crate::logging;
 
 /// What measurements may take of the disk, in bytes.
 const MEASUREMENTS_MAX_BYTES: u64 = 64 * 1024 * 1024;
@@ -73,7 +74,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     {
         anyhow::bail!("invalid --allow-directory: {fault}");
     }
-    let _log = logging::start(&config)?;
+    let _log = logging::start(&config.log_level, config.log_format)?;
     match identity::init(&state_dir, &init_options(&config)?) {
         Ok(report) => say(&access(&report)),
         Err(IdentityError::Exists { .. }) => {
@@ -142,13 +143,13 @@ fn node_config(
         upgrade_timeout: Duration::from_secs(60),
         upgrade_drain_timeout: Duration::from_secs(5),
         buffering_max_bytes: 64 * 1024 * 1024,
-        filters: crate::config::FiltersConfig::allowing(arguments.allowed_directories.clone()),
-        monitors: crate::config::MonitorsConfig::default(),
+        filters: ballastd_config::FiltersConfig::allowing(arguments.allowed_directories.clone()),
+        monitors: ballastd_config::MonitorsConfig::default(),
         rate_limit_key_max_count: RATE_LIMIT_KEY_COUNT,
         unix_socket_directories: arguments.allowed_directories.clone(),
         // Nobody's packets come by on loopback.
         kernel: KernelConfig::off(),
-        ha: crate::config::HaConfig::default(),
+        ha: ballastd_config::HaConfig::default(),
         log_format: LogFormat::Text,
         log_level: arguments.log_level.clone(),
         access_log: access_log_to(&arguments.access_log),

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use ballast_raft_store::identity::{self, IdentityError, InitOptions, InitReport};
+use ballastd_config::NodeConfig;
 use clap::Args;
 
 use crate::account;
-use crate::config::NodeConfig;
 
 /// Options of `ballastd init`.
 #[derive(Debug, Args)]

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use ballast_raft_store::identity::{self, IdentityError, JoinOptions};
+use ballastd_config::NodeConfig;
 use clap::Args;
 
 use crate::account;
-use crate::config::NodeConfig;
 
 /// The end of `ballastd join --help`.
 pub(crate) const EXIT_CODES: &str = "Exit codes:

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use ballast_raft_store::identity::{self, Leaving};
+use ballastd_config::NodeConfig;
 use clap::Args;
 use tokio::time::{Instant, interval};
 
 use crate::account;
-use crate::config::NodeConfig;
 
 /// How long a running node may take to notice the request.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,11 +10,11 @@ use ballast_model::api::ContinueAloneReport;
 use ballast_raft_store::identity::{self, AloneRequest};
 use ballast_raft_store::recovery::{RecoveryError, StoppedNode};
 use ballast_raft_store::{Identity, StorageError};
+use ballastd_config::NodeConfig;
 use clap::Args;
 use tokio::runtime::Runtime;
 
 use crate::account;
-use crate::config::NodeConfig;
 
 /// How long a running node may take to notice the request.
 const NOTICE_TIMEOUT_MS: u64 = 10_000;

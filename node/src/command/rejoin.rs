@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, bail};
 use ballast_raft_store::identity::{self, JoinOptions};
 use ballast_raft_store::{IdentityError, recovery};
+use ballastd_config::NodeConfig;
 use clap::Args;
 
 use crate::account;
-use crate::config::NodeConfig;
 
 /// Options of `ballastd rejoin`.
 #[derive(Debug, Args)]

@@ -11,11 +11,11 @@ use ballast_raft_store::identity::{self, Leaving};
 use ballast_upgrade::{CommandLine, manager, predecessor};
 use ballast_workers::Inherited;
 use ballast_workers::listener::ListenSocket;
+use ballastd_config::NodeConfig;
+use ballastd_process::logging;
 
 use crate::account;
 use crate::assembly::{self, Listeners, NodeOptions, Origin};
-use crate::config::NodeConfig;
-use crate::logging;
 use crate::upgrade::PredecessorChannel;
 
 pub(crate) fn run(path: &Path) -> Result<()> {
@@ -35,7 +35,7 @@ fn run_with(path: &Path, predecessor: Option<OwnedFd>, given: Vec<OwnedFd>) -> R
     let line = CommandLine::current().context("cannot determine this process's command line")?;
     let mut config = NodeConfig::read(path)?;
     account::adopt_owner(&config.state_dir)?;
-    let _log = logging::start(&config)?;
+    let _log = logging::start(&config.log_level, config.log_format)?;
     let identity = identity::load(&config.state_dir)?;
     if identity.leaving() == Some(Leaving::Left) {
         bail!(

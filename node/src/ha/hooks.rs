@@ -10,16 +10,15 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use ballast_ha::hooks::{Hook, HookCall};
 use ballast_model::pem::text_of;
+use ballastd_config::HaConfig;
+use ballastd_exports::otlp;
+use ballastd_outbound::HttpClient;
 use futures_util::future::BoxFuture;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Method};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, ChildStderr, Command};
-
-use crate::config::HaConfig;
-use crate::http_client::HttpClient;
-use crate::otlp;
 
 /// How much of the end of a program's standard error is kept, in bytes.
 const STDERR_MAX_BYTES: usize = 240;

@@ -13,13 +13,13 @@ use ballast_netlink::abort_connection;
 use ballast_upgrade::channel::unpack;
 use ballast_upgrade::sockets::{TcpConnections, predecessor_of, tcp_connections};
 use ballast_upgrade::{ChannelError, ToNew, ToOld};
+use ballastd_traffic::Traffic;
+use ballastd_traffic::old_processes::Carried;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::PredecessorChannel;
-use crate::traffic::Traffic;
-use crate::traffic::old_processes::Carried;
 
 /// Shortest pause between two counts.
 const COUNT_INTERVAL: Duration = Duration::from_millis(250);

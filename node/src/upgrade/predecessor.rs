@@ -16,15 +16,15 @@ use ballast_share::UnpackedCounts;
 use ballast_upgrade::channel::{pack, say_failed, unpack, unpack_bytes};
 use ballast_upgrade::{Channel, Hello, ToNew, ToOld};
 use ballast_workers::HandoverSockets;
+use ballastd_routing::Routing;
+use ballastd_traffic::Traffic;
+use ballastd_traffic::known::Known;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::{moved, shared_tables};
 use crate::assembly::Node;
-use crate::routing::Routing;
-use crate::traffic::Traffic;
-use crate::traffic::known::Known;
 
 /// How long the groups of the old process may take to be Active here.
 const OWN_LIMIT: Duration = Duration::from_millis(1_500);

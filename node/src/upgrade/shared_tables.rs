@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use ballast_upgrade::channel::{pack, unpack};
+use ballastd_traffic::Traffic;
 use tokio::task::spawn_blocking;
-
-use crate::traffic::Traffic;
 
 /// What the old process has sent of each table.
 #[derive(Default)]

@@ -103,8 +103,20 @@ impl Sidecar {
     /// # Errors
     /// It cannot be started.
     pub fn resume(&mut self) -> Result<()> {
-        let mut command = self.host.command_with(&self.wrapper, programs::find("ballastd")?);
-        command.arg("sidecar").args(&self.arguments);
+        self.run("ballastd", "sidecar")
+    }
+
+    /// The same as [`Sidecar::resume`], with the program `ballast-sidecar`.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn resume_standalone(&mut self) -> Result<()> {
+        self.run("ballast-sidecar", "run")
+    }
+
+    fn run(&mut self, program: &str, subcommand: &str) -> Result<()> {
+        let mut command = self.host.command_with(&self.wrapper, programs::find(program)?);
+        command.arg(subcommand).args(&self.arguments);
         self.process =
             Some(Process::start("sidecar", command, &self.host.dir()?.join("sidecar.log"))?);
         Ok(())

@@ -1,37 +1,52 @@
-//! Checks that the modules of the HTTP data plane import in one direction.
+//! Checks that the modules of the largest crates import in one direction.
 
 use std::fs;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
 
 use crate::workspace;
 
-const SOURCES: &str = "node/proxy/l7/src";
-/// Its top-level modules, lowest first. Each may import only from those before it.
-const LAYERS: &[&str] =
+/// The top-level modules of the HTTP data plane, lowest first. Each may import only from those before it.
+const L7: &[&str] =
     &["io", "codec", "upstream", "session", "routing", "exchange", "server", "explain", "handlers"];
+/// The same for the API.
+const API: &[&str] = &[
+    "base",
+    "credentials",
+    "scope",
+    "context",
+    "peers",
+    "status",
+    "changes",
+    "accounts",
+    "configuration",
+    "observation",
+    "operations",
+    "http",
+];
 
 pub(super) fn check() -> Result<()> {
-    let root = workspace::root().join(SOURCES);
-    let mut faults = Vec::new();
-    for file in workspace::files(&root, &["rs"]) {
-        let name = file.strip_prefix(&root)?.to_string_lossy().into_owned();
-        faults.extend(violations(&name, &fs::read_to_string(&file)?));
-    }
-    if !faults.is_empty() {
-        bail!("the layers are {}\n{}", LAYERS.join(" < "), faults.join("\n"));
+    for (sources, layers) in [("node/proxy/l7/src", L7), ("api/server/src", API)] {
+        let root = workspace::root().join(sources);
+        let mut faults = Vec::new();
+        for file in workspace::files(&root, &["rs"]) {
+            let name = file.strip_prefix(&root)?.to_string_lossy().into_owned();
+            faults.extend(violations(layers, &name, &fs::read_to_string(&file)?));
+        }
+        let order = layers.join(" < ");
+        ensure!(faults.is_empty(), "the layers of {sources} are {order}\n{}", faults.join("\n"));
     }
     Ok(())
 }
 
 /// The forbidden imports in the file `name`. Tests may import anything.
-fn violations(name: &str, text: &str) -> Vec<String> {
+fn violations(layers: &[&str], name: &str, text: &str) -> Vec<String> {
     let module = name.split(['/', '.']).next().unwrap_or_default();
     if module == "lib" || name.ends_with("tests.rs") {
         return Vec::new();
     }
-    let Some(layer) = LAYERS.iter().position(|it| *it == module) else {
-        return vec![format!("{SOURCES}/{name}: {module} is not a layer")];
+    let Some(layer) = layers.iter().position(|it| *it == module) else {
+        return vec![format!("{name}: {module} is not a layer")];
     };
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     // This many `super`s reach the crate root.
@@ -40,8 +55,8 @@ fn violations(name: &str, text: &str) -> Vec<String> {
     for (number, line) in code.lines().enumerate().filter(|(_, it)| !it.trim().starts_with("//")) {
         for path in ["crate::", &to_root].into_iter().flat_map(|root| line.split(root).skip(1)) {
             let target = path.split(|it: char| !it.is_alphanumeric() && it != '_').next();
-            if !target.is_some_and(|target| LAYERS[..=layer].contains(&target)) {
-                faults.push(format!("{SOURCES}/{name}:{}: {}", number + 1, line.trim()));
+            if !target.is_some_and(|target| layers[..=layer].contains(&target)) {
+                faults.push(format!("{name}:{}: {}", number + 1, line.trim()));
             }
         }
     }
@@ -62,7 +77,7 @@ mod tests {
             ("codec/http1/tests.rs", "use crate::server;", 0),
             ("cache.rs", "", 1),
         ] {
-            assert_eq!(violations(name, text).len(), count, "{name}: {text}");
+            assert_eq!(violations(L7, name, text).len(), count, "{name}: {text}");
         }
     }
 }

@@ -144,7 +144,9 @@ fn examine(name: &str, text: &str) -> Findings {
         name.starts_with("tests/") || name.contains("/tests/") || name.ends_with("tests.rs");
     if name.starts_with(WHAT_IS_SERVED) && !is_test {
         let found = OF_WHO_SERVES.iter().filter(|word| text.contains(**word));
-        findings.faults.extend(found.map(|word| format!("{name}: {word} belongs in node/proxy/workers")));
+        findings
+            .faults
+            .extend(found.map(|word| format!("{name}: {word} belongs in node/proxy/workers")));
     }
     let is_pure = !is_test && PURE_CRATES.iter().any(|(_, folder)| name.starts_with(folder));
     for (index, line) in lines.iter().enumerate() {
@@ -258,7 +260,10 @@ mod tests {
     fn a_pure_crate_reads_no_clock() {
         let text = "//! A.\nfn f() {\n    Instant::now();\n}\n";
         let faults = |name| examine(name, text).faults.len();
-        assert_eq!((faults("node/core/balance/src/a.rs"), faults("node/proxy/dns/src/a.rs")), (1, 0));
+        assert_eq!(
+            (faults("node/core/balance/src/a.rs"), faults("node/proxy/dns/src/a.rs")),
+            (1, 0)
+        );
         assert_eq!(faults("node/core/balance/src/a/tests.rs"), 0);
     }
 

@@ -54,7 +54,9 @@ impl Script {
         let (script, write) = match self {
             Self::Test(trial) => return trial.run(context).await,
             Self::Definitions => {
-                return output.print(include_str!("../../../../node/features/scripts/engine/ballast.d.luau"));
+                return output.print(include_str!(
+                    "../../../../node/features/scripts/engine/ballast.d.luau"
+                ));
             }
             Self::Entries { script, prefix } => return entries(context, &script, &prefix).await,
             Self::Set { script, key, value, ttl_s } => {

@@ -2,7 +2,7 @@
 
 use ballast_model::{Config, Edit, FieldErrors, Kind, Scope, message};
 
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
 
 /// Refuses domains that `edits` add below a wildcard outside `scope`.
 pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Config) -> Answer<()> {

@@ -8,7 +8,7 @@ use ballast_model::{
     Config, Edit, EditAction, FieldError, FieldErrors, Kind, ResourceRef, Scope, message,
 };
 
-use crate::failure::Failure;
+use crate::base::failure::Failure;
 
 /// Errors that say nothing about another resource.
 const GENERAL: [&str; 9] = [

@@ -5,8 +5,8 @@ use ballast_model::{
     message,
 };
 
-use crate::auth::password;
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
+use crate::credentials::password;
 
 /// Refuses accounts that would have more access than the token that creates or changes them. `after` is the resulting
 /// configuration, or `None` if the edits cannot be applied.
@@ -62,25 +62,8 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
             // The provider's operator controls group membership, so treat this as granting admin access.
             is_wider.then(|| TokenSpec { role: Role::Admin, ..TokenSpec::default() })
         }
-        Kind::AcmeAccount
-        | Kind::Certificate
-        | Kind::CredentialSet
-        | Kind::JwtProvider
-        | Kind::Monitor
-        | Kind::Node
-        | Kind::Policy
-        | Kind::Pool
-        | Kind::Region
-        | Kind::Script
-        | Kind::WafRuleSet
-        | Kind::BgpPeer
-        | Kind::DnsZone
-        | Kind::GlobalName
-        | Kind::GlobalSite
-        | Kind::Mesh
-        | Kind::MeshService
-        | Kind::TrafficGroup
-        | Kind::VirtualServer => None,
+        // Only accounts can grant access to the API.
+        _ => None,
     }
 }
 

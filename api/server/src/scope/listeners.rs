@@ -12,7 +12,7 @@ use ballast_model::{
     Transport, VirtualServerSpec, message,
 };
 
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
 
 const SSH_PORT: u16 = 22;
 
@@ -71,19 +71,19 @@ pub(super) fn pin(before: &Snapshot, edits: &mut [Edit]) {
 
 /// Decides which errors of a virtual server a scoped account may read. Nodes report them as plain text, so this goes
 /// by the configuration: an error can only name what shares the server's ports, or what the server refers to.
-pub(super) struct ErrorFilter<'a> {
+pub(crate) struct ErrorFilter<'a> {
     scope: &'a Scope,
     config: &'a Config,
     hidden_ports: OnceCell<Ports>,
 }
 
 impl<'a> ErrorFilter<'a> {
-    pub(super) fn new(scope: &'a Scope, config: &'a Config) -> Self {
+    pub(crate) fn new(scope: &'a Scope, config: &'a Config) -> Self {
         Self { scope, config, hidden_ports: OnceCell::new() }
     }
 
     /// The text to show instead of the errors of this virtual server, if they could name a hidden resource.
-    pub(super) fn replacement(&self, name: &str) -> Option<&'static str> {
+    pub(crate) fn replacement(&self, name: &str) -> Option<&'static str> {
         let hidden_ports = self.hidden_ports.get_or_init(|| {
             let mut ports = Ports::default();
             let servers = self.config.virtual_servers.iter();

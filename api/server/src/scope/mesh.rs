@@ -4,7 +4,7 @@ use ballast_model::mesh::MeshChange;
 use ballast_model::{Config, FieldErrors, Kind, Message, Scope, message};
 
 use super::{cluster_wide, refused};
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
 
 /// Tokens and workloads belong to the owners of their service.
 pub(super) fn check_change(scope: &Scope, config: &Config, change: &MeshChange) -> Answer<()> {

@@ -2,18 +2,13 @@
 
 use std::sync::Arc;
 
-use ballast_model::bgp::BgpStatus;
 use ballast_model::diagnostic::{PacketProblem, ServingProblem, Subject};
 use ballast_model::event::{Event, EventBody};
-use ballast_model::gslb::GslbStatus;
-use ballast_model::ha::HaStatus;
-use ballast_model::status::{ClusterStatus, KernelStatus, NodeStatus, PlaneStatus, RaftStatus};
 use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
 use serde_json::{Map, Value};
 
 use super::listeners::ErrorFilter;
 use super::warnings::limit_outage;
-use crate::status::sentences;
 
 /// Parameters of problems that hold the names of resources.
 const NAMING: [(&str, Kind); 17] = [
@@ -44,152 +39,9 @@ const PLAIN: &str = "active actor address admin_state advertising agent answer a
     state states status sysctl text tls_version undone_by workload workloads writable_nodes";
 
 /// Whether a resource is visible to an account.
-pub(crate) fn sees(scope: &Scope, config: &Config, kind: Kind, name: &str) -> bool {
+pub fn sees(scope: &Scope, config: &Config, kind: Kind, name: &str) -> bool {
     scope.is_unlimited()
         || config.resource(kind, name).is_some_and(|resource| scope.sees(resource.labels()))
-}
-
-/// Reduces the cluster status to what an account may see.
-pub(crate) fn limit_status(scope: &Scope, config: &Config, status: &mut ClusterStatus) {
-    if scope.is_unlimited() {
-        return;
-    }
-    for status in status.nodes.iter_mut().filter_map(|node| node.status.as_mut()) {
-        limit_node(scope, config, status);
-    }
-    limit_diagnostics(scope, config, &mut status.diagnostics);
-    status.problems = sentences(&status.diagnostics);
-}
-
-/// Reduces a node's status to what an account may see.
-pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus) {
-    if scope.is_unlimited() {
-        return;
-    }
-    // Every field is listed, so that a new one cannot be shown before someone has decided how it is limited.
-    let NodeStatus {
-        // About the node itself.
-        name: _,
-        node_id: _,
-        role: _,
-        version: _,
-        started_at_ms: _,
-        old_processes: _,
-        geoip_databases: _,
-        // Limited below.
-        raft,
-        planes,
-        listeners: _,
-        members: _,
-        pool_outages: _,
-        unavailable_roots: _,
-        scripts: _,
-        waf_rule_sets: _,
-        defenses: _,
-        virtual_servers: _,
-        jwt_providers: _,
-        certificates: _,
-        dns: _,
-        persistence_tables: _,
-        share_peers: _,
-        kernel: _,
-        ha: _,
-        adaptive_pools: _,
-        bgp: _,
-        gslb: _,
-    } = status;
-    let RaftStatus {
-        state: _,
-        leader_id: _,
-        term: _,
-        last_log_index: _,
-        applied_index: _,
-        voters: _,
-        has_quorum: _,
-        lagging: _,
-        missing_index: _,
-        disk: _,
-        copies,
-        pending_members,
-    } = raft;
-    let sees = |kind, name: &str| sees(scope, config, kind, name);
-    copies.clear();
-    pending_members.retain(|it| sees(Kind::Pool, &it.pool));
-    for PlaneStatus { plane: _, applied_index: _, error } in planes {
-        // The error may mention any team's resources.
-        *error = None;
-    }
-    status.listeners.retain(|it| sees(Kind::VirtualServer, &it.virtual_server));
-    let filter = ErrorFilter::new(scope, config);
-    for listener in status.listeners.iter_mut().filter(|it| it.error.is_some()) {
-        if let Some(replacement) = filter.replacement(&listener.virtual_server) {
-            listener.error = Some(replacement.to_owned());
-            listener.error_key = None;
-        }
-    }
-    status.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
-    status.members.retain(|it| sees(Kind::Pool, &it.pool));
-    status.adaptive_pools.retain(|it| sees(Kind::Pool, &it.pool));
-    status.pool_outages.retain(|it| sees(Kind::Pool, &it.pool));
-    status.scripts.retain(|it| sees(Kind::Script, &it.name));
-    status.waf_rule_sets.retain(|it| sees(Kind::WafRuleSet, &it.name));
-    status.defenses.retain(|it| sees(Kind::VirtualServer, &it.virtual_server));
-    crate::file_roots::limit(config, status, |kind, name| self::sees(scope, config, kind, name));
-    status.dns.retain(|it| sees(Kind::Pool, &it.pool));
-    status.persistence_tables.retain(|it| sees(Kind::Pool, &it.pool));
-    status.jwt_providers.retain(|it| sees(Kind::JwtProvider, &it.name));
-    status.certificates.retain(|it| sees(Kind::Certificate, &it.name));
-    status.share_peers.clear();
-    if let Some(KernelStatus {
-        available: _,
-        problem: _,
-        interfaces: _,
-        flow_count: _,
-        flow_max_count: _,
-        sysctls: _,
-        device_errors: _,
-        device_error_keys: _,
-        attach_phase: _,
-        virtual_servers,
-        ban_drops,
-        tables,
-        flow_peers,
-    }) = &mut status.kernel
-    {
-        virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
-        ban_drops.retain(|name, _| sees(Kind::VirtualServer, name));
-        tables.retain(|it| sees(Kind::Pool, &it.pool));
-        flow_peers.clear();
-    }
-    if let Some(BgpStatus { routes, sessions }) = &mut status.bgp {
-        routes.retain(|it| sees(Kind::TrafficGroup, &it.group));
-        sessions.retain(|it| sees(Kind::BgpPeer, &it.peer));
-        for session in sessions {
-            session.announced.retain(|address| routes.iter().any(|it| it.address == *address));
-        }
-    }
-    if let Some(GslbStatus { zones, sites, names, rejected_total }) = &mut status.gslb {
-        zones.retain(|it| sees(Kind::DnsZone, &it.zone));
-        sites.retain(|it| sees(Kind::GlobalSite, &it.site));
-        names.retain(|it| sees(Kind::GlobalName, &it.name));
-        rejected_total.clear();
-    }
-    if let Some(HaStatus {
-        availability: _,
-        held_down: _,
-        realtime: _,
-        memory_locked: _,
-        groups,
-        heartbeats,
-        diagnostics,
-        problems,
-    }) = &mut status.ha
-    {
-        groups.retain(|it| sees(Kind::TrafficGroup, &it.group));
-        heartbeats.clear();
-        limit_diagnostics(scope, config, diagnostics);
-        *problems = sentences(diagnostics);
-    }
 }
 
 /// Keeps only the problems of visible resources and the cluster-wide quorum problems.
@@ -363,6 +215,11 @@ pub(crate) fn limit_event(
         EventBody::Health { pool, .. } => sees(Kind::Pool, pool).then_some(event),
         EventBody::Leader { .. } | EventBody::Lagged => Some(event),
     }
+}
+
+/// The same for people.
+pub(crate) fn sentences(diagnostics: &[Diagnostic]) -> Vec<String> {
+    diagnostics.iter().map(|diagnostic| diagnostic.message.clone()).collect()
 }
 
 #[cfg(test)]

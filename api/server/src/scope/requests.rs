@@ -102,7 +102,7 @@ pub(crate) fn limit_explanation(
 }
 
 /// Removes the messages of a hidden rule set. Rule IDs stay, because the virtual server's exclusions need them.
-pub(crate) fn limit_matches<'a>(
+pub fn limit_matches<'a>(
     scope: &Scope,
     config: &Config,
     server: &str,

@@ -12,7 +12,7 @@ use ballast_model::{
 };
 
 use super::{is_for_teams, refused};
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
 
 /// The other places are kept for accounts without a scope.
 const WAITING_MAX_COUNT: usize = PROVISIONAL_CHANGE_MAX_COUNT * 3 / 4;

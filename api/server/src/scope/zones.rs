@@ -7,7 +7,7 @@ use ballast_model::{
     Snapshot, message,
 };
 
-use crate::failure::{Answer, Failure};
+use crate::base::failure::{Answer, Failure};
 
 /// Refuses zones that `edits` add to a policy while a policy outside `scope` uses them.
 pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Config) -> Answer<()> {

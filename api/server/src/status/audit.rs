@@ -2,31 +2,14 @@
 
 use ballast_model::diagnostic::{AuditProblem, short};
 use ballast_model::{Diagnostic, State};
-use serde::{Deserialize, Serialize};
 
-use super::PEER_TIMEOUT;
-use crate::app::App;
-use crate::events::leader_name;
-use crate::peer::AUDIT_EXPORT;
+use crate::base::node::AuditExport;
+use crate::context::app::App;
+use crate::peers::protocol::AUDIT_EXPORT;
+use crate::peers::reports::{PEER_TIMEOUT, leader_name};
 
 /// How long an entry may wait before the export counts as behind, in s. The alert rule has the same threshold.
 const LAG_MAX_S: u64 = 60;
-
-/// The export of the audit trail, as seen by a node that has `audit.syslog` set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditExport {
-    /// The receiver, as `host:port`.
-    pub receiver: String,
-    /// Entries that are not known to have been sent.
-    pub pending_count: u64,
-    /// The age of the oldest of them, in s.
-    pub lag_s: u64,
-    /// Why sending fails. Only the leader has an error.
-    pub error: Option<String>,
-    /// The first and last index of entries that were lost within the last day, as this node saw while it was the leader.
-    #[serde(default)]
-    pub lost: Option<(u64, u64)>,
-}
 
 /// What is wrong with the export, if anything.
 pub(super) async fn problems(app: &App, state: &State) -> Vec<Diagnostic> {

@@ -9,9 +9,11 @@ use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{Diagnostic, Kind, NodeRole, ResourceRef, State};
 use futures_util::future::join_all;
 
-use super::{PEER_TIMEOUT, PROBLEM_MAX_COUNT};
-use crate::app::App;
-use crate::peer::{Applied, WAIT_APPLIED, WaitApplied};
+use super::PROBLEM_MAX_COUNT;
+use crate::base::node::Applied;
+use crate::context::app::App;
+use crate::peers::protocol::{WAIT_APPLIED, WaitApplied};
+use crate::peers::reports::PEER_TIMEOUT;
 
 /// One critical problem for each such virtual server, with the state of its certificate's order as the cause.
 pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> Vec<Diagnostic> {

@@ -3,63 +3,17 @@
 //! Invariant: missing counts are reported as missing, never as zero, and a scoped account's counts include only the
 //! virtual servers that it can see.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use ballast_model::{AnyResource, NodeRole};
 use ballast_raft_store::PeerError;
 use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::PEER_TIMEOUT;
-use crate::call::Call;
-use crate::peer;
-
-/// Selects the hit counts that a node reports.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RuleHitsQuery {
-    /// A policy's name; none for all policies.
-    policy: Option<String>,
-    /// The uids of the virtual servers to include; none for all.
-    virtual_servers: Option<BTreeSet<String>>,
-}
-
-impl RuleHitsQuery {
-    /// Whether the policy with that name is selected.
-    pub fn includes_policy(&self, name: &str) -> bool {
-        self.policy.as_ref().is_none_or(|policy| policy == name)
-    }
-
-    /// Whether the virtual server with that uid is selected.
-    pub fn includes_server(&self, uid: &str) -> bool {
-        self.virtual_servers.as_ref().is_none_or(|uids| uids.contains(uid))
-    }
-}
-
-/// The hit counts of one node.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct NodeRuleHits {
-    /// By policy uid and rule name. Rules without hits are omitted.
-    hits: BTreeMap<String, BTreeMap<String, u64>>,
-    /// By policy uid, the names of the virtual servers whose rules are not counted.
-    uncounted: BTreeMap<String, BTreeSet<String>>,
-}
-
-impl NodeRuleHits {
-    /// Adds the hits of a rule on one virtual server.
-    pub fn add(&mut self, policy_uid: &str, rule: &str, hits: u64) {
-        if hits > 0 {
-            let rules = self.hits.entry(policy_uid.to_owned()).or_default();
-            let sum = rules.entry(rule.to_owned()).or_default();
-            *sum = sum.saturating_add(hits);
-        }
-    }
-
-    /// Records that a policy's rules are not counted on the virtual server with that name.
-    pub fn add_uncounted(&mut self, policy_uid: &str, virtual_server: &str) {
-        self.uncounted.entry(policy_uid.to_owned()).or_default().insert(virtual_server.to_owned());
-    }
-}
+use crate::base::rule_hits::{NodeRuleHits, RuleHitsQuery};
+use crate::context::call::Call;
+use crate::peers::protocol::RULE_HITS;
+use crate::peers::reports::PEER_TIMEOUT;
 
 /// Each traffic node's name, with its counts or the reason that they are missing.
 pub(crate) struct RuleHits(Vec<(String, Result<NodeRuleHits, String>)>);
@@ -83,7 +37,7 @@ impl RuleHits {
                 let hits = if id == app.store.node_id() {
                     Ok(app.node.rule_hits(query))
                 } else {
-                    app.store.peers().call(id, peer::RULE_HITS, query, PEER_TIMEOUT).await
+                    app.store.peers().call(id, RULE_HITS, query, PEER_TIMEOUT).await
                 };
                 (node.name.clone(), hits.map_err(|error| reason(&error).to_owned()))
             });

@@ -6,6 +6,10 @@ use ballast_model::{AdminState, AnyDraft, Draft, Edit, Sealed};
 
 use super::*;
 
+fn problems(config: &Config, raft: &RaftStatus, nodes: &[NodeReport]) -> Vec<Diagnostic> {
+    super::problems(config, raft, nodes, &[])
+}
+
 fn raft(has_quorum: bool) -> RaftStatus {
     RaftStatus {
         state: "follower".to_owned(),
@@ -310,8 +314,8 @@ fn an_unavailable_root_is_shown_only_with_the_resource_that_uses_it() {
     let status = nodes[0].status.as_mut().unwrap();
     status.unavailable_roots =
         ["/blog", "/shop"].map(|root| UnavailableRoot::new(root.into(), RootFault::Missing)).into();
-    crate::file_roots::limit(&config, status, |kind, name| (kind, name) == (Kind::Policy, "shop"));
-    let problems = crate::file_roots::problems(&config, &nodes);
+    scoped::limit_roots(&config, status, |kind, name| (kind, name) == (Kind::Policy, "shop"));
+    let problems = file_roots::problems(&config, &nodes);
     let [problem] = problems.as_slice() else { panic!("{problems:?}") };
     assert!(problem.message.starts_with("policy shop: node lb1 cannot serve files from /shop:"));
 }

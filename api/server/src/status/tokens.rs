@@ -7,9 +7,9 @@ use ballast_model::{Resource, TokenSpec};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::app::App;
-use crate::auth::token_uses::{TokenUse, TokenUses};
-use crate::peer;
+use crate::base::token_uses::{TokenUse, TokenUses};
+use crate::context::app::App;
+use crate::peers::protocol::TOKEN_USES;
 
 /// Timeout for a request to another node.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -25,7 +25,7 @@ impl Seen {
             let uses = if id == app.store.node_id() {
                 app.node.token_uses().map(TokenUses::all)
             } else {
-                app.store.peers().call(id, peer::TOKEN_USES, &(), PEER_TIMEOUT).await.ok()
+                app.store.peers().call(id, TOKEN_USES, &(), PEER_TIMEOUT).await.ok()
             };
             (node.name.clone(), uses)
         });

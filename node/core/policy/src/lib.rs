@@ -54,7 +54,7 @@ pub use fields::SeenFields;
 pub use hash::KeyHasher;
 pub use media::TypeLimit;
 pub use request::{Request, RequestView};
-pub use shared_limiter::SharedLimiter;
+pub use shared_limiter::{ClusterLimiter, SharedLimiter};
 pub use template::Template;
 
 #[cfg(test)]

@@ -10,11 +10,14 @@ use std::sync::atomic::{
     AtomicU64,
     Ordering::{Acquire, Relaxed, Release},
 };
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::limiter::{
     Admission, Consumption, DEBT_MAX_FACTOR, LimiterCounts, Rate, SECOND_NS, WAY_COUNT,
 };
+
+/// Counts a request against the cluster-wide rate limit of a key.
+pub type ClusterLimiter = Arc<dyn Fn(&[u8], Rate) -> Admission + Send + Sync>;
 
 /// Locks for new keys, each for every 64th set: threads that meet new keys rarely meet each other.
 const CLAIM_LOCK_COUNT: usize = 64;

@@ -25,6 +25,7 @@ pub mod sources;
 pub mod tls;
 mod via;
 
+pub use ballast_filters::Services;
 pub use challenges::Challenges;
 pub use filters::CompiledFilters;
 pub use passthrough::Passthrough;

@@ -116,7 +116,7 @@ impl ConnectionHandler for NoConnections {
     }
 }
 
-/// Who serves which protocol. The node enters each of them in `node/src/traffic.rs`.
+/// The handler of each protocol. The node registers them in `node/daemon/traffic/src/records.rs`.
 #[derive(Clone, Default)]
 pub struct Handlers {
     streams: Vec<Arc<dyn HandlerFactory>>,

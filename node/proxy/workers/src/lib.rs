@@ -30,6 +30,7 @@ pub mod inherited;
 pub mod listener;
 pub mod moved;
 mod plane;
+pub mod pool_metrics;
 pub mod proxy_protocol;
 pub mod reconcile;
 mod rtt;

@@ -12,11 +12,11 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ballast_balance::{Observed, PersistenceKey, PoolMap};
-use ballast_filters::Services;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::status::{ListenerStatus, VirtualServerStatus};
 use ballast_model::{ResourceRef, Snapshot, Transport};
 use ballast_telemetry::CounterRegistry;
+use ballast_virtual_servers::Services;
 use ballast_virtual_servers::compile::Compiler;
 use ballast_virtual_servers::{CertificateMap, Pressure, PressureGauge, ProviderMap, Unseal};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -60,7 +60,8 @@ async fn certificate_rotation_and_a_rolling_restart_lose_no_request() -> Result<
     for sidecar in shop.web.iter_mut().chain(shop.orders.iter_mut().map(|(sidecar, _)| sidecar)) {
         ensure!(sidecar.sigterm(LIMIT).await?.success(), "{}", sidecar.log());
         sidecar.wait_for_state(&shop.cluster, WorkloadState::Offline).await?;
-        sidecar.resume()?;
+        // The standalone program takes over the state of `ballastd sidecar`.
+        sidecar.resume_standalone()?;
         sidecar.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
         ensure!(sidecar.log().contains("using the stored identity"));
     }

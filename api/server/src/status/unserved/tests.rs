@@ -4,7 +4,7 @@ use ballast_model::{AnyDraft, Condition, Draft, Edit, PolicyRule, PolicySpec, Po
 use serde_json::json;
 
 use super::*;
-use crate::status::sentences;
+use crate::scope::observed::sentences;
 use crate::status::tests::{down, report};
 
 fn told_of(config: &Config, nodes: &[NodeReport]) -> Vec<String> {
@@ -162,7 +162,7 @@ fn members_for_want_of_which_clients_are_turned_away_come_before_others() {
     let members = ["api", "web"].map(|pool| MemberStatus { pool: pool.to_owned(), ..down("gone") });
     node.status.as_mut().unwrap().members = members.into();
     let raft = RaftStatus { has_quorum: true, leader_id: Some(1), ..RaftStatus::default() };
-    let told = sentences(&crate::status::problems(&config, &raft, &[node]));
+    let told = sentences(&crate::status::problems(&config, &raft, &[node], &[]));
     let expected = ["virtual server a returns 503", "pool web: member", "pool api: member"];
     assert_eq!(told.len(), expected.len(), "{told:?}");
     assert!(

@@ -13,6 +13,7 @@ mod authority;
 mod credentials;
 mod gate;
 mod identity;
+pub mod metrics;
 pub mod protocol;
 pub mod rules;
 mod token;

@@ -25,16 +25,15 @@ mod script;
 mod stats;
 mod store;
 mod syntax;
-mod table;
 mod vm;
 
+pub use ballast_shared_table::{Full, Record, SharedTable};
 pub use exchange::{Client, Decision, Exchange, Handler, Reply, Subrequest, Tls, Upstream};
 pub use failure::{Cause, Failure};
 pub use run::{Mode, Run};
 pub use sample::{TestError, test};
 pub use script::{CompileError, Needs, Script, check};
-pub use store::{Limiter, ScriptStore};
-pub use table::{Full, Record, SharedTable};
+pub use store::ScriptStore;
 
 /// Luau type definitions of the API, for editors.
 pub const DEFINITIONS: &str = include_str!("../ballast.d.luau");

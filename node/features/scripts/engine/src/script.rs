@@ -12,10 +12,10 @@ use ballast_policy::CompiledRegion;
 use crate::api::Scope;
 use crate::exchange::Handler;
 use crate::stats::Stats;
-use crate::store::Limiter;
-use crate::table::SharedTable;
 use crate::vm::{self, CHECK_ALLOWANCE, Vm};
 use crate::{names, syntax};
+use ballast_policy::ClusterLimiter;
+use ballast_shared_table::SharedTable;
 
 /// Why a script is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub(crate) struct Lasting {
 #[derive(Default)]
 pub(crate) struct Bindings {
     pub(crate) lasting: Arc<Lasting>,
-    pub(crate) limiter: Option<Limiter>,
+    pub(crate) limiter: Option<ClusterLimiter>,
     pub(crate) secret: Option<Vec<u8>>,
 }
 

@@ -8,14 +8,11 @@ use arc_swap::ArcSwap;
 use ballast_model::script::ScriptStatus;
 use ballast_model::{Config, Resource, ScriptSpec, Sealed};
 use ballast_policy::CompiledRegion;
-use ballast_policy::limiter::{Admission, Rate};
 
 use crate::exchange::Handler;
 use crate::script::{Bindings, Lasting, Script};
-use crate::table::{Record, SharedTable};
-
-/// Counts a request against the cluster-wide rate limit of a key.
-pub type Limiter = Arc<dyn Fn(&[u8], Rate) -> Admission + Send + Sync>;
+use ballast_policy::ClusterLimiter;
+use ballast_shared_table::{Record, SharedTable};
 
 #[derive(Clone)]
 struct Entry {
@@ -28,7 +25,7 @@ struct Entry {
 #[derive(Default)]
 pub struct ScriptStore {
     by_name: ArcSwap<BTreeMap<String, Entry>>,
-    limiter: OnceLock<Limiter>,
+    limiter: OnceLock<ClusterLimiter>,
     ban_table: OnceLock<Arc<SharedTable>>,
 }
 
@@ -40,7 +37,7 @@ impl fmt::Debug for ScriptStore {
 
 impl ScriptStore {
     /// Sets the rate limits that scripts use. Call it once, before the first update.
-    pub fn set_limiter(&self, limiter: Limiter) {
+    pub fn set_limiter(&self, limiter: ClusterLimiter) {
         self.limiter.get_or_init(|| limiter);
     }
 

@@ -14,7 +14,7 @@ use arc_swap::ArcSwap;
 use ballast_model::Cidr;
 use ballast_model::limits::{BAN_MAX_COUNT, SERVER_BAN_MAX_COUNT};
 use ballast_model::security::Ban;
-use ballast_script::{Record, SharedTable};
+use ballast_shared_table::{Record, SharedTable};
 use serde_json::Value;
 
 use crate::lock;

@@ -9,9 +9,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use ballast_model::security::{WafEvent, WafOutcome};
 use ballast_model::spec::security::path_matches;
 use ballast_model::{AutoBan, Cidr, VirtualServerSpec};
+use ballast_policy::ClusterLimiter;
 use ballast_policy::limiter::{Admission, Rate};
 use ballast_policy::normalize;
-use ballast_script::Limiter;
 use ballast_telemetry::FailureReason;
 use ballast_waf::Exclusion;
 
@@ -55,7 +55,7 @@ struct PlacedExclusion {
 #[derive(Default)]
 pub struct Guard {
     server: Arc<Server>,
-    auto_ban: Option<(Box<AutoBan>, Limiter, Arc<Bans>)>,
+    auto_ban: Option<(Box<AutoBan>, ClusterLimiter, Arc<Bans>)>,
     exclusions: Vec<PlacedExclusion>,
     exempt: Vec<Cidr>,
     never_banned: Vec<Cidr>,
@@ -66,7 +66,7 @@ impl Guard {
     pub(crate) fn new(
         server: Arc<Server>,
         spec: &VirtualServerSpec,
-        limiter: Option<&Limiter>,
+        limiter: Option<&ClusterLimiter>,
         bans: &Arc<Bans>,
     ) -> Self {
         let (security, filters) = (&spec.security, &spec.http.filters);

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use aws_lc_rs::hmac;
 use ballast_model::security::{DefenseStatus, SecurityReport, WafEvent};
 use ballast_model::{Resource, VirtualServerSpec};
-use ballast_script::Limiter;
+use ballast_policy::ClusterLimiter;
 use ballast_telemetry::prometheus::{Metrics, families};
 
 use crate::activity::{Activity, Counter, merge_reports};
@@ -46,12 +46,12 @@ pub struct SecurityStore {
     /// The bans.
     pub bans: Arc<Bans>,
     servers: Mutex<BTreeMap<String, Arc<Server>>>,
-    cluster: OnceLock<(Limiter, hmac::Key)>,
+    cluster: OnceLock<(ClusterLimiter, hmac::Key)>,
 }
 
 impl SecurityStore {
     /// Sets the cluster-wide rate limits, and the key of the browser challenge. Call it once, before the first guard.
-    pub fn join(&self, limiter: Limiter, challenge_key: &[u8]) {
+    pub fn join(&self, limiter: ClusterLimiter, challenge_key: &[u8]) {
         self.cluster.get_or_init(|| (limiter, hmac::Key::new(hmac::HMAC_SHA256, challenge_key)));
     }
 

@@ -19,7 +19,7 @@ fn guard(bans: &Arc<Bans>) -> (Guard, Arc<Server>) {
     let server = Arc::new(Server { uid: "u".into(), bans: bans.of("u"), ..Server::default() });
     let mut spec = VirtualServerSpec::new(Protocol::Http, "0.0.0.0:80".parse().unwrap(), "web");
     spec.security = serde_json::from_value(json!({"auto_ban": {"rate_limit_hits": 1}})).unwrap();
-    let limiter: ballast_script::Limiter =
+    let limiter: ballast_policy::ClusterLimiter =
         Arc::new(|_, _| Admission::Refused { retry_after_ns: 1 });
     (Guard::new(Arc::clone(&server), &spec, Some(&limiter), bans), server)
 }
@@ -154,7 +154,7 @@ fn failed_logins_count_at_every_path_that_runs_the_script() {
         spec.security = serde_json::from_value(json!({"auto_ban": auto_ban})).unwrap();
         let is_counted = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&is_counted);
-        let limiter: ballast_script::Limiter = Arc::new(move |_, _| {
+        let limiter: ballast_policy::ClusterLimiter = Arc::new(move |_, _| {
             seen.store(true, Ordering::Relaxed);
             Admission::Refused { retry_after_ns: 1 }
         });

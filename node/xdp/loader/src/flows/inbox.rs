@@ -52,7 +52,7 @@ impl Inbox {
     pub(crate) fn note(&mut self, node_id: u64, progress: Progress) {
         match progress {
             Progress::None => return,
-            Progress::InProgress => self.complete.remove(&node_id),
+            Progress::Partial => self.complete.remove(&node_id),
             Progress::Done => self.complete.insert(node_id),
         };
         // The requested full sync has started.

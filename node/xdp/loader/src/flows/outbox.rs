@@ -206,7 +206,7 @@ impl Outbox {
         let progress = match (before, self.walk) {
             (None, None) => Progress::None,
             (Some(_), None) => Progress::Done,
-            (_, Some(_)) => Progress::InProgress,
+            (_, Some(_)) => Progress::Partial,
         };
         let flow_count = writer.flow_count();
         let part = writer.finish(process, progress);

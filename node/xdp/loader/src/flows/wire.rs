@@ -126,7 +126,7 @@ pub(crate) enum Progress {
     #[default]
     None,
     /// More messages of the full sync follow.
-    InProgress,
+    Partial,
     /// This message completes the full sync.
     Done,
 }
@@ -229,7 +229,7 @@ impl MessageWriter {
         self.service(&HAS_PERSISTENCE.into());
         let progress = match progress {
             Progress::None => 0,
-            Progress::InProgress => 1,
+            Progress::Partial => 1,
             Progress::Done => 2,
         };
         let mut bytes = vec![VERSION, progress];
@@ -299,7 +299,7 @@ impl SyncMessage {
         }
         let progress = match reader.take()? {
             [0] => Progress::None,
-            [1] => Progress::InProgress,
+            [1] => Progress::Partial,
             [2] => Progress::Done,
             [_] => return Err(FlowWireError::Unknown("sync progress value")),
         };

@@ -33,14 +33,14 @@ fn queue_overflow_requests_a_full_sync_when_names_change() {
     assert!(inbox.lacks_some_of(2) && !inbox.lacks_some_of(3));
     inbox.note(2, Progress::None);
     assert!(inbox.lacks_some_of(2), "it has yet to hear of it");
-    inbox.note(2, Progress::InProgress);
+    inbox.note(2, Progress::Partial);
     assert!(!inbox.lacks_some_of(2));
 }
 
 #[test]
 fn full_sync_is_complete_when_the_peer_reports_done() {
     let mut inbox = Inbox::default();
-    inbox.note(2, Progress::InProgress);
+    inbox.note(2, Progress::Partial);
     inbox.note(2, Progress::None);
     assert!(!inbox.has_all_of(2, 0));
     inbox.note(2, Progress::Done);
@@ -48,6 +48,6 @@ fn full_sync_is_complete_when_the_peer_reports_done() {
     assert!(inbox.has_all_of(2, 0) && !inbox.has_all_of(3, 0));
     inbox.wait(2, flow(1), 0);
     assert!(inbox.has_all_of(2, 0) && !inbox.has_all_of(2, 1), "what waits may be known by now");
-    inbox.note(2, Progress::InProgress);
+    inbox.note(2, Progress::Partial);
     assert!(!inbox.has_all_of(2, 0), "it begins anew");
 }

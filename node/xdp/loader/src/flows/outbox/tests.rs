@@ -61,7 +61,7 @@ fn new_peer_process_gets_a_full_sync_instead_of_pending_flows() {
     outboxes.push(flows(2));
     assert!(outboxes.get_mut(2).unwrap().has_more(6));
     let rest = Some(FlowCursor { map: 1, position: 9 });
-    assert_eq!(next(&mut outboxes, 6, rest), (Progress::InProgress, 0));
+    assert_eq!(next(&mut outboxes, 6, rest), (Progress::Partial, 0));
     outboxes.get_mut(2).unwrap().confirm();
     assert!(!outboxes.has_told(2, 0), "everything is under way");
     outboxes.push(flows(1));
@@ -86,7 +86,7 @@ fn full_sync_restarts_if_requested_while_a_draft_is_open() {
     let Next::Draft(draft) = outbox.begin(5, NOW_S) else { panic!("nothing was sent") };
     outbox.start_full_sync();
     let part = SyncMessage::decode(&outbox.finish(draft, None), NOW_S).unwrap();
-    assert_eq!(part.progress, Progress::InProgress);
+    assert_eq!(part.progress, Progress::Partial);
     outbox.confirm();
     assert_eq!(next(&mut outboxes, 5, None), (Progress::Done, 0));
 }

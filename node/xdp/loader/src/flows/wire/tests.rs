@@ -117,7 +117,7 @@ proptest! {
     #[test]
     fn messages_round_trip(
         flows in prop::collection::vec(any_flow(), 0..20),
-        progress in prop::sample::select(vec![Progress::None, Progress::InProgress, Progress::Done]),
+        progress in prop::sample::select(vec![Progress::None, Progress::Partial, Progress::Done]),
     ) {
         let bytes = written(&flows, progress);
         prop_assert_eq!(SyncMessage::decode(&bytes, NOW_S), Ok(SyncMessage { process: 7, progress, flows, has_persistence: true }));

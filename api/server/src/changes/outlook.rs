@@ -1,0 +1,231 @@
+//! Predicts which virtual servers would reject clients after a change, based on the members' current health.
+//!
+//! Invariant: health that cannot be known in advance (new members, new monitors) is never reported as an outage.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_clock::now_s;
+use ballast_model::diagnostic::{CertificateProblem, ServingProblem};
+use ballast_model::plan::Plan;
+use ballast_model::status::{
+    CertificateState, Health, MemberStatus, NodeReport, NodeStatus, OutageCause, PoolOutage,
+};
+use ballast_model::{
+    AdminState, Config, Diagnostic, DnsMember, Kind, MemberSpec, PoolSpec, Resource,
+};
+use ballast_tls::leaf;
+
+use crate::changes::warnings::changed;
+use crate::context::call::Call;
+use crate::peers::reports::reports;
+use crate::status::{lists, unserved};
+
+/// Fetches the nodes' reports, but only for a dry run: an unresponsive node must not delay a real write.
+pub(crate) async fn observed(call: &Call, config: &Config, is_dry_run: bool) -> Vec<NodeReport> {
+    if is_dry_run { reports(&call.app, config).await } else { Vec::new() }
+}
+
+/// Adds warnings to `plan` for the problems that it would introduce.
+pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: &[NodeReport]) {
+    if plan.is_empty() {
+        return;
+    }
+    plan.warn(outages(now, next, nodes));
+    plan.warn(unchecked(now, next));
+    plan.warn(certificates(next, plan));
+    plan.warn(revocation_lists(next, plan));
+}
+
+/// Returns the outages that the change would introduce.
+fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
+    let present = unserved::problems(now, nodes);
+    let expected: Vec<_> = nodes.iter().map(|node| expected(now, next, node)).collect();
+    let mut outages = unserved::problems(next, &expected);
+    outages.retain(|outage| !present.contains(outage));
+    outages
+}
+
+/// Reports existing pools whose health becomes unknown, because their monitors change or all members are replaced.
+fn unchecked(now: &Config, next: &Config) -> Vec<Diagnostic> {
+    let pools = next.pools.iter().filter(|pool| {
+        let Some(before) = now.pools.get(&pool.name) else { return false };
+        !pool.spec.monitors.is_empty()
+            && (!has_same_monitors(now, next, &pool.name)
+                || before.revision != pool.revision && replaces_all(&before.spec, &pool.spec))
+    });
+    let problem = |pool: &Resource<PoolSpec>| ServingProblem::HealthUnknown {
+        pool: pool.name.clone(),
+        monitors: pool.spec.monitors.clone(),
+    };
+    pools.map(|pool| problem(pool).into()).collect()
+}
+
+/// Whether every member that would serve is at an address that has not been checked, as after a change of all ports.
+fn replaces_all(before: &PoolSpec, after: &PoolSpec) -> bool {
+    let members = before.members.iter().map(|member| member.endpoint());
+    let known: BTreeSet<_> =
+        members.chain(before.dns_members.iter().map(DnsMember::name)).collect();
+    let members = after.members.iter().filter(|member| takes_clients(member));
+    let hosts = after.dns_members.iter().filter(|dns| dns.admin_state == AdminState::Enabled);
+    let serving = members.map(|it| it.endpoint()).chain(hosts.map(DnsMember::name));
+    let serving: BTreeSet<_> = serving.collect();
+    !known.is_empty() && !serving.is_empty() && serving.is_disjoint(&known)
+}
+
+fn has_same_monitors(now: &Config, next: &Config, pool: &str) -> bool {
+    let (Some(before), Some(after)) = (now.pools.get(pool), next.pools.get(pool)) else {
+        return false;
+    };
+    let revision = |config: &Config, name: &str| config.monitors.get(name).map(|it| it.revision);
+    let mut names = after.spec.monitors.iter();
+    before.spec.monitors == after.spec.monitors
+        && names.all(|name| revision(now, name) == revision(next, name))
+}
+
+/// Reports changed or newly used certificates that clients reject now or will reject soon.
+fn certificates(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
+    let (now_s, changed_ones) = (now_s(), changed(plan, Kind::Certificate));
+    let servers = changed(plan, Kind::VirtualServer);
+    let servers = servers.iter().filter_map(|name| next.virtual_servers.get(name));
+    let shown = servers.flat_map(|server| &server.spec.certificates).map(String::as_str);
+    let names: BTreeSet<&str> = changed_ones.iter().copied().chain(shown).collect();
+    let problem = |name: &str| {
+        let certificate = next.certificates.get(name)?;
+        let facts = leaf::facts_of_pem(&certificate.spec.chain_pem)?;
+        let (state, fault) = facts.validity(now_s, certificate.spec.warning_s());
+        let is_refused = matches!(state, CertificateState::Expired | CertificateState::NotYetValid);
+        let fault = fault.filter(|_| is_refused || changed_ones.contains(name))?;
+        let (certificate, nodes) = (name.to_owned(), Vec::new());
+        Some(Diagnostic::from(CertificateProblem { certificate, fault: fault.into(), nodes }))
+    };
+    names.into_iter().filter_map(problem).collect()
+}
+
+/// Reports CRLs of changed virtual servers that have expired or expire soon.
+fn revocation_lists(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
+    let servers = changed(plan, Kind::VirtualServer);
+    let servers = servers.iter().filter_map(|name| next.virtual_servers.get(name));
+    let ending = lists::problems(servers.map(AsRef::as_ref), now_s()).into_iter().flatten();
+    ending.map(Diagnostic::from).collect()
+}
+
+/// Predicts a node's report after `next` is applied.
+fn expected(now: &Config, next: &Config, node: &NodeReport) -> NodeReport {
+    let mut node = node.clone();
+    if let Some(status) = &mut node.status {
+        predict_status(now, next, status);
+    }
+    node
+}
+
+/// Updates `status` to what the node would report after the change.
+fn predict_status(now: &Config, next: &Config, status: &mut NodeStatus) {
+    let revision = |config: &Config, pool: &str| config.pools.get(pool).map(|it| it.revision);
+    let stays = |pool: &str| {
+        // The members of a mesh service's pool are its workloads, whatever the pool declares.
+        match [now, next].map(|config| config.mesh_service_of(pool).is_some()) {
+            [false, false] => {
+                revision(now, pool) == revision(next, pool) && has_same_monitors(now, next, pool)
+            }
+            [was_meshed, is_meshed] => was_meshed && is_meshed,
+        }
+    };
+    let changed: Vec<_> = next.pools.iter().filter(|pool| !stays(&pool.name)).collect();
+    if changed.is_empty() {
+        return;
+    }
+    let seen = std::mem::take(&mut status.members);
+    let outages = std::mem::take(&mut status.pool_outages);
+    let known: BTreeMap<_, _> =
+        seen.iter().map(|it| ((it.pool.as_str(), it.member.as_str()), it)).collect();
+    for pool in &changed {
+        let is_alike = has_same_monitors(now, next, &pool.name);
+        let members = pool.spec.members.iter().map(|member| {
+            let name = member.name().into_owned();
+            let known = known.get(&(pool.name.as_str(), name.as_str())).copied();
+            expected_member(pool, member, name, known.filter(|_| is_alike))
+        });
+        let members: Vec<_> = members.collect();
+        let before = outages.iter().find(|outage| outage.pool == pool.name);
+        let names_stay = now
+            .pools
+            .get(&pool.name)
+            .is_some_and(|before| is_alike && before.spec.dns_members == pool.spec.dns_members);
+        let before = before.map(|outage| outage.cause).filter(|_| names_stay);
+        expect_outage(status, pool, &members, before);
+        status.members.extend(members);
+    }
+    let replaced: BTreeSet<&str> = changed.iter().map(|pool| pool.name.as_str()).collect();
+    status
+        .pool_outages
+        .extend(outages.iter().filter(|outage| !replaced.contains(outage.pool.as_str())).cloned());
+    status
+        .members
+        .extend(seen.iter().filter(|member| !replaced.contains(member.pool.as_str())).cloned());
+}
+
+/// Records an outage if the pool would have no member for new clients. DNS members cannot be resolved in advance, so a
+/// pool that has enabled ones gets `before`: its current outage cause, if those members are unchanged.
+fn expect_outage(
+    status: &mut NodeStatus,
+    pool: &Resource<PoolSpec>,
+    members: &[MemberStatus],
+    before: Option<OutageCause>,
+) {
+    let spec = &pool.spec;
+    let mut enabled = spec.members.iter().zip(members).filter(|(member, _)| takes_clients(member));
+    let is_any_enabled = enabled.clone().next().is_some();
+    if enabled.any(|(_, seen)| seen.health != Health::Down) {
+        return;
+    }
+    let by_name = &spec.dns_members;
+    let cause = if by_name.iter().any(|dns| dns.admin_state == AdminState::Enabled) {
+        before
+    } else if is_any_enabled {
+        Some(OutageCause::AllDown)
+    } else if spec.members.is_empty() && by_name.is_empty() {
+        Some(OutageCause::NoMembers)
+    } else {
+        Some(OutageCause::AllDisabled)
+    };
+    let pool = pool.name.clone();
+    status.pool_outages.extend(cause.map(|cause| PoolOutage { pool, cause }));
+}
+
+fn takes_clients(member: &MemberSpec) -> bool {
+    member.admin_state == AdminState::Enabled && member.weight > 0
+}
+
+fn expected_member(
+    pool: &Resource<PoolSpec>,
+    member: &MemberSpec,
+    name: String,
+    known: Option<&MemberStatus>,
+) -> MemberStatus {
+    let address = member.endpoint();
+    let known = known.filter(|known| known.address == address);
+    let unknown = match !pool.spec.is_monitored(member) {
+        true => Health::Unmonitored,
+        false => Health::Checking,
+    };
+    MemberStatus {
+        pool: pool.name.clone(),
+        member: name,
+        address,
+        admin_state: member.admin_state,
+        health: known.map_or(unknown, |known| known.health),
+        reason: String::new(),
+        diagnostic: None,
+        since_ms: 0,
+        last_probe_us: None,
+        in_flight: 0,
+        requests_total: 0,
+        failures_total: 0,
+        failures_in_row: 0,
+        last_error: None,
+        agent: known.and_then(|known| known.agent.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

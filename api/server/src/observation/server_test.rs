@@ -1,0 +1,187 @@
+//! `POST /virtual-servers/{name}/test`: sends a client request to a virtual server and reports the response.
+//!
+//! Invariant: the request goes only to an address of that virtual server, and uses a safe method.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use axum::http::uri::Authority;
+use axum::http::{HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
+use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
+use ballast_model::{FieldErrors, Kind, Message, Protocol, Role, message};
+use serde::{Deserialize, Serialize};
+
+use crate::base::failure::{self, Answer, Failure};
+use crate::base::node::{NodeView, ServerTest};
+use crate::base::schema::schema;
+use crate::context::call::Call;
+use crate::context::route::{Access, Route};
+use crate::peers::delegate;
+use crate::peers::reports::reports;
+
+/// Maximum size of the API request body, in bytes.
+const BODY_MAX_BYTES: usize = 64 * 1024;
+/// Maximum length of the path and of the host, in bytes.
+const TEXT_MAX_BYTES: usize = 16 * 1024;
+/// Maximum number of header fields.
+const FIELD_MAX_COUNT: usize = 64;
+/// The allowed methods, all of which are safe (RFC 9110 §9.2.1).
+const METHODS: [Method; 3] = [Method::GET, Method::HEAD, Method::OPTIONS];
+/// Headers that control framing, routing or the connection. The caller cannot set them.
+const OWN_FIELDS: [&str; 8] = [
+    "connection",
+    "content-length",
+    "expect",
+    "host",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+
+/// A request for a traffic node to send.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct DelegatedTest {
+    /// The virtual server's first socket.
+    declared: SocketAddr,
+    is_secure: bool,
+    wanted: ServerTestRequest,
+}
+
+pub(crate) fn route() -> Route {
+    let path = "/api/v1/virtual-servers/{name}/test";
+    Route::new(Method::POST, path, Access::AtLeast(Role::Editor), async |call| test(&call).await)
+        .described(
+            "test_virtual_server",
+            "Sends a test request from this node to a virtual server and returns the response",
+        )
+        .for_limited()
+        .without_effect()
+        .reads(BODY_MAX_BYTES)
+        .may_take(schema("ServerTestRequest"))
+        .answers("200", "The test result", schema("ServerTestReport"))
+}
+
+async fn test(call: &Call) -> Answer {
+    let wanted: ServerTestRequest = call.json_or_default()?;
+    let (known, name) = (call.snapshot(), call.name());
+    let server = known.state.config.virtual_servers.get(name);
+    let Some(server) = server.filter(|server| call.scope().owns(&server.labels)) else {
+        return Err(Failure::missing(Kind::VirtualServer, name));
+    };
+    let protocol = server.spec.protocol;
+    if !protocol.is_http() {
+        let protocol = protocol.as_str();
+        return Err(not_able(message!(
+            "api.test_not_http",
+            "only http and https virtual servers can be tested; this one uses {protocol}",
+            protocol
+        )));
+    }
+    let declared = server.spec.sockets().next().filter(|_| server.spec.enabled);
+    let Some((_, declared)) = declared else {
+        return Err(not_able(message!("api.test_disabled", "the virtual server is disabled")));
+    };
+    let is_secure = protocol == Protocol::Https;
+    let (app, config) = (&call.app, &known.state.config);
+    // Invalid input is refused here, whichever node sends the request.
+    request(&wanted, declared)?;
+    let ask = DelegatedTest { declared, is_secure, wanted };
+    let sent = if delegate::is_witness(app, config) {
+        let nodes = reports(app, config).await;
+        let sent = delegate::ask(app, (&nodes, &[declared.ip()]), delegate::TEST, &ask).await;
+        sent.map(|(node, report)| (node.name.clone(), report))
+    } else {
+        let sent = send(&*app.node, &ask).await.map_err(Message::verbatim);
+        sent.map(|report| (app.store.node_name().to_owned(), report))
+    };
+    let (node, report): (_, ServerTestReport) = sent.map_err(not_able)?;
+    failure::json(StatusCode::OK, &ServerTestReport { node, ..report })
+}
+
+/// Sends the request from this node.
+pub(crate) async fn send(
+    node: &dyn NodeView,
+    ask: &DelegatedTest,
+) -> Result<ServerTestReport, String> {
+    let address = reachable(node.listens_at(ask.declared));
+    let (host, request) =
+        request(&ask.wanted, address).map_err(|failure| failure.problem.detail)?;
+    node.test_server(ServerTest { address, is_secure: ask.is_secure, host, request }).await
+}
+
+fn not_able(why: Message) -> Failure {
+    Failure::new(409, "not_able", "Cannot test the virtual server", why)
+}
+
+/// Returns the address to connect to. A listener on the wildcard address is reached through loopback.
+fn reachable(listener: SocketAddr) -> SocketAddr {
+    let ip = match listener.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        other => other,
+    };
+    SocketAddr::new(ip, listener.port())
+}
+
+/// Validates and builds the request. Also returns the host name, which TLS needs.
+fn request(wanted: &ServerTestRequest, address: SocketAddr) -> Answer<(String, Request<()>)> {
+    let mut errors = FieldErrors::default();
+    let mut request = Request::new(());
+    match METHODS.into_iter().find(|method| method.as_str() == wanted.method) {
+        Some(method) => *request.method_mut() = method,
+        None => errors.push(
+            "method",
+            "not_allowed",
+            message!("api.test_method", "must be GET, HEAD or OPTIONS"),
+        ),
+    }
+    errors.range("path", wanted.path.len(), 1, TEXT_MAX_BYTES);
+    match wanted.path.parse::<Uri>() {
+        Ok(target) if wanted.path.starts_with('/') => *request.uri_mut() = target,
+        _ => errors.push(
+            "path",
+            "invalid_path",
+            message!("api.test_path", "must start with '/' and must not contain spaces"),
+        ),
+    }
+    let host = match wanted.host.trim() {
+        "" => address.to_string(),
+        host => host.to_owned(),
+    };
+    let authority = host.parse::<Authority>().ok().filter(|_| !host.contains('@'));
+    errors.require(
+        host.len() <= TEXT_MAX_BYTES && authority.is_some(),
+        "host",
+        "invalid_host",
+        || message!("api.test_host", "must be a host name or an IP address, with an optional port"),
+    );
+    let fields = request.headers_mut();
+    fields.insert(header::USER_AGENT, HeaderValue::from_static("ballast-test"));
+    fields.insert(header::ACCEPT, HeaderValue::from_static("*/*"));
+    fields.extend(HeaderValue::from_str(&host).ok().map(|host| (header::HOST, host)));
+    errors.range("headers", wanted.headers.len(), 0, FIELD_MAX_COUNT);
+    errors.within("headers", |errors| {
+        for (name, value) in wanted.headers.iter().take(FIELD_MAX_COUNT) {
+            let known = name.parse::<HeaderName>().ok();
+            let known = known.filter(|name| !OWN_FIELDS.contains(&name.as_str()));
+            match known.zip(HeaderValue::from_bytes(value.as_bytes()).ok()) {
+                Some((name, value)) => drop(fields.insert(name, value)),
+                None => errors.push(
+                    name,
+                    "not_allowed",
+                    message!(
+                        "api.test_header",
+                        "is not a valid header, or cannot be set in a test request"
+                    ),
+                ),
+            }
+        }
+    });
+    match authority {
+        Some(authority) if errors.is_empty() => Ok((authority.host().to_owned(), request)),
+        _ => Err(Failure::invalid(errors)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,60 @@
+//! Virtual servers that fail on some nodes only, so that it matters who owns their addresses.
+
+use ballast_model::diagnostic::ServingProblem;
+use ballast_model::status::NodeReport;
+use ballast_model::{Config, Diagnostic, State, message};
+
+use super::moves::{Planned, not_able};
+use crate::base::failure::Answer;
+use crate::context::app::App;
+use crate::status::{missing_certificates, unserved};
+
+/// The outages that not all nodes have.
+pub(super) async fn partial_outages(
+    app: &App,
+    state: &State,
+    reports: &[NodeReport],
+) -> Vec<Diagnostic> {
+    let mut outages = missing_certificates::problems(app, state, reports).await;
+    outages.extend(unserved::problems(&state.config, reports));
+    outages.retain(
+        |it| matches!(it.read(), Some(ServingProblem::Unserved { nodes, .. }) if !nodes.is_empty()),
+    );
+    outages
+}
+
+/// Refuses a move to a node that would turn away clients which the owner serves.
+pub(super) fn check(config: &Config, outages: &[Diagnostic], planned: Planned) -> Answer<Planned> {
+    let Planned { group, from: Some(from), to, .. } = &planned else { return Ok(planned) };
+    let Some(spec) = config.traffic_groups.get(group).map(|it| &it.spec) else {
+        return Ok(planned);
+    };
+    let is_in_group = |name: &String| {
+        let addresses = config.virtual_servers.get(name).map(|it| &it.spec.addresses);
+        addresses.into_iter().flatten().any(|address| {
+            address.is_unspecified() || spec.addresses.iter().any(|it| it.address == *address)
+        })
+    };
+    let failing_on = |node: &String, outage: &Diagnostic| match outage.read() {
+        Some(ServingProblem::Unserved { virtual_servers, nodes, .. }) if nodes.contains(node) => {
+            virtual_servers
+        }
+        _ => Vec::new(),
+    };
+    let failing_now: Vec<_> = outages.iter().flat_map(|it| failing_on(from, it)).collect();
+    // The owner fails too, so moving may well be the remedy.
+    if failing_now.iter().any(is_in_group) {
+        return Ok(planned);
+    }
+    match outages.iter().find(|it| failing_on(to, it).iter().any(is_in_group)) {
+        None => Ok(planned),
+        Some(outage) => Err(not_able(message!(
+            "api.failover_causes_outage",
+            "traffic group {group} was not moved to {to}: {outage}; to move it anyway, put the \
+             owner into maintenance",
+            group,
+            to,
+            outage = outage.to_message()
+        ))),
+    }
+}

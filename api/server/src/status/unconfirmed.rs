@@ -1,0 +1,106 @@
+//! Problems about changes that await confirmation or were rolled back.
+
+use std::time::Duration;
+
+use ballast_clock::now_ms;
+use ballast_model::diagnostic::{ClusterProblem, short};
+use ballast_model::status::ClusterStatus;
+use ballast_model::{
+    Command, CommandBody, Diagnostic, Message, Origin, ProvisionalChange, ResourceRef, Snapshot,
+    UndoneChange,
+};
+
+use crate::context::app::App;
+use crate::context::call::Call;
+use crate::scope;
+
+/// Returns the time left to confirm a change. If this node has not started its timer yet, that is the full period.
+pub(crate) fn left(app: &App, change: &ProvisionalChange) -> Duration {
+    let left = app.store.confirmable_for(change.index);
+    left.unwrap_or_else(|| Duration::from_millis(change.confirm_within_ms))
+}
+
+/// Returns the status problems for unconfirmed and recently rolled back changes.
+pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
+    let cluster = &snapshot.state.cluster;
+    let waiting = cluster.provisional.iter().map(|change| {
+        let left = left(app, change);
+        let refusal = if left.is_zero() { refusal(snapshot, change.index) } else { None };
+        let (change, actor, touched) = (change.index, change.actor.clone(), change.touched());
+        match refusal {
+            Some(why) => {
+                let problem =
+                    ClusterProblem::ChangeNotUndone { change, actor, error: short(&why.text) };
+                Diagnostic::from(problem).with_error_key(why.key.as_deref())
+            }
+            None => ClusterProblem::ChangeUnconfirmed {
+                change,
+                actor,
+                resource_count: touched.len(),
+                left_s: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
+            }
+            .into(),
+        }
+    });
+    let now_ms = now_ms();
+    let undone = cluster.undone.iter().filter(|undone| should_report(undone, now_ms));
+    let undone = undone.map(|undone| ClusterProblem::ChangeUndone {
+        change: undone.index,
+        actor: undone.actor.clone(),
+        undone_index: undone.undone_index,
+        undone_by: undone.undone_by.clone(),
+        overwritten: names(&undone.overwritten),
+        left: names(&undone.left),
+    });
+    waiting.chain(undone.map(Diagnostic::from)).collect()
+}
+
+/// Adds a scoped account's own changes to its status, from which all cluster-wide problems were removed.
+pub(crate) fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
+    let (scope, snapshot) = (call.scope(), call.app.snapshot());
+    if scope.is_unlimited() {
+        return;
+    }
+    let (config, cluster) = (&snapshot.state.config, &snapshot.state.cluster);
+    let is_own = |index: u64| {
+        cluster
+            .provisional
+            .iter()
+            .any(|it| it.index == index && scope::owns_change(scope, config, it))
+    };
+    for diagnostic in problems(&call.app, &snapshot) {
+        let own = match diagnostic.read() {
+            Some(ClusterProblem::ChangeUnconfirmed { change, .. }) if is_own(change) => diagnostic,
+            Some(ClusterProblem::ChangeNotUndone { change, actor, .. }) if is_own(change) => {
+                // The reason may name other teams' resources.
+                let error = format!("POST /unconfirmed/{change}/undo returns the reason");
+                ClusterProblem::ChangeNotUndone { change, actor, error }.into()
+            }
+            Some(ClusterProblem::ChangeUndone { actor, .. }) if actor == call.actor() => diagnostic,
+            _ => continue,
+        };
+        status.problems.push(own.message.clone());
+        status.diagnostics.push(own);
+    }
+}
+
+/// Whether to report a recent rollback. A manual one is reported only if it overwrote or skipped resources.
+pub(crate) fn should_report(undone: &UndoneChange, now_ms: u64) -> bool {
+    let is_plain = undone.overwritten.is_empty() && undone.left.is_empty();
+    let is_known = is_plain && !undone.undone_by.starts_with("node/");
+    !is_known && now_ms.saturating_sub(undone.undone_at_ms) < ROLLBACK_REPORTED_MS
+}
+
+/// Returns the reason why a change cannot currently be rolled back, if there is one.
+pub(crate) fn refusal(snapshot: &Snapshot, change: u64) -> Option<Message> {
+    let (origin, body) = (Origin::default(), CommandBody::Undo { change });
+    let command = Command { origin, at_ms: 0, idempotency: None, note: None, body };
+    snapshot.state.check(&command).err().map(|rejection| rejection.full_message())
+}
+
+pub(crate) fn names(resources: &[ResourceRef]) -> Vec<String> {
+    resources.iter().map(ToString::to_string).collect()
+}
+
+/// How long the status reports that a change was rolled back, in ms (one day).
+pub(crate) const ROLLBACK_REPORTED_MS: u64 = 24 * 60 * 60 * 1_000;

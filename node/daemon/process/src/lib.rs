@@ -1,0 +1,8 @@
+//! What the node and the sidecar both need as processes: logging, signals and resource limits.
+
+#![forbid(unsafe_code)]
+
+pub mod access_log;
+pub mod logging;
+pub mod machine;
+pub mod signals;

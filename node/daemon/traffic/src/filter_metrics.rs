@@ -1,0 +1,29 @@
+//! The metrics of the HTTP filters.
+
+use ballast_filters::Services;
+use ballast_telemetry::prometheus::{Metrics, families};
+
+pub(super) fn write(metrics: &mut Metrics, services: &Services) {
+    write_cache(metrics, services);
+    services.compression.write_metrics(metrics);
+}
+
+fn write_cache(metrics: &mut Metrics, services: &Services) {
+    let all = services.cache.all_stats();
+    let mut family = metrics.family(families::CACHE_REQUESTS_TOTAL);
+    for (name, stats) in &all {
+        for (result, count) in &stats.requests {
+            family.sample(&[("virtual_server", name), ("result", result)], count);
+        }
+    }
+    let descriptions =
+        [families::CACHE_ENTRIES, families::CACHE_BYTES, families::CACHE_EVICTIONS_TOTAL];
+    for (place, description) in descriptions.into_iter().enumerate() {
+        let mut family = metrics.family(description);
+        for (name, stats) in &all {
+            let values = [stats.entry_count, stats.used_bytes, stats.eviction_count];
+            family.sample(&[("virtual_server", name)], values[place]);
+        }
+    }
+    metrics.single(families::CACHE_MAX_BYTES, services.cache.max_bytes());
+}

@@ -1,0 +1,125 @@
+//! The data plane, as VRRP and BGP see it.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use ballast_ha::{Forwarding, Quiet, TrafficView};
+use futures_util::future::BoxFuture;
+
+use crate::Traffic;
+
+/// How long a worker may show no sign of life before the node gives its floating addresses up.
+pub(crate) const STALL_LIMIT: Duration = Duration::from_millis(500);
+
+/// How long one may wait for its turn before other nodes are to serve its clients. It goes on by itself, so that to give
+/// the addresses up would cost more than the wait does.
+pub(crate) const WAIT_LIMIT: Duration = Duration::from_secs(2);
+
+/// Longest time between two looks at the workers for which they count as watched. Where more has passed, whoever looks had
+/// to wait as well, as on a machine that stood still: they could show no sign of life until now.
+pub(crate) const LOOK_GAP_MAX: Duration = Duration::from_millis(300);
+
+/// How long other nodes may take to hear the last of clients and flows before addresses go to one of them.
+pub(crate) const SETTLE_LIMIT: Duration = Duration::from_millis(500);
+
+/// How often a failover checks whether old processes have ended.
+pub(crate) const OLD_PROCESS_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long workers may take to close connections.
+pub(crate) const CUT_LIMIT: Duration = Duration::from_millis(100);
+
+/// The data plane, as VRRP and BGP see it.
+pub struct View {
+    traffic: Arc<Traffic>,
+    watch: Mutex<Watch>,
+}
+
+impl View {
+    /// A view of this data plane.
+    pub fn new(traffic: Arc<Traffic>) -> Self {
+        Self { traffic, watch: Mutex::new(Watch::new(Instant::now())) }
+    }
+}
+
+/// How long the workers have been watched without a break.
+#[derive(Debug)]
+pub(crate) struct Watch {
+    since: Instant,
+    last: Instant,
+}
+
+impl Watch {
+    fn new(now: Instant) -> Self {
+        Self { since: now, last: now }
+    }
+
+    /// Notes a look at them; for how long they have been watched by now.
+    fn look(&mut self, now: Instant) -> Duration {
+        if now.duration_since(self.last) > LOOK_GAP_MAX {
+            self.since = now;
+        }
+        self.last = now;
+        now.duration_since(self.since)
+    }
+}
+
+impl TrafficView for View {
+    fn ready(&self) -> Result<(), String> {
+        self.traffic.ready_for_addresses()
+    }
+
+    fn forwarding(&self) -> Forwarding {
+        if let Some(fault) = self.traffic.geoip.fault() {
+            return Forwarding::Dead(fault);
+        }
+        let mut watch = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
+        let watched = watch.look(Instant::now());
+        match self.traffic.plane.stalled(STALL_LIMIT) {
+            Some(stall) if !stall.is_waiting && watched > STALL_LIMIT => {
+                Forwarding::Dead(stall.to_string())
+            }
+            Some(stall) if stall.silence.min(watched) > WAIT_LIMIT => {
+                Forwarding::Slow(stall.to_string())
+            }
+            // Not `Dead`: without a fit standby, the node's other virtual servers should keep working.
+            _ => self.traffic.kernel.fault().map_or(Forwarding::Well, Forwarding::Slow),
+        }
+    }
+
+    fn pool_up_percent(&self, pool: &str) -> Option<u8> {
+        self.traffic.prober.pool_up_percent(pool)
+    }
+
+    fn quiesce(&self, addresses: Vec<IpAddr>, limit: Duration) -> BoxFuture<'static, Quiet> {
+        let traffic = Arc::clone(&self.traffic);
+        Box::pin(async move {
+            let until = Instant::now() + limit;
+            let quiet = traffic.plane.quiesce(&addresses, limit).await;
+            // It is not known which addresses the clients of old processes use.
+            while !traffic.old_processes().is_empty() && Instant::now() < until {
+                tokio::time::sleep(OLD_PROCESS_INTERVAL).await;
+            }
+            tracing::debug!(
+                left = quiet.left_count,
+                "finished draining connections on floating addresses"
+            );
+            // Whoever is left goes on there, if its kernel knows the flow.
+            traffic.sharing.settle(SETTLE_LIMIT).await;
+            Box::new(quiet) as Quiet
+        })
+    }
+
+    fn cut(&self, addresses: Vec<IpAddr>) -> BoxFuture<'static, ()> {
+        let traffic = Arc::clone(&self.traffic);
+        Box::pin(async move {
+            traffic.plane.cut_at(addresses.iter().copied().collect()).await;
+            // Workers take commands in order, so this returns after they have closed the connections.
+            let _quiet = traffic.plane.quiesce(&addresses, CUT_LIMIT).await;
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,243 @@
+//! The API of the service mesh: its status, enrollment tokens, workloads, and explanations of calls.
+
+mod problems;
+mod status;
+mod workloads;
+
+use axum::http::{Method, StatusCode};
+use ballast_api::base::constants::NOTE;
+use ballast_api::base::failure::{self, Answer, Failure};
+use ballast_api::base::schema::schema;
+use ballast_api::changes::write;
+use ballast_api::context::app::App;
+use ballast_api::context::call::Call;
+use ballast_api::context::route::{Access, Route};
+use ballast_clock::now_ms;
+use ballast_mesh::{Authority, Token, rules};
+use ballast_model::api::Page;
+use ballast_model::mesh::{
+    EnrollmentToken, MeshChange, MeshExplainRequest, MeshExplanation, MeshToken, MeshTokenRequest,
+    Workload, WorkloadState, spiffe_id,
+};
+use ballast_model::{
+    CommandBody, Config, FieldErrors, Kind, MeshAuthorization, MeshProtocol, MeshServiceSpec,
+    Message, Resource, Role, Snapshot, message,
+};
+
+pub(crate) use problems::problems;
+
+const BODY_MAX_BYTES: usize = 16 * 1024;
+const TOKEN_VALID_MAX_S: u64 = 365 * 86_400;
+
+pub(crate) fn routes() -> Vec<Route> {
+    let [viewer, operator, editor] =
+        [Role::Viewer, Role::Operator, Role::Editor].map(Access::AtLeast);
+    let path = |rest: &str| format!("/api/v1/mesh-services/{{name}}/{rest}");
+    let routes = [
+        Route::new(Method::GET, "/api/v1/mesh", viewer, async |call| status::show(&call).await)
+            .described("read_mesh_status", "Returns the services of the mesh, their workloads, the traffic between them, and denied calls")
+            .answers("200", "The status", schema("MeshStatus")),
+        Route::new(Method::POST, &path("explain"), viewer, async |call| explain(&call))
+            .described("explain_mesh_call", "Explains whether a call to a mesh service is allowed, and which workloads can receive it")
+            .without_effect()
+            .reads(BODY_MAX_BYTES)
+            .takes(schema("MeshExplainRequest"))
+            .answers("200", "The explanation", schema("MeshExplanation")),
+        Route::new(Method::GET, &path("tokens"), viewer, async |call| list_tokens(&call))
+            .described("list_mesh_tokens", "Lists the unexpired enrollment tokens of a mesh service, without their secrets")
+            .answers("200", "The tokens", schema("Page_MeshToken")),
+        Route::new(Method::POST, &path("tokens"), editor, async |call| create_token(&call).await)
+            .described("create_mesh_token", "Creates an enrollment token for the sidecars of a mesh service; it is shown only once")
+            .with_parameters(NOTE)
+            .reads(BODY_MAX_BYTES)
+            .may_take(schema("MeshTokenRequest"))
+            .answers("201", "The token", schema("MeshToken")),
+        Route::new(Method::DELETE, &path("tokens/{id}"), editor, async |call| {
+            change(&call, MeshChange::DeleteToken { service: call.name().to_owned(), id: call.path_part("id").to_owned() }).await
+        })
+        .described("delete_mesh_token", "Deletes an enrollment token; workloads that have enrolled with it are not affected")
+        .with_parameters(NOTE)
+        .answers_with("204", "The token was deleted", None),
+        Route::new(Method::POST, &path("workloads/{workload}/drain"), operator, async |call| set_drained(&call, true).await)
+            .described("drain_workload", "Stops sending new calls to a workload")
+            .with_parameters(&["force", "note"])
+            .with_own_parameters(|name| {
+                let schema = serde_json::json!({ "type": "boolean", "default": false });
+                (name == "force").then_some((schema, "Drain it even if it is the last healthy workload in its pool"))
+            })
+            .answers_with("204", "The workload is drained", None),
+        Route::new(Method::POST, &path("workloads/{workload}/enable"), operator, async |call| set_drained(&call, false).await)
+            .described("enable_workload", "Ends the drain of a workload")
+            .with_parameters(NOTE)
+            .answers_with("204", "The workload is enabled", None),
+        Route::new(Method::POST, &path("workloads/{workload}/revoke"), editor, async |call| revoke(&call).await)
+        .described("revoke_workload", "Permanently cuts a workload off from the mesh, and deletes the token that it enrolled with")
+        .with_parameters(NOTE)
+        .answers_with("204", "The workload is revoked", None),
+    ];
+    routes.into_iter().map(Route::for_limited).collect()
+}
+
+/// Refuses to delete a service whose sidecars are running. That would revoke them, which no rollback can undo.
+pub(crate) fn check_deletions(before: &ballast_model::State, after: &Config) -> Answer<()> {
+    let mut running = before.mesh.workloads.values().filter(|it| it.state().is_running());
+    let Some(workload) = running.find(|it| after.mesh_services.get(&it.service).is_none()) else {
+        return Ok(());
+    };
+    let detail = message!(
+        "mesh.service_has_workloads",
+        "{service} cannot be deleted while its workload {workload} is running; stop or revoke its workloads first",
+        service = Message::resource(Kind::MeshService, &workload.service),
+        workload = workload.name
+    );
+    Err(Failure::new(409, "not_able", "The service has workloads", detail))
+}
+
+fn authority(app: &App, config: &Config) -> Answer<Option<Authority>> {
+    Authority::of(config, |sealed| app.store.keys().open(sealed).ok()).map_err(Failure::internal)
+}
+
+/// The service in the path. `snapshot` has only what the caller sees.
+fn service<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Resource<MeshServiceSpec>> {
+    let service = snapshot.state.config.mesh_services.get(call.name());
+    service.map(AsRef::as_ref).ok_or_else(|| Failure::missing(Kind::MeshService, call.name()))
+}
+
+/// The workload in the path.
+fn workload<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Workload> {
+    let (service, name) = (&service(call, snapshot)?.name, call.path_part("workload"));
+    snapshot.state.mesh.find(service, name).map(|(_, it)| it.as_ref()).ok_or_else(|| {
+        let detail = message!(
+            "mesh.no_such_workload",
+            "mesh service {service} has no workload named {name}",
+            service,
+            name
+        );
+        Failure::new(404, "not_found", "Not found", detail)
+    })
+}
+
+fn takes_calls(workload: &Workload) -> bool {
+    workload.state() == WorkloadState::Healthy
+        && workload.registration.fault.is_none()
+        && !workload.drained
+}
+
+async fn change(call: &Call, change: MeshChange) -> Answer {
+    let done = write::commit(call, CommandBody::ChangeMesh { change }, Vec::new()).await?;
+    Ok(done.note(failure::no_content()))
+}
+
+async fn revoke(call: &Call) -> Answer {
+    let snapshot = call.fresh_snapshot().await?;
+    let Workload { service, name, .. } = workload(call, &snapshot)?;
+    change(call, MeshChange::Revoke { service: service.clone(), workload: name.clone() }).await
+}
+
+async fn set_drained(call: &Call, drained: bool) -> Answer {
+    let snapshot = call.fresh_snapshot().await?;
+    let (workload, registry) = (workload(call, &snapshot)?, &snapshot.state.mesh);
+    let Workload { service, name, .. } = workload;
+    if drained
+        && !call.flag("force")?
+        && takes_calls(workload)
+        && let Some(pool) = &workload.registration.pool
+        && !registry.workloads.values().any(|it| {
+            it.name != *name && takes_calls(it) && it.registration.pool.as_ref() == Some(pool)
+        })
+    {
+        let detail = message!(
+            "mesh.last_workload",
+            "{name} is the last healthy workload in pool {pool}, so calls would fail; set force to drain it anyway",
+            name,
+            pool
+        );
+        return Err(Failure::new(409, "not_able", "Last healthy workload", detail));
+    }
+    change(
+        call,
+        MeshChange::SetDrained { service: service.clone(), workload: name.clone(), drained },
+    )
+    .await
+}
+
+fn shown(id: &str, token: &EnrollmentToken) -> MeshToken {
+    let EnrollmentToken { service, expires_at_ms, single_use, .. } = token.clone();
+    MeshToken { id: id.to_owned(), service, expires_at_ms, single_use, token: None }
+}
+
+fn list_tokens(call: &Call) -> Answer {
+    let snapshot = call.snapshot();
+    let service = service(call, &snapshot)?;
+    let tokens = snapshot
+        .state
+        .mesh
+        .tokens
+        .iter()
+        .filter(|(_, it)| it.service == service.name && it.expires_at_ms > now_ms());
+    let items: Vec<_> = tokens.map(|(id, token)| shown(id, token)).collect();
+    failure::page(&Page { total: items.len(), items, next_cursor: None })
+}
+
+async fn create_token(call: &Call) -> Answer {
+    let MeshTokenRequest { valid_s, single_use } = call.json_or_default()?;
+    let mut errors = FieldErrors::default();
+    errors.range("valid_s", valid_s, 10, TOKEN_VALID_MAX_S);
+    if !errors.is_empty() {
+        return Err(Failure::invalid(errors));
+    }
+    let service = service(call, &*call.fresh_snapshot().await?)?.name.clone();
+    let authority = authority(&call.app, &call.app.snapshot().state.config)?;
+    let secret = Token::generate(authority.map(|it| it.fingerprint()).unwrap_or_default());
+    let token = EnrollmentToken {
+        service,
+        secret_hash: secret.secret_hash(),
+        expires_at_ms: now_ms() + valid_s * 1_000,
+        single_use,
+    };
+    let created = MeshToken { token: Some(secret.text()), ..shown(&secret.id, &token) };
+    let body = CommandBody::ChangeMesh { change: MeshChange::CreateToken { id: secret.id, token } };
+    let done = write::commit(call, body, Vec::new()).await?;
+    if !done.written {
+        let detail = message!(
+            "mesh.token_already_created",
+            "a token was already created under this Idempotency-Key, and cannot be shown again; use a new key"
+        );
+        return Err(Failure::new(409, "not_able", "Token already created", detail));
+    }
+    Ok(done.note(failure::json(StatusCode::CREATED, &created)?))
+}
+
+fn explain(call: &Call) -> Answer {
+    let (MeshExplainRequest { from, method, path }, snapshot) = (call.json()?, call.snapshot());
+    let Resource { name, spec, .. } = service(call, &snapshot)?;
+    let (method, path) = (
+        method.map_or("GET".to_owned(), |it| it.to_ascii_uppercase()),
+        path.unwrap_or("/".to_owned()),
+    );
+    let request =
+        (spec.protocol == MeshProtocol::Http).then_some((method.as_bytes(), path.as_bytes()));
+    let rule_index = rules::find(&spec.allow, &from, request);
+    let calls =
+        snapshot.state.config.mesh_services.get(&from).into_iter().flat_map(|it| &it.spec.calls);
+    let workloads =
+        snapshot.state.mesh.workloads.values().filter(|it| it.service == *name && takes_calls(it));
+    let mut workloads: Vec<_> = workloads
+        .filter_map(|it| Some(format!("{}/{}", it.registration.pool.as_ref()?, it.name)))
+        .collect();
+    workloads.sort();
+    let trust_domain =
+        call.app.snapshot().state.config.mesh().map(|it| it.spec.trust_domain.clone());
+    let explanation = MeshExplanation {
+        allowed: rule_index.is_some() || spec.authorization == MeshAuthorization::LogOnly,
+        rule_index,
+        caller_rules: spec.allow.iter().filter(|rule| rule.applies_to(&from)).cloned().collect(),
+        ambiguous_path: request.is_some_and(|(_, target)| {
+            ballast_policy::normalize::is_ambiguous(rules::path_of(target))
+        }),
+        spiffe_id: spiffe_id(&trust_domain.unwrap_or_default(), &from),
+        local_port: calls.filter(|it| it.service == *name).map(|it| it.port).next(),
+        workloads,
+    };
+    failure::json(StatusCode::OK, &explanation)
+}

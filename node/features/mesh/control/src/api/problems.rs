@@ -1,0 +1,143 @@
+//! What the cluster's status says about the service mesh.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_api::context::app::App;
+use ballast_api::context::feature::Problems;
+use ballast_clock::now_ms;
+use ballast_mesh::WINDOW_S;
+use ballast_model::diagnostic::MeshProblem;
+use ballast_model::mesh::{MeshStatus, WorkloadState, WorkloadStatus};
+use ballast_model::status::NodeReport;
+use ballast_model::{Action, Config, Diagnostic, INGRESS, MeshServiceSpec, State};
+
+use super::status;
+
+/// Maximum problems of each of the two sorts, and workloads that one names.
+const LISTED_MAX_COUNT: usize = 20;
+/// How long a workload that has died is a problem, unless it is drained, in ms.
+const DEAD_LISTED_MS: u64 = 3_600_000;
+/// Fewer errors than this in the window are not a problem, whatever their share.
+const ERROR_MIN_COUNT: f64 = 3.0;
+
+/// Nodes that are silent in `nodes` are not asked again, which would double the wait.
+pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> Problems {
+    let Some(mesh) = state.config.mesh() else { return Problems::default() };
+    let is_silent = |name: &str| nodes.iter().any(|it| it.name == name && it.status.is_none());
+    let reports = status::reports(app, &state.config, is_silent).await;
+    let status = status::combine(state, &reports);
+    let not_listening = reports.iter().filter_map(|(node, report)| {
+        Some(MeshProblem::NotListening {
+            mesh: mesh.name.clone(),
+            node: node.name.clone(),
+            error: report.as_ref()?.error.clone()?,
+        })
+    });
+    let faults = not_listening.chain(of_workloads(&status)).collect();
+    let [causes, faults] = [outages(&state.config, &status), faults]
+        .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect());
+    Problems { causes, faults, ..Problems::default() }
+}
+
+fn outages(config: &Config, status: &MeshStatus) -> Vec<MeshProblem> {
+    let running: BTreeSet<_> =
+        status.services.iter().filter(|it| it.running_count > 0).map(|it| &it.name).collect();
+    let healthy =
+        status.workloads.iter().filter(|it| it.state == WorkloadState::Healthy && !it.drained);
+    let served: BTreeSet<_> = healthy.filter_map(|it| it.pool.as_ref()).collect();
+    let called: BTreeSet<_> =
+        status.edges.iter().filter(|it| running.contains(&it.from)).map(|it| &it.to).collect();
+    let (mut problems, mut explained) = (Vec::new(), BTreeSet::new());
+    for service in called.into_iter().filter_map(|name| config.mesh_services.get(name)) {
+        for pool in
+            pools_in_use(config, &service.spec).into_iter().filter(|pool| !served.contains(pool))
+        {
+            explained.insert(&service.name);
+            problems.push(MeshProblem::NoWorkload {
+                service: service.name.clone(),
+                pool: pool.clone(),
+            });
+        }
+    }
+    let is_recent = |at_ms: u64| at_ms + WINDOW_S * 1_000 > now_ms();
+    let denied = status.denied.iter().filter(|it| it.enforced && is_recent(it.last_at_ms));
+    let denied: BTreeSet<_> = denied.map(|it| (&it.from, &it.to)).collect();
+    for edge in &status.edges {
+        let (service, caller) = (edge.to.clone(), edge.from.clone());
+        // Any client can make ingress ask for a path that is not allowed. A missing rule is a problem of the virtual server.
+        if denied.contains(&(&edge.from, &edge.to)) && edge.from != INGRESS {
+            problems.push(MeshProblem::CallsDenied { service, caller });
+        } else if edge.errors_per_s * WINDOW_S as f64 >= ERROR_MIN_COUNT
+            && edge.errors_per_s >= edge.calls_per_s / 10.0
+            && !explained.contains(&edge.to)
+        {
+            let error_percent = (100.0 * edge.errors_per_s / edge.calls_per_s).round() as u32;
+            problems.push(MeshProblem::CallsFailing { service, caller, error_percent });
+        }
+    }
+    let failed = status.workloads.iter().filter_map(|it| {
+        Some(MeshProblem::SidecarFailed {
+            service: it.service.clone(),
+            workload: it.name.clone(),
+            error: it.error.clone()?,
+        })
+    });
+    problems.extend(failed);
+    problems
+}
+
+/// The pools that callers' sidecars send calls to.
+fn pools_in_use<'a>(config: &'a Config, service: &'a MeshServiceSpec) -> BTreeSet<&'a String> {
+    let mut pools = BTreeSet::new();
+    for rule in service
+        .policies
+        .iter()
+        .filter_map(|name| config.policies.get(name))
+        .flat_map(|it| &it.spec.rules)
+    {
+        match &rule.action {
+            Action::Pool(pool) => pools.extend([pool]),
+            Action::Split(split) => {
+                pools.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool));
+            }
+            Action::Stop => pools.extend(service.pools.first()),
+            Action::Continue => continue,
+            Action::Close | Action::Redirect(_) | Action::Respond(_) => {}
+        }
+        if rule.when.is_none() {
+            return pools;
+        }
+    }
+    pools.extend(service.pools.first());
+    pools
+}
+
+fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
+    let mut disconnected = BTreeMap::<_, Vec<_>>::new();
+    let mut unhealthy = Vec::new();
+    let has_just_died = |it: &WorkloadStatus| {
+        it.state == WorkloadState::Offline
+            && it.node.is_none()
+            && it.since_ms + DEAD_LISTED_MS > now_ms()
+    };
+    for workload in status.workloads.iter().filter(|it| it.state.is_running() || has_just_died(it))
+    {
+        if workload.node.is_none()
+            && workload.state.is_running()
+            && workload.health_reason.is_none()
+        {
+            disconnected.entry(&workload.service).or_default().push(workload.name.clone());
+        } else if let Some(reason) = workload.health_reason.clone().filter(|_| !workload.drained) {
+            unhealthy.push(MeshProblem::WorkloadUnhealthy {
+                service: workload.service.clone(),
+                workload: workload.name.clone(),
+                reason,
+            });
+        }
+    }
+    let disconnected = disconnected.into_iter().map(|(service, mut workloads)| {
+        workloads.truncate(LISTED_MAX_COUNT);
+        MeshProblem::SidecarsDisconnected { service: service.clone(), workloads }
+    });
+    disconnected.chain(unhealthy).collect()
+}

@@ -1,0 +1,143 @@
+//! A traffic node's part in the service mesh: it calls services as ingress, and is the control plane of sidecars.
+//!
+//! ```text
+//!  listener ─► enrollment ─► Raft ◄─ registrar ◄─ Mesh: connected sidecars, their traffic ─► API, metrics
+//!      └─────► session ◄─ feed ◄─┘▲                   ▲
+//!                 └───────────────┼───────────────────┘
+//!                          reaper (on the leader)
+//! ```
+//!
+//! Invariant: losing the connection to a sidecar is not enough to remove it from its pool.
+
+mod enrollment;
+mod feed;
+pub(crate) mod listener;
+pub(crate) mod metrics;
+pub(crate) mod reaper;
+pub(crate) mod registrar;
+mod session;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use ballast_clock::{now_ms, since_epoch};
+use ballast_mesh::protocol::{NodeReport, SidecarStatus};
+use ballast_mesh::{Authority, Credentials, TrafficWindow};
+use ballast_model::mesh::MeshChange;
+use ballast_model::{Command, CommandBody, Config, Origin, Outcome, Snapshot};
+use ballast_raft_store::{ClusterKey, ProposeError, Store};
+use ballast_virtual_servers::ProviderMap;
+use ballast_workers::AnyAddress;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+
+/// What the mesh needs from a traffic node.
+pub struct TrafficNode {
+    /// The node's mesh state.
+    pub mesh: Arc<Mesh>,
+    /// Where the node listens for an unspecified address.
+    pub any_address: AnyAddress,
+    /// The JWT providers that verify Kubernetes tokens.
+    pub providers: watch::Receiver<ProviderMap>,
+}
+
+/// The certificates and connected sidecars of a traffic node. They outlast a restart of the control plane.
+pub struct Mesh {
+    keys: ClusterKey,
+    /// The identity of this node's virtual servers.
+    pub ingress: Arc<Credentials>,
+    /// The identity that this node shows to sidecars.
+    control_plane: Arc<Credentials>,
+    observed: Mutex<Observed>,
+    /// Wakes the registrar.
+    status_changed: Notify,
+}
+
+#[derive(Default)]
+struct Observed {
+    listening: Vec<SocketAddr>,
+    error: Option<String>,
+    /// By workload ID.
+    sidecars: BTreeMap<String, Connected>,
+    traffic: TrafficWindow,
+}
+
+struct Connected {
+    service: String,
+    /// See `Registration::session`.
+    session: u64,
+    status: SidecarStatus,
+    certificate_expires_s: u64,
+    /// Ends the session when the same workload connects again.
+    replaced: CancellationToken,
+}
+
+impl Mesh {
+    /// `keys` decrypt the CA.
+    pub fn new(keys: ClusterKey) -> Self {
+        Self {
+            keys,
+            ingress: Arc::default(),
+            control_plane: Arc::default(),
+            observed: Mutex::default(),
+            status_changed: Notify::new(),
+        }
+    }
+
+    /// `snapshot` with workloads as pool members. Also updates the certificate and revocations that reaching them takes.
+    pub fn resolve(&self, snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
+        if snapshot.state.config.meshes.is_empty() {
+            return snapshot;
+        }
+        self.ingress.set_revoked(snapshot.state.mesh.revoked());
+        // The listener's task tries again, and reports the error.
+        let _failed = self.certify(&snapshot.state.config);
+        let mut resolved = Snapshot::clone(&snapshot);
+        resolved.state.config = snapshot.state.config_with_workloads();
+        Arc::new(resolved)
+    }
+
+    /// The sidecars that are connected to this node, and their traffic if it is wanted.
+    pub(crate) fn report(&self, with_traffic: bool) -> NodeReport {
+        let observed = self.observed();
+        let sidecars = observed.sidecars.iter();
+        NodeReport {
+            listening: observed.listening.clone(),
+            error: observed.error.clone(),
+            sidecars: sidecars
+                .map(|(id, it)| (id.clone(), it.status.clone(), it.certificate_expires_s))
+                .collect(),
+            edges: if with_traffic {
+                observed.traffic.reports(since_epoch().as_secs())
+            } else {
+                Vec::new()
+            },
+        }
+    }
+
+    fn authority(&self, config: &Config) -> Result<Authority, String> {
+        let authority = Authority::of(config, |sealed| self.keys.open(sealed).ok());
+        authority
+            .map_err(|error| error.to_string())?
+            .ok_or_else(|| "the cluster has no mesh".to_owned())
+    }
+
+    /// Issues this node's own certificates, if they are due.
+    fn certify(&self, config: &Config) -> Result<(), String> {
+        let authority = self.authority(config)?;
+        let ingress = authority.certify_ingress(&self.ingress, since_epoch().as_secs());
+        ingress
+            .and(authority.certify_control_plane(&self.control_plane, since_epoch().as_secs()))
+            .map_err(|error| error.to_string())
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn propose(store: &Store, change: MeshChange) -> Result<Outcome, ProposeError> {
+    let origin = Origin { actor: format!("node/{}", store.node_name()), ..Origin::default() };
+    store.propose(Command::new(origin, now_ms(), CommandBody::ChangeMesh { change })).await
+}

@@ -1,0 +1,169 @@
+//! Gives a new sidecar its first certificate, for an enrollment token or a Kubernetes service account token.
+//!
+//! Invariant: a certificate leaves the node only after the workload is in the registry, so that it can be revoked.
+
+use std::io;
+use std::net::SocketAddr;
+
+use ballast_clock::{now_ms, since_epoch};
+use ballast_mesh::protocol::{
+    Channel, ENROLLMENT_MAX_BYTES, Enrollment, FromNode, FromSidecar, Refusal, SILENCE_LIMIT,
+};
+use ballast_mesh::{Token, WorkloadId};
+use ballast_model::mesh::{Credential, MeshChange};
+use ballast_model::{FieldErrors, Outcome, Rejection, State, validate};
+use ballast_policy::jwt::JwtError;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::server::TlsStream;
+
+use super::listener::Server;
+
+/// Longest name of a workload, in bytes. It leaves room for a suffix.
+const NAME_MAX_BYTES: usize = 100;
+const INVALID_TOKEN: &str = "the enrollment token is unknown, expired, used up or deleted; create a new one with \
+                             `ballastctl mesh token create SERVICE`";
+
+type Refused = (Refusal, String);
+
+/// Who a token says the sidecar is.
+struct Applicant {
+    service: String,
+    name: String,
+    credential: Credential,
+}
+
+pub(super) async fn serve(
+    server: &Server,
+    stream: TlsStream<TcpStream>,
+    peer: SocketAddr,
+) -> io::Result<()> {
+    let mut channel = Channel::new(stream, ENROLLMENT_MAX_BYTES);
+    let FromSidecar::Enroll(request) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
+        return Err(io::ErrorKind::InvalidData.into());
+    };
+    let response = match enroll(server, &request, peer).await {
+        Ok(chain_pem) => FromNode::Certificate(chain_pem),
+        Err((refusal, reason)) => {
+            tracing::warn!(target: "audit", source = %peer.ip(), reason, "workload enrollment refused");
+            FromNode::Refused(refusal, reason)
+        }
+    };
+    channel.send(&response).await
+}
+
+async fn enroll(
+    server: &Server,
+    request: &Enrollment,
+    peer: SocketAddr,
+) -> Result<String, Refused> {
+    // The token may have been created a moment ago on another node.
+    server.store.read_barrier().await.map_err(unavailable)?;
+    let snapshot = server.store.snapshot();
+    let config = &snapshot.state.config;
+    let Applicant { service, name, credential } = match Token::parse(&request.token) {
+        Some(token) => by_token(&snapshot.state, &token, request)?,
+        None => by_service_account(server, &snapshot.state, request)?,
+    };
+    let name: String = name.chars().take(NAME_MAX_BYTES).collect();
+    let mut errors = FieldErrors::default();
+    validate::name(&mut errors, "name", &name);
+    if let Some(error) = errors.into_vec().first() {
+        return Err(invalid(format!("the workload's name {}", error.message)));
+    }
+    let id = WorkloadId::random();
+    let lifetime_s = config.mesh().map_or(0, |mesh| mesh.spec.certificate_lifetime_s.into());
+    let authority = server.traffic.mesh.authority(config).map_err(unavailable)?;
+    let chain_pem = authority
+        .issue((&service, &name, id), &request.request_pem, since_epoch().as_secs(), lifetime_s)
+        .map_err(invalid)?;
+    let change = MeshChange::Enroll {
+        id: id.to_string(),
+        service: service.clone(),
+        name: name.clone(),
+        credential: credential.clone(),
+    };
+    match (super::propose(&server.store, change).await.map_err(unavailable)?, &credential) {
+        (Outcome::Rejected { rejection: Rejection::AlreadyUsed }, Credential::Token(_)) => {
+            Err(invalid(INVALID_TOKEN))
+        }
+        (Outcome::Rejected { rejection: Rejection::AlreadyUsed }, Credential::Pod(_)) => Err(
+            invalid("this pod has been revoked; delete it, so that Kubernetes starts a new one"),
+        ),
+        (Outcome::Rejected { rejection }, _) => Err(invalid(rejection)),
+        (Outcome::Applied { .. } | Outcome::Replayed { .. }, _) => {
+            tracing::info!(target: "audit", service, workload = name, ?credential, source = %peer.ip(), "workload enrolled");
+            Ok(chain_pem)
+        }
+    }
+}
+
+fn by_token(state: &State, token: &Token, request: &Enrollment) -> Result<Applicant, Refused> {
+    let stored = state.mesh.tokens.get(&token.id);
+    let stored =
+        stored.filter(|it| it.secret_hash == token.secret_hash() && it.expires_at_ms > now_ms());
+    let service = stored.ok_or_else(|| invalid(INVALID_TOKEN))?.service.clone();
+    if let Some(wanted) = request.service.as_ref().filter(|it| **it != service) {
+        return Err(invalid(format!(
+            "the enrollment token is for service {service}, not {wanted:.128}"
+        )));
+    }
+    Ok(Applicant {
+        service,
+        name: request.name.clone(),
+        credential: Credential::Token(token.id.clone()),
+    })
+}
+
+fn by_service_account(
+    server: &Server,
+    state: &State,
+    request: &Enrollment,
+) -> Result<Applicant, Refused> {
+    let service = request.service.as_ref().and_then(|name| state.config.mesh_services.get(name));
+    let Some((service, settings)) =
+        service.and_then(|it| Some((&it.name, it.spec.kubernetes.as_ref()?)))
+    else {
+        return Err(invalid(
+            "no mesh service of that name accepts Kubernetes service account tokens; set its `kubernetes` field",
+        ));
+    };
+    let provider = server.traffic.providers.borrow().get(&settings.jwt_provider).cloned();
+    let verifier = provider.as_ref().and_then(|it| it.verifier().clone());
+    let (provider, verifier) =
+        provider.zip(verifier).ok_or_else(|| unavailable("the JWT provider has no keys yet"))?;
+    let claims = verifier.verify(request.token.as_bytes(), since_epoch().as_secs()).map_err(
+        |error| match error {
+            JwtError::UnknownKey => {
+                provider.note_unknown_key();
+                unavailable(
+                    "the JWT provider does not have the key that signed the service account token",
+                )
+            }
+            other => invalid(format!("the service account token is invalid: {other}")),
+        },
+    )?;
+    let account = claims.subject().and_then(|it| it.strip_prefix("system:serviceaccount:"));
+    let account = account.unwrap_or_default().replacen(':', "/", 1);
+    if !settings.service_accounts.contains(&account) {
+        return Err(invalid(format!(
+            "service account {account:?} is not in kubernetes.service_accounts of service {service}"
+        )));
+    }
+    let of_pod = |claim| claims.claim(claim).and_then(|it| it.as_str()).map(str::to_owned);
+    let Some((name, uid)) = of_pod("/kubernetes.io/pod/name").zip(of_pod("/kubernetes.io/pod/uid"))
+    else {
+        return Err(invalid(
+            "the service account token is not bound to a pod; use a projected token",
+        ));
+    };
+    Ok(Applicant { service: service.clone(), name, credential: Credential::Pod(uid) })
+}
+
+fn invalid(reason: impl std::fmt::Display) -> Refused {
+    (Refusal::Invalid, format!("{reason}"))
+}
+
+fn unavailable(reason: impl std::fmt::Display) -> Refused {
+    (Refusal::Unavailable, format!("{reason}"))
+}

@@ -1,0 +1,168 @@
+//! Accepts sidecars on the mesh's port, for as long as the cluster has a mesh.
+//!
+//! Invariant: connections that have not shown a workload's certificate are limited in number and time.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ballast_mesh::Identity;
+use ballast_mesh::protocol::SILENCE_LIMIT;
+use ballast_model::{Config, INGRESS};
+use ballast_raft_store::Store;
+use ballast_raft_store::source::Shares;
+use futures_util::FutureExt;
+use futures_util::future::{pending, select_all};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+
+use super::feed::Feeds;
+use super::{TrafficNode, enrollment, session};
+
+/// Maximum connections that are in their handshake or enrolling.
+const ANONYMOUS_MAX_COUNT: usize = 1_024;
+/// The same for one source address.
+const ANONYMOUS_PER_SOURCE_MAX_COUNT: usize = 128;
+/// When a node fails, its sidecars all connect to the others at once.
+const BACKLOG_COUNT: u32 = 4_096;
+/// How often binding is retried, and this node's certificates are checked.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause after a failed accept, which usually means that file descriptors have run out.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// What the connections of sidecars share.
+pub(super) struct Server {
+    pub(super) store: Store,
+    pub(super) traffic: Arc<TrafficNode>,
+    pub(super) feeds: Feeds,
+    acceptor: TlsAcceptor,
+    anonymous: Arc<Semaphore>,
+    shares: Shares,
+}
+
+/// Serves sidecars until `stop`.
+pub(crate) async fn serve(store: Store, traffic: Arc<TrafficNode>, stop: CancellationToken) {
+    let mut snapshots = store.watch();
+    while !stop.is_cancelled() {
+        let has_mesh =
+            async { snapshots.wait_for(|it| !it.state.config.meshes.is_empty()).await.is_ok() };
+        if stop.run_until_cancelled(has_mesh).await != Some(true) {
+            return;
+        }
+        let server = Server {
+            acceptor: TlsAcceptor::from(Arc::new(
+                traffic.mesh.control_plane.control_server_config(),
+            )),
+            store: store.clone(),
+            traffic: Arc::clone(&traffic),
+            feeds: Feeds::default(),
+            anonymous: Arc::new(Semaphore::new(ANONYMOUS_MAX_COUNT)),
+            shares: Shares::default(),
+        };
+        accept(&Arc::new(server), &stop).await;
+        *traffic.mesh.observed() = super::Observed::default();
+    }
+}
+
+/// Returns at `stop`, or when the mesh is deleted.
+async fn accept(server: &Arc<Server>, stop: &CancellationToken) {
+    let mut snapshots = server.store.watch();
+    let mut listeners = BTreeMap::new();
+    let mut connections = JoinSet::new();
+    let mut retries = tokio::time::interval(RETRY_INTERVAL);
+    retries.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut meshes = server.store.snapshot().state.config.meshes.clone();
+    while !meshes.is_empty() {
+        // Cancel-safe: all branches only wait.
+        tokio::select! {
+            () = stop.cancelled() => break,
+            Some(_ended) = connections.join_next() => {}
+            _ = retries.tick() => bind(server, &server.store.snapshot().state.config, &mut listeners),
+            Ok(()) = snapshots.changed() => {
+                let current = snapshots.borrow_and_update().state.config.meshes.clone();
+                if !std::mem::replace(&mut meshes, current).is_same(&meshes) {
+                    retries.reset_immediately();
+                }
+            }
+            accepted = next(&listeners) => match accepted {
+                Ok((stream, peer)) => _ = connections.spawn(serve_connection(Arc::clone(server), stream, peer)),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a sidecar's connection");
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            },
+        }
+    }
+    connections.shutdown().await;
+}
+
+async fn next(
+    listeners: &BTreeMap<SocketAddr, TcpListener>,
+) -> io::Result<(TcpStream, SocketAddr)> {
+    match listeners.is_empty() {
+        true => pending().await,
+        false => select_all(listeners.values().map(|it| it.accept().boxed())).await.0,
+    }
+}
+
+fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, TcpListener>) {
+    let Some(mesh) = config.mesh() else { return };
+    let addresses = mesh.spec.addresses.iter().map(|it| SocketAddr::new(*it, mesh.spec.port));
+    let wanted: Vec<_> = addresses.map(|it| server.traffic.any_address.resolve(it)).collect();
+    listeners.retain(|address, _| wanted.contains(address));
+    let mut error = server.traffic.mesh.certify(config).err();
+    for address in wanted {
+        if listeners.contains_key(&address) {
+            continue;
+        }
+        match listen(address) {
+            Ok(listener) => _ = listeners.insert(address, listener),
+            // Another node's address, or a floating one that is elsewhere.
+            Err(cause) if cause.kind() == io::ErrorKind::AddrNotAvailable => {}
+            Err(cause) => error = Some(format!("cannot listen on {address}: {cause}")),
+        }
+    }
+    let mut observed = server.traffic.mesh.observed();
+    if let Some(error) = error.as_ref().filter(|it| observed.error.as_ref() != Some(it)) {
+        tracing::warn!(error, "cannot accept sidecars");
+    }
+    (observed.listening, observed.error) = (listeners.keys().copied().collect(), error);
+    observed.traffic.retain(|name| name == INGRESS || config.mesh_services.get(name).is_some());
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    if address.is_ipv6() {
+        // Otherwise `::` would conflict with `0.0.0.0`.
+        rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
+    }
+    socket.bind(address)?;
+    socket.listen(BACKLOG_COUNT)
+}
+
+async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAddr) {
+    let permit = Arc::clone(&server.anonymous).try_acquire_owned().ok();
+    let Some(anonymous) = permit.zip(server.shares.take(peer.ip(), ANONYMOUS_PER_SOURCE_MAX_COUNT))
+    else {
+        return tracing::debug!(%peer, "too many sidecars are connecting at once");
+    };
+    let served = async {
+        stream.set_nodelay(true)?;
+        let stream = timeout(SILENCE_LIMIT, server.acceptor.accept(stream)).await??;
+        let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        match leaf.and_then(|leaf| Identity::of(leaf)) {
+            Some(identity) => session::serve(&server, stream, &identity, anonymous).await,
+            None => enrollment::serve(&server, stream, peer).await,
+        }
+    };
+    if let Err(error) = served.await {
+        tracing::debug!(%peer, %error, "a sidecar's connection ended");
+    }
+}

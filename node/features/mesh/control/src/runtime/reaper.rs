@@ -1,0 +1,204 @@
+//! On the leader: takes workloads out of their pools whose sidecars have died, and removes old ones from the registry.
+//!
+//! Invariant: a sidecar that has only lost its connection to the cluster stays a member. Otherwise a firewall in front
+//! of the control plane would empty every pool.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ballast_clock::now_ms;
+use ballast_mesh::protocol::{NodeReport, PEER_PATH};
+use ballast_model::State;
+use ballast_model::mesh::{MeshChange, Registration, Workload, WorkloadFault, WorkloadState};
+use ballast_raft_store::Store;
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::TrafficNode;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_MAX_COUNT: usize = 256;
+/// How long a sidecar may take to reconnect, unless its port is known to be closed.
+const RECONNECT_LIMIT: Duration = Duration::from_secs(10);
+/// After this long, unreachable workloads leave their pool as long as any other is left.
+const PARTITION_LIMIT: Duration = Duration::from_secs(600);
+/// How long a workload that is cut off stays a member that is forced offline, in ms.
+const CUT_OFF_MEMBER_MS: u64 = 60_000;
+
+/// What connecting to a silent sidecar's port shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Probe {
+    Open,
+    /// It is open, but callers refuse its certificate.
+    Expired,
+    Closed,
+    Unreachable,
+    /// It is not a member, so nothing depends on it.
+    Unnecessary,
+}
+
+/// Runs until `stop`.
+pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: CancellationToken) {
+    let running = async {
+        let mut snapshots = store.watch();
+        let mut silent_since = BTreeMap::new();
+        while snapshots.wait_for(|it| !it.state.mesh.workloads.is_empty()).await.is_ok() {
+            sleep(INTERVAL).await;
+            let status = store.status();
+            if status.leader_id != Some(store.node_id()) || !status.has_quorum {
+                silent_since.clear();
+                continue;
+            }
+            let snapshot = store.snapshot();
+            let connected = connected(&store, &snapshot.state, traffic.as_deref()).await;
+            let dead = dead(&snapshot.state, &connected, &mut silent_since).await;
+            let offline = (!dead.is_empty()).then_some(MeshChange::Register(dead));
+            for change in offline.into_iter().chain(clean_up(&snapshot.state, now_ms())) {
+                if let Err(error) = super::propose(&store, change).await {
+                    tracing::warn!(%error, "cannot update the workload registry");
+                }
+            }
+        }
+    };
+    stop.run_until_cancelled(running).await;
+}
+
+/// The IDs of the workloads that are connected to any node.
+async fn connected(
+    store: &Store,
+    state: &State,
+    traffic: Option<&TrafficNode>,
+) -> BTreeSet<String> {
+    let others =
+        state.config.nodes.iter().map(|node| node.spec.node_id).filter(|id| *id != store.node_id());
+    let reports = join_all(
+        others.map(|id| store.peers().call::<_, NodeReport>(id, PEER_PATH, &false, PROBE_TIMEOUT)),
+    )
+    .await;
+    let reports = reports.into_iter().flatten().chain(traffic.map(|it| it.mesh.report(false)));
+    reports.flat_map(|report| report.sidecars).map(|(id, ..)| id).collect()
+}
+
+/// The new registrations of silent workloads.
+async fn dead(
+    state: &State,
+    connected: &BTreeSet<String>,
+    silent_since: &mut BTreeMap<String, Instant>,
+) -> BTreeMap<String, Registration> {
+    let is_silent = |id: &String| {
+        !connected.contains(id)
+            && state.mesh.workloads.get(id).is_some_and(|it| it.state().is_running())
+    };
+    silent_since.retain(|id, _| is_silent(id));
+    // By pool: its connected and its silent members.
+    let mut counts = BTreeMap::<_, [usize; 2]>::new();
+    let mut probes = Vec::new();
+    for (id, workload) in &state.mesh.workloads {
+        if workload.state() == WorkloadState::Healthy {
+            counts.entry(&workload.registration.pool).or_default()[usize::from(is_silent(id))] += 1;
+        }
+        if is_silent(id) {
+            let silence = silent_since.entry(id.clone()).or_insert_with(Instant::now).elapsed();
+            probes.push(async move { (id, workload, silence, probe(workload).await) });
+        }
+    }
+    let probed: Vec<_> =
+        futures_util::stream::iter(probes).buffer_unordered(PROBE_MAX_COUNT).collect().await;
+    let changed = probed.into_iter().filter_map(|(id, workload, silence, probe)| {
+        let stored = &workload.registration;
+        let is_dead =
+            is_dead(probe, silence, counts.get(&stored.pool).copied().unwrap_or_default());
+        let fault = match probe {
+            Probe::Closed => Some(WorkloadFault::Crashed),
+            Probe::Expired => Some(WorkloadFault::Expired),
+            Probe::Unreachable if silence >= INTERVAL => Some(WorkloadFault::Unreachable),
+            Probe::Unreachable | Probe::Open | Probe::Unnecessary => None,
+        };
+        if is_dead {
+            tracing::warn!(
+                service = workload.service,
+                workload = workload.name,
+                ?fault,
+                "workload is offline"
+            );
+        }
+        let state = if is_dead { WorkloadState::Offline } else { stored.state };
+        (is_dead || fault != stored.fault)
+            .then(|| (id.clone(), Registration { state, fault, ..stored.clone() }))
+    });
+    changed.collect()
+}
+
+fn is_dead(probe: Probe, silence: Duration, [connected_count, silent_count]: [usize; 2]) -> bool {
+    match probe {
+        Probe::Open => false,
+        Probe::Closed => true,
+        // The last ones stay, because the registry misses a renewal that was made without a quorum.
+        Probe::Expired => connected_count > 0,
+        Probe::Unnecessary => silence >= RECONNECT_LIMIT,
+        // If most of a pool is unreachable, the network between it and the cluster is the likelier cause.
+        Probe::Unreachable => {
+            (silence >= INTERVAL && connected_count >= silent_count)
+                || (silence >= PARTITION_LIMIT && connected_count > 0)
+        }
+    }
+}
+
+async fn probe(workload: &Workload) -> Probe {
+    let address =
+        workload.registration.address.filter(|_| workload.state() == WorkloadState::Healthy);
+    let Some(address) = address else { return Probe::Unnecessary };
+    match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) if workload.registration.certificate_expires_s < now_ms() / 1_000 => {
+            Probe::Expired
+        }
+        Ok(Ok(_)) => Probe::Open,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Probe::Closed,
+        _ => Probe::Unreachable,
+    }
+}
+
+fn clean_up(state: &State, now_ms: u64) -> Option<MeshChange> {
+    let ids = |is_wanted: &dyn Fn(&Workload) -> bool| -> Vec<String> {
+        state
+            .mesh
+            .workloads
+            .iter()
+            .filter(|(_, it)| is_wanted(it))
+            .map(|(id, _)| id.clone())
+            .collect()
+    };
+    let unaddressed = ids(&|it| {
+        it.is_cut_off()
+            && it.registration.address.is_some()
+            && now_ms > it.since_ms + CUT_OFF_MEMBER_MS
+    });
+    let expired = ids(&|it| it.has_expired(now_ms));
+    (!unaddressed.is_empty() || !expired.is_empty())
+        .then_some(MeshChange::CleanUp { unaddressed, expired })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreachable_workloads_stay_while_most_of_their_pool_is_silent() {
+        let minute = Duration::from_secs(60);
+        assert!(is_dead(Probe::Unreachable, minute, [1, 1]));
+        assert!(!is_dead(Probe::Unreachable, minute, [1, 2]));
+        assert!(is_dead(Probe::Unreachable, PARTITION_LIMIT, [1, 2]));
+        assert!(!is_dead(Probe::Unreachable, PARTITION_LIMIT, [0, 3]));
+        assert!(!is_dead(Probe::Open, PARTITION_LIMIT, [9, 1]));
+        assert!(is_dead(Probe::Closed, Duration::ZERO, [0, 3]));
+        assert!(
+            is_dead(Probe::Expired, minute, [1, 2]) && !is_dead(Probe::Expired, minute, [0, 1])
+        );
+    }
+}

@@ -1,0 +1,65 @@
+//! Writes the status that this node's sidecars report to the registry, in batches.
+//!
+//! Invariant: it reconciles state instead of queuing changes, so a write that failed or was overwritten is repeated.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ballast_model::State;
+use ballast_model::mesh::{MeshChange, Registration, WorkloadState};
+use ballast_raft_store::Store;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{Mesh, TrafficNode};
+
+/// The minimum interval between writes. Each write is pushed to all sidecars that call the affected services.
+const WRITE_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after a failed write.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until `stop`.
+pub(crate) async fn run(store: Store, traffic: Arc<TrafficNode>, stop: CancellationToken) {
+    let running = async {
+        let mut snapshots = store.watch();
+        loop {
+            let snapshot = Arc::clone(&snapshots.borrow_and_update());
+            let outdated = outdated(&traffic.mesh, &snapshot.state);
+            if outdated.is_empty() {
+                // Cancel-safe: both branches only wait.
+                tokio::select! {
+                    () = traffic.mesh.status_changed.notified() => {}
+                    Ok(()) = snapshots.changed() => {}
+                }
+            } else if let Err(error) = super::propose(&store, MeshChange::Register(outdated)).await
+            {
+                tracing::debug!(%error, "cannot register workloads");
+                sleep(RETRY_INTERVAL).await;
+            } else {
+                sleep(WRITE_INTERVAL).await;
+            }
+        }
+    };
+    stop.run_until_cancelled(running).await;
+}
+
+fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
+    let observed = mesh.observed();
+    let outdated = observed.sidecars.iter().filter_map(|(id, sidecar)| {
+        let (stored, status) = (&state.mesh.workloads.get(id)?.registration, &sidecar.status);
+        let wanted = Registration {
+            session: sidecar.session,
+            state: status.state?,
+            pool: status.pool.clone(),
+            address: status.address,
+            certificate_expires_s: sidecar.certificate_expires_s,
+            fault: None,
+        };
+        let is_outdated = *stored != wanted
+            && stored.session <= wanted.session
+            && stored.state != WorkloadState::Revoked;
+        is_outdated.then(|| (id.clone(), wanted))
+    });
+    outdated.collect()
+}

@@ -1,0 +1,151 @@
+//! Derives a sidecar's virtual servers and its application's pool from what the cluster has sent.
+//!
+//! Invariant: a sidecar adds no limit that a direct connection would not have, except the header size and the caller's
+//! response timeout.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use ballast_mesh::Gate;
+use ballast_model::config::Table;
+use ballast_model::mesh::{ApplicationPool, SidecarConfig};
+use ballast_model::resource::Labels;
+use ballast_model::spec::mesh_service::MeshCall;
+use ballast_model::{
+    Config, ForwardedFor, MemberSpec, MeshProtocol, MonitorKind, MonitorSpec, PoolSpec, Protocol,
+    Resource, Spec, VirtualServerSpec,
+};
+
+use super::proxy::Phase;
+use crate::command::Arguments;
+
+/// The name of the application's pool and default monitor. No stored resource can have it.
+pub(super) const APPLICATION: &str = "(application)";
+/// A timeout that does not expire in practice. TCP keepalive detects dead peers instead.
+const NEVER_MS: u64 = 365 * 86_400_000;
+const KEEP_ALIVE_S: u32 = 5;
+
+/// The pool that the sidecar joins, if it has an application.
+///
+/// # Errors
+/// The service has no such pool.
+pub(super) fn pool<'a>(
+    arguments: &Arguments,
+    config: &'a SidecarConfig,
+) -> Result<Option<&'a ApplicationPool>, String> {
+    if arguments.app.is_none() {
+        return Ok(None);
+    }
+    let found =
+        config.pools.iter().find(|it| arguments.pool.as_ref().is_none_or(|name| *name == it.name));
+    found.map(Some).ok_or_else(|| match &arguments.pool {
+        Some(name) => format!(
+            "the service has no pool {name}; add it to the service's pools, or change --pool"
+        ),
+        None => "the service has no pool; add one to its pools, or omit --app".to_owned(),
+    })
+}
+
+/// Whether the call's local port is the application's. Opening it would pass inbound calls on under this identity.
+pub(super) fn takes_application_port(arguments: &Arguments, call: &MeshCall) -> bool {
+    let is_local =
+        |app: SocketAddr| app.ip() == arguments.outbound_address || app.ip().is_unspecified();
+    arguments.app.is_some_and(|app| app.port() == call.port && is_local(app))
+}
+
+/// The configuration for the data plane and the prober.
+pub(super) fn config(arguments: &Arguments, received: &SidecarConfig, phase: Phase) -> Config {
+    let mut config = received.resources.clone();
+    for call in
+        received.service.calls.iter().filter(|call| !takes_application_port(arguments, call))
+    {
+        let Some(callee) = config.mesh_services.get(&call.service).map(|it| it.spec.clone()) else {
+            continue;
+        };
+        let Some(pool) = callee.pools.first() else { continue };
+        let protocol =
+            if callee.protocol == MeshProtocol::Http { Protocol::Http } else { Protocol::Tcp };
+        let spec = VirtualServerSpec {
+            policies: callee.policies.clone(),
+            ..transparent(protocol, SocketAddr::new(arguments.outbound_address, call.port), pool)
+        };
+        put(&mut config.virtual_servers, &call.service, spec);
+    }
+    if let Some((app, Ok(Some(pool)))) = arguments.app.map(|app| (app, pool(arguments, received))) {
+        add_application(&mut config, app, pool);
+        put(
+            &mut config.virtual_servers,
+            Gate::VIRTUAL_SERVER,
+            inbound(arguments.listen, received.service.protocol, phase),
+        );
+    }
+    config
+}
+
+fn add_application(config: &mut Config, address: SocketAddr, pool: &ApplicationPool) {
+    let mut monitors = pool.monitors.clone();
+    if monitors.is_empty() {
+        let monitor = MonitorSpec {
+            interval_ms: 1_000,
+            timeout_ms: 1_000,
+            rise: 1,
+            fall: 2,
+            ..MonitorSpec::new(MonitorKind::Tcp)
+        };
+        put(&mut config.monitors, APPLICATION, monitor);
+        monitors.push(APPLICATION.to_owned());
+    }
+    let spec = PoolSpec {
+        members: vec![MemberSpec::new(address)],
+        monitors,
+        protocol: pool.protocol,
+        idle_connection_timeout_ms: pool.idle_connection_timeout_ms,
+        ..PoolSpec::default()
+    };
+    put(&mut config.pools, APPLICATION, spec);
+}
+
+fn inbound(address: SocketAddr, protocol: MeshProtocol, phase: Phase) -> VirtualServerSpec {
+    let is_http = protocol == MeshProtocol::Http;
+    let mut spec =
+        transparent(if is_http { Protocol::Https } else { Protocol::Tls }, address, APPLICATION);
+    spec.http.response_timeout_ms = NEVER_MS;
+    spec.http.body_idle_timeout_ms = NEVER_MS;
+    spec.http.keep_alive = phase < Phase::Refusing;
+    // Disabling lets requests finish, but would cut TCP connections.
+    spec.enabled = phase < Phase::Closed || !is_http;
+    spec
+}
+
+fn transparent(protocol: Protocol, address: SocketAddr, pool: &str) -> VirtualServerSpec {
+    let mut spec = VirtualServerSpec::new(protocol, address, pool);
+    let http = &mut spec.http;
+    (http.forwarded_for, http.via) = (ForwardedFor::Off, false);
+    (http.body_min_bytes_per_s, http.response_min_bytes_per_s) = (0, 0);
+    (http.keep_alive_timeout_ms, http.tunnel_idle_timeout_ms) = (NEVER_MS, NEVER_MS);
+    http.tcp_keep_alive_s = Some(KEEP_ALIVE_S);
+    // The gate refuses them where a rule depends on the path.
+    http.allow_ambiguous_paths = true;
+    http.escape_non_ascii = true;
+    (http.header_max_count, http.uri_max_bytes) = (1_024, http.header_max_bytes);
+    (spec.tcp.idle_timeout_ms, spec.tcp.keep_alive_s) = (NEVER_MS, Some(KEEP_ALIVE_S));
+    spec
+}
+
+/// The revision is a hash of the spec, so the data plane recompiles only what has changed.
+fn put<S: Spec>(table: &mut Table<S>, name: &str, spec: S) {
+    let mut hasher = DefaultHasher::new();
+    serde_json::to_vec(&spec).unwrap_or_default().hash(&mut hasher);
+    let resource = Resource {
+        name: name.to_owned(),
+        labels: Labels::new(),
+        description: String::new(),
+        spec,
+        uid: name.to_owned(),
+        revision: hasher.finish() >> 1,
+        created_at_ms: 0,
+        updated_at_ms: 0,
+    };
+    *table = std::mem::take(table).with(Arc::new(resource));
+}

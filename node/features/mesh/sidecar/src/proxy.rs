@@ -1,0 +1,283 @@
+//! A sidecar's data plane and health checks.
+//!
+//! Invariant: the gate has the new rules and revocations before any listener or pool changes.
+
+use std::cell::{Cell, RefCell};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use ballast_clock::since_epoch;
+use ballast_health::{Environment, Prober, ProberOptions};
+use ballast_l4::TcpHandlers;
+use ballast_l7::HttpHandlers;
+use ballast_mesh::Gate;
+use ballast_mesh::protocol::SidecarStatus;
+use ballast_model::event::EventBody;
+use ballast_model::mesh::{SidecarConfig, WorkloadState};
+use ballast_model::status::{Health, MemberStatus};
+use ballast_model::{MeshProtocol, Sealed, Snapshot, State};
+use ballast_telemetry::prometheus::{self, Metrics};
+use ballast_telemetry::{AccessLog, CounterRegistry};
+use ballast_workers::{DataPlane, DataPlaneConfig, Handlers};
+use ballastd_process::access_log::access_log_to;
+use ballastd_process::machine;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use tokio::runtime::Handle;
+use tokio::sync::broadcast;
+
+use super::failures::Failures;
+use super::state_dir::Received;
+use super::{Sidecar, local};
+
+/// Timeout for flushing the access log during shutdown.
+const ACCESS_LOG_LIMIT: Duration = Duration::from_secs(2);
+
+/// The phase of a shutdown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    Serving,
+    /// It is leaving its pool, and still serves every call.
+    Deregistering,
+    /// It refuses handshakes, and ends each HTTP connection with its next response.
+    Refusing,
+    /// It only finishes the calls in flight.
+    Closed,
+}
+
+pub(super) struct Proxy {
+    plane: DataPlane,
+    prober: Prober,
+    gate: Arc<Gate>,
+    counters: Arc<CounterRegistry>,
+    access_log: AccessLog,
+    /// Counts the configurations that were applied.
+    index: Cell<u64>,
+    failures: RefCell<Failures>,
+}
+
+impl Proxy {
+    pub(super) fn start(sidecar: &Sidecar) -> Result<Self> {
+        let arguments = &sidecar.arguments;
+        let options = access_log_to(arguments.access_log.as_deref().unwrap_or_default());
+        let access_log = AccessLog::start_with(options).context("cannot open --access-log")?;
+        let handlers = Handlers::default()
+            .with_streams(Arc::new(HttpHandlers::new(access_log.clone())))
+            .with_streams(Arc::new(TcpHandlers::new(access_log.clone())));
+        let gate = Arc::new(Gate::new(Arc::clone(&sidecar.credentials)));
+        let config = DataPlaneConfig {
+            connection_max_count: machine::connection_max_count(),
+            mesh_credentials: Arc::clone(&sidecar.credentials),
+            mesh_gate: Some(Arc::clone(&gate)),
+            ..DataPlaneConfig::for_trial(arguments.workers.into())
+        };
+        let counters = Arc::clone(&config.counters);
+        let plane =
+            DataPlane::start(config, handlers).context("cannot start the data plane threads")?;
+        let decode = |sealed: &Sealed| {
+            STANDARD.decode(&sealed.ciphertext).map_err(|error| error.to_string())
+        };
+        let environment = Environment::new(Arc::new(decode), ballast_health::Programs::default());
+        let prober =
+            Prober::start(ProberOptions::new(rand::random()), environment, &Handle::current());
+        Ok(Self {
+            plane,
+            prober,
+            gate,
+            counters,
+            access_log,
+            index: Cell::new(0),
+            failures: RefCell::default(),
+        })
+    }
+
+    /// Returns when the data plane has applied `received`.
+    pub(super) async fn apply(&self, sidecar: &Sidecar, received: &Received, phase: Phase) {
+        sidecar.credentials.set_revoked(&received.revoked);
+        let Some(config) = &received.config else { return };
+        let cut_off = self.gate.update(&config.service);
+        if !cut_off.is_empty() {
+            self.plane.cut_callers(cut_off).await;
+        }
+        let index = self.index.get() + 1;
+        let config = local::config(&sidecar.arguments, config, phase);
+        let snapshot = Arc::new(Snapshot { index, state: State { config, ..State::default() } });
+        self.plane.apply(Arc::clone(&snapshot));
+        // An error means that the plane has ended.
+        let _ended =
+            self.plane.applied().wait_for(|applied| applied.index >= index).await.map(drop);
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        self.prober.apply(index, &snapshot.state.config, pools);
+        self.index.set(index);
+    }
+
+    /// Whether the application can make its calls.
+    pub(super) fn is_ready(&self) -> bool {
+        self.index.get() > 0 && self.plane.applied().borrow().errors.is_empty()
+    }
+
+    pub(super) fn health_events(&self) -> broadcast::Receiver<EventBody> {
+        self.prober.events()
+    }
+
+    /// Opens or closes the gate according to the application's health, and returns the status to report.
+    pub(super) fn update_status(&self, sidecar: &Sidecar, phase: Phase) -> SidecarStatus {
+        let received = sidecar.received.borrow();
+        let offline = (phase > Phase::Serving).then_some(WorkloadState::Offline);
+        let Some(config) = received.config.as_ref().filter(|_| self.index.get() > 0) else {
+            return SidecarStatus {
+                state: offline,
+                error: received.error.clone(),
+                ..SidecarStatus::default()
+            };
+        };
+        let pool = local::pool(&sidecar.arguments, config);
+        let (state, health_reason) = match &pool {
+            Ok(Some(_)) => self.health(),
+            Ok(None) => (Some(WorkloadState::Healthy), None),
+            Err(error) => (Some(WorkloadState::Unhealthy), Some(error.clone())),
+        };
+        // Over HTTP, callers learn from the response that they can try elsewhere.
+        let is_down =
+            config.service.protocol == MeshProtocol::Tcp && state != Some(WorkloadState::Healthy);
+        self.gate.set_closed(is_down || phase >= Phase::Refusing);
+        // Callers run no monitors, so only an ejection takes a member down.
+        let ejected = self
+            .members()
+            .into_iter()
+            .filter(|it| it.pool != local::APPLICATION && it.health == Health::Down);
+        SidecarStatus {
+            state: offline.or(state),
+            pool: pool.ok().flatten().map(|it| it.name.clone()),
+            health_reason,
+            ejected: ejected.map(|it| (it.pool, it.member)).collect(),
+            // A stopping data plane refuses every configuration.
+            error: received
+                .error
+                .clone()
+                .or_else(|| self.error(sidecar, config).filter(|_| phase < Phase::Closed)),
+            ..SidecarStatus::default()
+        }
+    }
+
+    fn error(&self, sidecar: &Sidecar, config: &SidecarConfig) -> Option<String> {
+        let unopened = config.service.calls.iter().find_map(|call| {
+            let cause = match config.resources.mesh_services.get(&call.service) {
+                None => "there is no such mesh service",
+                Some(callee) if callee.spec.pools.is_empty() => "that service has no pool",
+                _ if local::takes_application_port(&sidecar.arguments, call) => {
+                    "the application uses that port; choose another in calls"
+                }
+                Some(_) => return None,
+            };
+            Some(format!("local port for {}: {cause}", call.service))
+        });
+        unopened.or_else(|| {
+            Some(self.plane.applied().borrow().errors.first()?.replacen(
+                "virtual server",
+                "local port for",
+                1,
+            ))
+        })
+    }
+
+    fn members(&self) -> Vec<MemberStatus> {
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        pools.values().flat_map(|pool| pool.statuses(ballast_clock::now_ms())).collect()
+    }
+
+    fn health(&self) -> (Option<WorkloadState>, Option<String>) {
+        let listeners = self.plane.listener_statuses();
+        if let Some(closed) =
+            listeners.iter().find(|it| it.virtual_server == Gate::VIRTUAL_SERVER && !it.listening)
+        {
+            let reason = format!(
+                "cannot listen on {}: {}",
+                closed.address,
+                closed.error.as_deref().unwrap_or_default()
+            );
+            return (Some(WorkloadState::Unhealthy), Some(reason));
+        }
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        let status = pools
+            .get(local::APPLICATION)
+            .and_then(|pool| pool.statuses(ballast_clock::now_ms()).next());
+        match status {
+            Some(status) if status.health == Health::Up => {
+                (Some(WorkloadState::Healthy), self.failures.borrow().of_application())
+            }
+            Some(status) if status.health == Health::Down => (
+                Some(WorkloadState::Unhealthy),
+                Some(
+                    status.reason.replace(&format!("monitor {}", local::APPLICATION), "TCP check"),
+                ),
+            ),
+            _ => (None, None),
+        }
+    }
+
+    /// Publishes the calls since the last report.
+    pub(super) fn report(&self, sidecar: &Sidecar) {
+        let mut report = self.gate.take_report();
+        let config = sidecar.received.borrow().config.clone();
+        let is_tcp = |name: &str| {
+            let callee = config.as_ref().and_then(|it| it.resources.mesh_services.get(name));
+            callee.is_some_and(|it| it.spec.protocol == MeshProtocol::Tcp)
+        };
+        self.failures.borrow_mut().update(&self.counters, is_tcp, &mut report);
+        report.in_flight_count = self
+            .members()
+            .iter()
+            .filter(|it| it.pool == local::APPLICATION)
+            .map(|it| it.in_flight)
+            .sum();
+        if let Some(identity) = sidecar.credentials.identity() {
+            let mut traffic = sidecar.traffic.lock().unwrap_or_else(PoisonError::into_inner);
+            traffic.add(
+                identity.service().unwrap_or_default(),
+                &report,
+                |_| true,
+                since_epoch().as_secs(),
+            );
+        }
+        sidecar.report.send_replace(report);
+    }
+
+    pub(super) fn write_metrics(&self, metrics: &mut Metrics) {
+        prometheus::write_virtual_servers(metrics, &self.counters);
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        ballast_workers::pool_metrics::write(metrics, &pools, &self.counters);
+    }
+
+    /// Whether callers have connections open, or the application has HTTP requests in flight. Its TCP connections do not
+    /// count, because those of a connection pool never close.
+    pub(super) fn is_busy(&self, sidecar: &Sidecar) -> bool {
+        let received = sidecar.received.borrow();
+        let callees = received.config.iter().flat_map(|it| it.resources.mesh_services.iter());
+        let pools: Vec<_> = callees
+            .filter(|it| it.spec.protocol == MeshProtocol::Http)
+            .flat_map(|it| &it.spec.pools)
+            .collect();
+        self.counters
+            .all()
+            .iter()
+            .any(|it| it.name() == Gate::VIRTUAL_SERVER && it.connections() > 0)
+            || self.members().iter().any(|it| it.in_flight > 0 && pools.contains(&&it.pool))
+    }
+
+    pub(super) fn reopen_log(&self) {
+        self.access_log.reopen();
+    }
+
+    /// Drains the connections. Returns how many were cut after `limit`.
+    pub(super) async fn drain(&self, limit: Duration) -> usize {
+        self.plane.drain(limit).await
+    }
+
+    pub(super) async fn shutdown(&self) {
+        self.prober.shutdown().await;
+        self.plane.shutdown().await;
+        self.access_log.shutdown(ACCESS_LOG_LIMIT);
+    }
+}

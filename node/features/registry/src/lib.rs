@@ -1,0 +1,47 @@
+//! The list of features. A new one needs a line here, and nothing else outside its folder and the model.
+
+#![forbid(unsafe_code)]
+
+use std::sync::Arc;
+
+use ballast_api::Features;
+use ballastd_acme::Acme;
+use ballastd_autopilot::Autopilot;
+use ballastd_config::NodeConfig;
+use ballastd_mesh::{ServiceMesh, TrafficNode};
+use ballastd_routing::{GlobalRouting, Routing};
+use ballastd_scripts::Scripts;
+use ballastd_security::Security;
+use ballastd_traffic::Traffic;
+
+/// The features of a node. A witness has neither `traffic` nor `routing`.
+pub fn features(
+    config: Option<&NodeConfig>,
+    traffic: Option<&Traffic>,
+    routing: Option<Routing>,
+) -> Features {
+    let mesh = traffic.map(|it| TrafficNode {
+        mesh: Arc::clone(&it.mesh),
+        any_address: it.any_address,
+        providers: it.plane.providers(),
+    });
+    Features::new(vec![
+        Box::new(Scripts { store: traffic.map(|it| Arc::clone(&it.filters.scripts)) }),
+        Box::new(Security { store: traffic.map(|it| Arc::clone(&it.filters.security)) }),
+        Box::new(Autopilot::new(
+            traffic.map(|it| it.plane.pools()),
+            config.map(|it| &*it.state_dir),
+        )),
+        Box::new(GlobalRouting { task: routing }),
+        Box::new(ServiceMesh { node: mesh.map(Arc::new) }),
+        Box::new(Acme {
+            config: config.map(|it| it.acme.clone()).unwrap_or_default(),
+            applied: traffic.map(|it| it.plane.applied()),
+        }),
+    ])
+}
+
+/// The features without a node, for the OpenAPI document and for tests of the API.
+pub fn without_node() -> Features {
+    features(None, None, None)
+}

@@ -1,0 +1,222 @@
+//! Whether this node can serve the clients of a virtual server. BGP and other sites both go by it.
+
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use ballast_clock::now_ms;
+use ballast_gslb::LocalNode;
+use ballast_ha::{Forwarding, TrafficView};
+use ballast_model::bgp::RouteReason;
+use ballast_model::status::ServedBy;
+use ballast_model::{Action, Availability, Config, Kind, Spec, VirtualServerSpec};
+use ballastd_traffic::Traffic;
+use ballastd_traffic::ha_view::View;
+
+/// How often the lists that grow with the number of virtual servers are read.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Serving {
+    traffic: Arc<Traffic>,
+    node_name: String,
+    view: View,
+    state: Mutex<State>,
+}
+
+/// The state of a virtual server on this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ServerState {
+    Down,
+    Up,
+    /// It listens, and responds without members.
+    WithoutPools,
+}
+
+#[derive(Default)]
+struct State {
+    /// It stays set: a new pool whose first checks are running is no reason to turn all clients away.
+    is_ready: bool,
+    has_failed: bool,
+    is_stopping: bool,
+    /// The previous process still has some listeners, so their state here means nothing.
+    is_taking_over: bool,
+    /// The configuration that `pools` is for.
+    index: u64,
+    pools: HashMap<String, BTreeSet<String>>,
+    surveyed_at: Option<Instant>,
+    not_listening: BTreeSet<String>,
+    kernel_flow_count: u64,
+}
+
+impl Serving {
+    pub(super) fn new(traffic: Arc<Traffic>, node_name: &str, is_taking_over: bool) -> Self {
+        Self {
+            view: View::new(Arc::clone(&traffic)),
+            traffic,
+            node_name: node_name.to_owned(),
+            state: Mutex::new(State { is_taking_over, ..State::default() }),
+        }
+    }
+
+    /// Updates what is known about the node as a whole. It is called several times a second.
+    pub(super) fn observe(&self) {
+        let (mut state, index) = (self.state(), self.traffic.snapshot.borrow().index);
+        state.is_ready = state.is_ready || self.view.ready().is_ok();
+        // A node that is only slow keeps its routes, or an overload would withdraw one node after the other.
+        state.has_failed = matches!(self.view.forwarding(), Forwarding::Dead(_));
+        if state.index != index {
+            (state.index, state.pools, state.surveyed_at) = (index, HashMap::new(), None);
+        }
+        if !state.is_taking_over
+            && state.surveyed_at.is_none_or(|it| it.elapsed() >= SURVEY_INTERVAL)
+        {
+            let listeners = self.traffic.plane.listener_statuses().into_iter();
+            let failed = listeners.filter(|it| !it.listening && !it.http3 && it.error.is_some());
+            state.not_listening = failed.map(|it| it.virtual_server).collect();
+            let forwarded =
+                self.traffic.kernel_status().map(|it| it.virtual_servers).unwrap_or_default();
+            state.kernel_flow_count = forwarded.iter().map(|it| it.open_flows).sum();
+            let unserved = forwarded.into_iter().filter(|it| it.served_by == ServedBy::Nobody);
+            state.not_listening.extend(unserved.map(|it| it.name));
+            state.surveyed_at = Some(Instant::now());
+        }
+    }
+
+    /// The previous process was serving, and this one has its knowledge.
+    pub(super) fn assume_ready(&self) {
+        self.state().is_ready = true;
+    }
+
+    pub(super) fn is_taking_over(&self) -> bool {
+        self.state().is_taking_over
+    }
+
+    pub(super) fn end_takeover(&self) {
+        self.state().is_taking_over = false;
+    }
+
+    pub(super) fn stop(&self) {
+        self.state().is_stopping = true;
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.state().is_ready
+    }
+
+    /// Why the node can serve nothing.
+    pub(super) fn obstacle(&self) -> Option<RouteReason> {
+        let state = self.state();
+        (!state.is_ready)
+            .then_some(RouteReason::Starting)
+            .or(state.has_failed.then_some(RouteReason::DataPlaneFailed))
+    }
+
+    pub(super) fn availability(&self) -> Availability {
+        let configured = self
+            .traffic
+            .snapshot
+            .borrow()
+            .state
+            .config
+            .nodes
+            .get(&self.node_name)
+            .map(|it| it.spec.availability);
+        configured.filter(|_| !self.state().is_stopping).unwrap_or(Availability::Offline)
+    }
+
+    /// None if there is no such virtual server.
+    pub(super) fn server(&self, name: &str) -> Option<ServerState> {
+        let snapshot = Arc::clone(&self.traffic.snapshot.borrow());
+        let (config, mut state) = (&snapshot.state.config, self.state());
+        let spec = &config.virtual_servers.get(name)?.spec;
+        if !spec.enabled || state.not_listening.contains(name) {
+            return Some(ServerState::Down);
+        }
+        let names =
+            state.pools.entry(name.to_owned()).or_insert_with(|| serving_pools(config, spec));
+        let (pools, now_ms) = (Arc::clone(&self.traffic.plane.pools().borrow()), now_ms());
+        let has_member =
+            |name: &String| pools.get(name).is_some_and(|pool| pool.why_unserved(now_ms).is_none());
+        Some(match names.iter().any(has_member) {
+            true => ServerState::Up,
+            false if names.is_empty() => ServerState::WithoutPools,
+            false => ServerState::Down,
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The pools that respond to a virtual server's clients. Mirrors, authentication services and shares of 0 do not.
+fn serving_pools(config: &Config, server: &VirtualServerSpec) -> BTreeSet<String> {
+    let policies = || server.policies.iter().filter_map(|name| config.policies.get(name));
+    let mut direct = BTreeSet::from([&server.pool]);
+    for rule in policies().flat_map(|it| &it.spec.rules) {
+        match &rule.action {
+            Action::Pool(name) => _ = direct.insert(name),
+            Action::Split(split) => {
+                direct.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool));
+            }
+            _ => {}
+        }
+    }
+    // What is left after this is the direct pools and those of scripts.
+    let mut pools = config.pools_behind(server);
+    let named = policies()
+        .flat_map(|it| it.spec.references())
+        .chain(server.references())
+        .map(|it| it.target);
+    for pool in named.filter(|it| it.kind == Kind::Pool && !direct.contains(&it.name)) {
+        pools.remove(&pool.name);
+    }
+    pools
+}
+
+impl LocalNode for Serving {
+    fn serves(&self, virtual_server: &str) -> Option<bool> {
+        let is_up = self.server(virtual_server)? != ServerState::Down;
+        Some(is_up && self.obstacle().is_none() && self.availability() != Availability::Offline)
+    }
+
+    fn connection_count(&self) -> u64 {
+        self.traffic.plane.totals().connections + self.state().kernel_flow_count
+    }
+
+    fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)> {
+        self.traffic.plane.sample_rtts(is_wanted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ballast_model::{AnyDraft, Edit};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn mirrors_and_shares_of_zero_do_not_serve_clients() {
+        let shares = json!([{ "pool": "web", "percent": 100 }, { "pool": "old", "percent": 0 }]);
+        let rules = json!([{ "name": "copy", "mirror": { "pool": "shadow" }, "action": { "split": { "pools": shares } } }]);
+        let server = json!({ "protocol": "http", "addresses": ["127.0.0.1"], "ports": [80], "pool": "web", "policies": ["p"] });
+        let edits = [
+            (Kind::Pool, "web", json!({})),
+            (Kind::Pool, "shadow", json!({})),
+            (Kind::Pool, "old", json!({})),
+            (Kind::Policy, "p", json!({ "rules": rules })),
+            (Kind::VirtualServer, "v", server),
+        ]
+        .map(|(kind, name, spec)| {
+            Edit::put(
+                AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap(),
+                name,
+            )
+        });
+        let config = Config::default().edited(&edits, 1, 1).unwrap();
+        let pools = serving_pools(&config, &config.virtual_servers.get("v").unwrap().spec);
+        assert_eq!(pools, BTreeSet::from(["web".to_owned()]));
+    }
+}

@@ -1,0 +1,109 @@
+//! Lists, adds and lifts bans. None of this needs a quorum.
+
+use axum::http::{Method, StatusCode};
+use ballast_api::base::constants::NOTE;
+use ballast_api::base::failure::{self, Answer, Failure};
+use ballast_api::base::schema::schema;
+use ballast_api::context::accesses;
+use ballast_api::context::call::Call;
+use ballast_api::context::route::{Access, Route};
+use ballast_model::limits::BAN_MAX_S;
+use ballast_model::security::{BanList, BanReport, BanRequest};
+use ballast_model::{Cidr, FieldErrors, Kind, Message, Role, VirtualServerSpec, message};
+
+use super::peer::{self, Query};
+
+pub(super) fn route() -> Route {
+    let (path, operator) = ("/api/v1/virtual-servers/{name}/bans", Access::AtLeast(Role::Operator));
+    Route::new(Method::POST, path, operator, async |call| write(&call).await)
+        .described("ban", "Bans a network from a virtual server on all nodes, or lifts its ban")
+        .for_limited()
+        .with_parameters(NOTE)
+        .reads(4 * 1024)
+        .takes(schema("BanRequest"))
+        .answers("200", "The result", schema("BanReport"))
+}
+
+pub(super) async fn list(call: &Call) -> Answer {
+    let mut query = super::query(call, call.parameter("virtual_server"))?;
+    // A block ID stands for its client.
+    if query.search.as_ref().is_some_and(|it| it.parse::<Cidr>().is_err()) {
+        let event =
+            peer::EVENTS.gather(call, &query).await.0.into_iter().flat_map(|it| it.1).next();
+        query.search = event.map(|it| it.client).or(query.search);
+    }
+    failure::json(StatusCode::OK, &read(call, query).await)
+}
+
+/// Every traffic node has all bans.
+async fn read(call: &Call, query: Query) -> BanList {
+    match peer::BANS.here(call, query.clone()).await {
+        Some(list) => list,
+        None => peer::BANS.gather(call, &query).await.0.pop().map(|it| it.1).unwrap_or_default(),
+    }
+}
+
+async fn write(call: &Call) -> Answer {
+    let (snapshot, name) = (call.snapshot(), call.name());
+    let query = super::query(call, Some(name))?;
+    let server = snapshot.state.config.virtual_servers.get(name);
+    let server = server.ok_or_else(|| Failure::missing(Kind::VirtualServer, name))?;
+    let request: BanRequest = call.json()?;
+    let BanRequest { network, duration_s, .. } = request;
+    let overlapping = read(call, Query { search: Some(network.to_string()), ..query }).await.bans;
+    let banned: Vec<Cidr> = overlapping.iter().filter_map(|ban| ban.network.parse().ok()).collect();
+    let mut errors = FieldErrors::default();
+    errors.range("duration_s", duration_s, 0, BAN_MAX_S);
+    if let Some(why) = objection(&request, &server.spec, &banned) {
+        errors.push("network", "not_allowed", why);
+    }
+    if !errors.is_empty() {
+        return Err(Failure::invalid(errors));
+    }
+    accesses::banned(call, &accesses::with_note(call, format!("{name}: {network}"))?, duration_s)
+        .await;
+    let (results, mut pending_nodes) = peer::BAN.gather(call, &(server.uid.clone(), request)).await;
+    let failures = results.iter().filter_map(|(node, result)| Some((node, result.as_ref().err()?)));
+    if results.iter().all(|(_, result)| result.is_err()) {
+        let silent = pending_nodes.iter().map(|node| format!("{node}: no response"));
+        let nodes = failures
+            .map(|(node, why)| format!("{node}: {why}"))
+            .chain(silent)
+            .collect::<Vec<_>>()
+            .join("; ");
+        let detail =
+            message!("security.ban_failed", "no node has stored the change ({nodes})", nodes);
+        return Err(Failure::new(409, "ban_failed", "Ban failed", detail));
+    }
+    pending_nodes.extend(failures.map(|(node, _)| node.clone()));
+    failure::json(
+        StatusCode::OK,
+        &BanReport { was_banned: banned.contains(&network), pending_nodes },
+    )
+}
+
+/// Why the request would not do what it says.
+fn objection(request: &BanRequest, server: &VirtualServerSpec, banned: &[Cidr]) -> Option<Message> {
+    let wanted = request.network;
+    if request.duration_s == 0 {
+        let network =
+            banned.iter().find(|it| it.covers(wanted) && !banned.contains(&wanted))?.to_string();
+        return Some(message!(
+            "security.ban_within",
+            "is part of the banned network {network}; lift that ban",
+            network
+        ));
+    }
+    if wanted.prefix_length() < if wanted.address().is_ipv4() { 8 } else { 16 } {
+        return Some(message!(
+            "security.ban_too_wide",
+            "is too large; the limit is /8 for IPv4 and /16 for IPv6"
+        ));
+    }
+    let network = server.never_banned().find(|it| it.covers(wanted))?.to_string();
+    Some(message!(
+        "security.ban_exempt",
+        "is in {network}, a trusted proxy or exempt source, which is never banned",
+        network
+    ))
+}

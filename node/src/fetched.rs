@@ -1,7 +1,0 @@
-//! What a traffic node fetches from outside and keeps fresh: keys of JWT providers, answers of OCSP.
-//!
-//! Invariant: each node fetches for itself, on the control runtime. What was good is used until something newer is
-//! there.
-
-pub(crate) mod jwks;
-pub(crate) mod ocsp;

@@ -10,27 +10,8 @@ use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize};
 
 use crate::resource::{Draft, Labels, Resource, ResourceRef, Spec};
-use crate::spec::acme_account::AcmeAccountSpec;
-use crate::spec::bgp_peer::BgpPeerSpec;
-use crate::spec::certificate::{CertificateSpec, Sealed};
-use crate::spec::credential_set::CredentialSetSpec;
-use crate::spec::dns_zone::DnsZoneSpec;
-use crate::spec::global_name::GlobalNameSpec;
-use crate::spec::global_site::GlobalSiteSpec;
-use crate::spec::identity_provider::IdentityProviderSpec;
-use crate::spec::jwt_provider::JwtProviderSpec;
-use crate::spec::mesh::MeshSpec;
-use crate::spec::mesh_service::MeshServiceSpec;
-use crate::spec::monitor::MonitorSpec;
-use crate::spec::node::NodeSpec;
-use crate::spec::policy::{PolicySpec, RegionSpec};
-use crate::spec::pool::PoolSpec;
-use crate::spec::script::ScriptSpec;
-use crate::spec::token::TokenSpec;
-use crate::spec::traffic_group::TrafficGroupSpec;
-use crate::spec::user::UserSpec;
-use crate::spec::virtual_server::VirtualServerSpec;
-use crate::spec::waf_rule_set::WafRuleSetSpec;
+use crate::spec;
+use crate::spec::certificate::Sealed;
 use crate::validate::FieldErrors;
 
 mod acme;
@@ -48,49 +29,21 @@ mod table;
 mod traffic_groups;
 mod unix_sockets;
 
+pub use crate::kind::Kind;
 pub(crate) use edits::Rules;
 use table::Stamp;
 pub use table::Table;
 
-/// Declares the kinds of resources: everything that goes over all of them is made from this list,
-/// so that a new kind is a module under `spec` and a line here. Where there is none, it is not written down, as older
-/// versions do not know it.
-macro_rules! kinds {
-    ($( $(#[$doc:meta])* $Variant:ident, $field:ident, $spec:ty, $singular:literal, $plural:literal
-        $(, $stored:meta)?; )*) => {
-        /// A kind of resource.
-        #[derive(
-            Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-        )]
-        pub enum Kind {
-            $( $(#[$doc])* #[serde(rename = $singular)] $Variant, )*
-        }
-
-        impl Kind {
-            /// Every kind.
-            pub const ALL: &[Self] = &[$( Self::$Variant ),*];
-
-            /// The name of one, such as `virtual-server`.
-            pub fn singular(self) -> &'static str {
-                match self { $( Self::$Variant => $singular, )* }
-            }
-
-            /// The name of many, as in URLs, such as `virtual-servers`.
-            pub fn plural(self) -> &'static str {
-                match self { $( Self::$Variant => $plural, )* }
-            }
-
-            /// The key of its list in a declaration, such as `virtual_servers`.
-            pub fn field(self) -> &'static str {
-                match self { $( Self::$Variant => stringify!($field), )* }
-            }
-        }
-
+/// Generates the types that hold a resource of any kind, or of every kind.
+macro_rules! config {
+    ($( $(#[$doc:meta])* $Variant:ident($module:ident::$Spec:ident) {
+        names: [$field:ident, $singular:literal, $plural:literal], $($rest:tt)*
+    } )*) => {
         /// A resource of any kind.
         #[derive(Clone, Debug, PartialEq, Serialize)]
         #[serde(untagged)]
         pub enum AnyResource {
-            $( $(#[$doc])* $Variant(Arc<Resource<$spec>>), )*
+            $( $(#[$doc])* $Variant(Arc<Resource<spec::$module::$Spec>>), )*
         }
 
         impl AnyResource {
@@ -172,7 +125,7 @@ macro_rules! kinds {
         #[serde(tag = "kind", content = "draft")]
         #[allow(clippy::large_enum_variant, reason = "drafts are few, and moved once or twice each")]
         pub enum AnyDraft {
-            $( $(#[$doc])* #[serde(rename = $singular)] $Variant(Draft<$spec>), )*
+            $( $(#[$doc])* #[serde(rename = $singular)] $Variant(Draft<spec::$module::$Spec>), )*
         }
 
         impl AnyDraft {
@@ -282,7 +235,11 @@ macro_rules! kinds {
         /// The whole declared configuration.
         #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
         pub struct Config {
-            $( $(#[$doc])* #[serde(default)] $(#[$stored])? pub $field: Table<$spec>, )*
+            $(
+                $(#[$doc])*
+                #[serde(default, skip_serializing_if = "is_omitted")]
+                pub $field: Table<spec::$module::$Spec>,
+            )*
         }
 
         impl Config {
@@ -350,107 +307,11 @@ macro_rules! kinds {
         }
     };
 }
+for_each_kind!(config);
 
-kinds! {
-    /// An account with an ACME certificate authority (CA), for automatic certificates.
-    AcmeAccount, acme_accounts, AcmeAccountSpec, "acme-account", "acme-accounts",
-        serde(skip_serializing_if = "Table::is_empty");
-    /// A router that the nodes announce addresses to.
-    BgpPeer, bgp_peers, BgpPeerSpec, "bgp-peer", "bgp-peers", serde(skip_serializing_if = "Table::is_empty");
-    /// A TLS certificate and its private key.
-    Certificate, certificates, CertificateSpec, "certificate", "certificates";
-    /// Users and API keys for the authentication filters.
-    CredentialSet, credential_sets, CredentialSetSpec, "credential-set", "credential-sets",
-        serde(skip_serializing_if = "Table::is_empty");
-    /// A DNS zone for global names.
-    DnsZone, dns_zones, DnsZoneSpec, "dns-zone", "dns-zones", serde(skip_serializing_if = "Table::is_empty");
-    /// A DNS name that resolves to the best healthy site.
-    GlobalName, global_names, GlobalNameSpec, "global-name", "global-names", serde(skip_serializing_if = "Table::is_empty");
-    /// A location that global names can send clients to.
-    GlobalSite, global_sites, GlobalSiteSpec, "global-site", "global-sites", serde(skip_serializing_if = "Table::is_empty");
-    /// An OIDC provider or LDAP directory for single sign-on (SSO).
-    IdentityProvider, identity_providers, IdentityProviderSpec, "identity-provider", "identity-providers",
-        serde(skip_serializing_if = "Table::is_empty");
-    /// An issuer of JSON Web Tokens (JWT) and its public keys.
-    JwtProvider, jwt_providers, JwtProviderSpec, "jwt-provider", "jwt-providers";
-    /// The service mesh and its CA.
-    Mesh, meshes, MeshSpec, "mesh", "meshes", serde(skip_serializing_if = "Table::is_empty");
-    /// A service in the mesh.
-    MeshService, mesh_services, MeshServiceSpec, "mesh-service", "mesh-services", serde(skip_serializing_if = "Table::is_empty");
-    /// An active health check for pool members.
-    Monitor, monitors, MonitorSpec, "monitor", "monitors";
-    /// A machine in the cluster.
-    Node, nodes, NodeSpec, "node", "nodes";
-    /// Rules that route, modify or reject HTTP requests.
-    Policy, policies, PolicySpec, "policy", "policies";
-    /// A group of backend servers and its load balancing settings.
-    Pool, pools, PoolSpec, "pool", "pools";
-    /// A named IP list (CIDR set).
-    Region, regions, RegionSpec, "region", "regions";
-    /// A Lua script for connections and HTTP requests.
-    Script, scripts, ScriptSpec, "script", "scripts", serde(skip_serializing_if = "Table::is_empty");
-    /// An API token.
-    Token, tokens, TokenSpec, "token", "tokens";
-    /// Floating IP addresses (VIPs) that fail over together.
-    TrafficGroup, traffic_groups, TrafficGroupSpec, "traffic-group", "traffic-groups";
-    /// A local user account.
-    User, users, UserSpec, "user", "users";
-    /// A frontend: the addresses and ports that clients connect to.
-    VirtualServer, virtual_servers, VirtualServerSpec, "virtual-server", "virtual-servers";
-    /// Rule files for the web application firewall.
-    WafRuleSet, waf_rule_sets, WafRuleSetSpec, "waf-rule-set", "waf-rule-sets", serde(skip_serializing_if = "Table::is_empty");
-}
-
-// Written out: the derived one does not see names that come through a macro.
-#[cfg(feature = "openapi")]
-impl utoipa::PartialSchema for Kind {
-    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
-        utoipa::openapi::ObjectBuilder::new()
-            .schema_type(utoipa::openapi::Type::String)
-            .description(Some("Resource kind."))
-            .enum_values(Some(Self::ALL.iter().map(|kind| kind.singular())))
-            .into()
-    }
-}
-
-#[cfg(feature = "openapi")]
-impl utoipa::ToSchema for Kind {}
-
-impl Kind {
-    /// The kind of that plural name (`virtual-servers`), singular (`virtual-server`) or declaration
-    /// key (`virtual_servers`).
-    pub fn from_noun(noun: &str) -> Option<Self> {
-        Self::ALL
-            .iter()
-            .copied()
-            .find(|kind| [kind.plural(), kind.singular(), kind.field()].contains(&noun))
-    }
-
-    /// Whether it is part of a declaration. Users, tokens and nodes are not: they are who acts and
-    /// where, and a declaration applied elsewhere must not carry them along.
-    pub fn is_declarable(self) -> bool {
-        matches!(
-            self,
-            Self::AcmeAccount
-                | Self::Certificate
-                | Self::CredentialSet
-                | Self::BgpPeer
-                | Self::DnsZone
-                | Self::GlobalName
-                | Self::GlobalSite
-                | Self::JwtProvider
-                | Self::Mesh
-                | Self::MeshService
-                | Self::Monitor
-                | Self::Policy
-                | Self::Pool
-                | Self::Region
-                | Self::Script
-                | Self::WafRuleSet
-                | Self::TrafficGroup
-                | Self::VirtualServer
-        )
-    }
+/// Older versions reject a kind that they do not know, even if its table is empty.
+fn is_omitted<S: Spec>(table: &Table<S>) -> bool {
+    table.is_empty() && S::KIND.since() > 0
 }
 
 /// A use of one resource by another.

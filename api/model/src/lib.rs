@@ -15,6 +15,8 @@
 
 #[macro_use]
 mod api_enum;
+#[macro_use]
+mod kind;
 
 pub mod adaptive;
 pub mod api;
@@ -36,7 +38,10 @@ pub mod history;
 pub mod issuance;
 pub mod json;
 pub mod key_change;
+#[cfg(feature = "openapi")]
+mod kind_schemas;
 pub mod limits;
+mod log_format;
 pub mod measurements;
 pub mod member_wait;
 pub mod mesh;
@@ -70,26 +75,26 @@ pub use command::{
 };
 pub use config::{AnyDraft, AnyResource, Config, Kind, Reference, Table};
 pub use diagnostic::Diagnostic;
+#[cfg(feature = "openapi")]
+pub use kind_schemas::kind_schemas;
 pub use message::{Message, MessageKey};
 pub use plan::{Declaration, Plan, PlanItem, PlanOptions};
 pub use problem::Problem;
 pub use resource::{Draft, Resource, ResourceRef, Spec};
-pub use spec::acme_account::{AcmeAccountSpec, ChallengeType};
-pub use spec::bgp_peer::{BfdSettings, BgpPeerSpec};
+pub use spec::acme_account::ChallengeType;
+pub use spec::bgp_peer::BfdSettings;
+pub use spec::certificate::Sealed;
 pub use spec::certificate::acme::AcmeSource;
-pub use spec::certificate::{CertificateSpec, Sealed};
-pub use spec::credential_set::CredentialSetSpec;
-pub use spec::dns_zone::{DnsZoneSpec, NameServer};
+pub use spec::dns_zone::NameServer;
 pub use spec::filters::{FilterName, Filters};
-pub use spec::global_name::{GlobalMethod, GlobalNameSpec, GlobalTarget};
-pub use spec::global_site::{GlobalSiteSpec, Location};
+pub use spec::global_name::{GlobalMethod, GlobalTarget};
+pub use spec::global_site::Location;
+pub use spec::identity_provider::GroupRole;
 pub use spec::identity_provider::ldap::LdapSettings;
 pub use spec::identity_provider::oidc::OidcSettings;
-pub use spec::identity_provider::{GroupRole, IdentityProviderSpec};
-pub use spec::jwt_provider::{JwtAlgorithm, JwtProviderSpec};
-pub use spec::mesh::MeshSpec;
+pub use spec::jwt_provider::JwtAlgorithm;
 pub use spec::mesh_service::{
-    ANY_SERVICE, INGRESS, MeshAllowRule, MeshAuthorization, MeshProtocol, MeshServiceSpec,
+    ANY_SERVICE, INGRESS, MeshAllowRule, MeshAuthorization, MeshProtocol,
 };
 pub use spec::monitor::agent::AgentProbe;
 pub use spec::monitor::database::{RedisProbe, ReplicationRole, SqlProbe};
@@ -101,11 +106,9 @@ pub use spec::monitor::smtp::SmtpProbe;
 pub use spec::monitor::tcp::{TcpProbe, TcpStep};
 pub use spec::monitor::tls::TlsProbe;
 pub use spec::monitor::udp::UdpProbe;
-pub use spec::monitor::{HttpProbe, MonitorKind, MonitorSpec, StatusRange};
-pub use spec::node::{Availability, NodeInterface, NodeRole, NodeSpec};
-pub use spec::policy::{
-    Action, Cidr, Condition, PolicyRule, PolicySpec, RegionSpec, Template, TemporaryNetwork,
-};
+pub use spec::monitor::{HttpProbe, MonitorKind, StatusRange};
+pub use spec::node::{Availability, NodeInterface, NodeRole};
+pub use spec::policy::{Action, Cidr, Condition, PolicyRule, Template, TemporaryNetwork};
 pub use spec::pool::adaptive::{AdaptiveMode, AdaptiveSettings};
 pub use spec::pool::adaptive_concurrency::AdaptiveConcurrency;
 pub use spec::pool::cgi::{FastCgiSettings, UwsgiSettings};
@@ -122,19 +125,18 @@ pub use spec::pool::proxy_protocol::{AnnouncedDatagrams, ProxyProtocolVersion, t
 pub use spec::pool::queue::QueueSettings;
 pub use spec::pool::retry::{RetryCause, RetryPolicy};
 pub use spec::pool::tls::PoolTls;
-pub use spec::pool::{AdminState, Algorithm, MemberSpec, PoolSpec};
+pub use spec::pool::{AdminState, Algorithm, MemberSpec};
 pub use spec::scope::{LabelSelector, Scope};
-pub use spec::script::{OnScriptError, ScriptLimits, ScriptSpec};
+pub use spec::script::{OnScriptError, ScriptLimits};
 pub use spec::security::{AutoBan, SecuritySettings, WafExclusion};
 pub use spec::tls::TlsVersion;
 pub use spec::tls::suite::{CipherSuite, KeyExchangeGroup};
-pub use spec::token::TokenSpec;
 pub use spec::traffic_group::{
     AdvertChecksum, AdvertTransport, Failback, Placement, Signing, TrackedGateway, TrackedNetwork,
-    TrackedPool, Tracking, TrafficGroupSpec, VirtualAddress,
+    TrackedPool, Tracking, VirtualAddress,
 };
 pub use spec::traffic_group::{Community, GroupBgp, WithdrawWhen};
-pub use spec::user::{Role, SecondFactor, UserSpec};
+pub use spec::user::{Role, SecondFactor};
 pub use spec::virtual_server::{
     AcceptProxyProtocol, AccessLogSettings, Buffering, ClientAuth, ClientAuthMode, ClientHalfClose,
     ConnectionAction, ConnectionRule, ErrorPage, ForceHttps, ForwardedFor, Hsts, Http2Limits,
@@ -142,10 +144,16 @@ pub use spec::virtual_server::{
     PacketSettings, Persistence, PortRange, Priority, Protocol, QuicRetry, QuicSettings,
     RegionPool, RequestIdSettings, ServerNames, ServerTls, SniRoute, SourceLimits, SynCookies,
     TcpSettings, TlsPassthrough, TracingSettings, Transport, Tunnel, UdpSettings, UnknownName,
-    UnmatchedName, VirtualServerSpec,
+    UnmatchedName,
 };
-pub use spec::waf_rule_set::WafRuleSetSpec;
 pub use state::{
     Cluster, EndedSessions, JoinTicket, ProvisionalChange, Snapshot, State, UndoneChange,
 };
 pub use validate::{FieldError, FieldErrors};
+
+macro_rules! export_specs {
+    ($( $(#[$doc:meta])* $Variant:ident($module:ident::$Spec:ident) $entry:tt )*) => {
+        $( pub use spec::$module::$Spec; )*
+    };
+}
+for_each_kind!(export_specs);

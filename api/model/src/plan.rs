@@ -1,7 +1,6 @@
 //! Declarations, and the plan of what making one would change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,28 +11,14 @@ use crate::diagnostic::Diagnostic;
 use crate::diff::{FieldDiff, diff};
 use crate::message;
 use crate::pem::holds_private_key;
-use crate::resource::{Draft, Resource, ResourceRef};
-use crate::spec::acme_account::AcmeAccountSpec;
-use crate::spec::bgp_peer::BgpPeerSpec;
-use crate::spec::certificate::CertificateSpec;
-use crate::spec::credential_set::CredentialSetSpec;
-use crate::spec::dns_zone::DnsZoneSpec;
-use crate::spec::global_name::GlobalNameSpec;
-use crate::spec::global_site::GlobalSiteSpec;
-use crate::spec::jwt_provider::JwtProviderSpec;
-use crate::spec::mesh::MeshSpec;
-use crate::spec::mesh_service::MeshServiceSpec;
-use crate::spec::monitor::MonitorSpec;
-use crate::spec::policy::{PolicySpec, RegionSpec};
+use crate::resource::{Draft, ResourceRef};
 use crate::spec::pool::{AdminState, PoolSpec};
-use crate::spec::script::ScriptSpec;
-use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
-use crate::spec::waf_rule_set::WafRuleSetSpec;
 
 mod auth;
 mod cache;
 mod combinations;
+mod declaration;
 mod exposure;
 mod identity;
 mod ignored;
@@ -50,64 +35,12 @@ mod scripts;
 mod variables;
 mod warning;
 
+pub use declaration::Declaration;
 pub use rules::{unreachable_across_policies, unreachable_in_policy};
 pub use warning::Warning;
 
 /// The code of the warning that a restore changes the 2FA requirement, which is not a resource and so has no item.
 pub const ACCOUNT_RULES_RESTORED: &str = "account_rules_restored";
-
-/// A declarative configuration, as returned by `GET /export` and accepted by `POST /apply`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
-pub struct Declaration {
-    /// ACME accounts. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub acme_accounts: Vec<Draft<AcmeAccountSpec>>,
-    /// Certificates.
-    pub certificates: Vec<Draft<CertificateSpec>>,
-    /// Credential sets. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub credential_sets: Vec<Draft<CredentialSetSpec>>,
-    /// BGP peers. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub bgp_peers: Vec<Draft<BgpPeerSpec>>,
-    /// DNS zones. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub dns_zones: Vec<Draft<DnsZoneSpec>>,
-    /// Global names. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub global_names: Vec<Draft<GlobalNameSpec>>,
-    /// Global sites. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub global_sites: Vec<Draft<GlobalSiteSpec>>,
-    /// JWT providers.
-    pub jwt_providers: Vec<Draft<JwtProviderSpec>>,
-    /// The mesh. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub meshes: Vec<Draft<MeshSpec>>,
-    /// Mesh services. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub mesh_services: Vec<Draft<MeshServiceSpec>>,
-    /// Monitors.
-    pub monitors: Vec<Draft<MonitorSpec>>,
-    /// Policies.
-    pub policies: Vec<Draft<PolicySpec>>,
-    /// Pools.
-    pub pools: Vec<Draft<PoolSpec>>,
-    /// Regions.
-    pub regions: Vec<Draft<RegionSpec>>,
-    /// Scripts. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub scripts: Vec<Draft<ScriptSpec>>,
-    /// Traffic groups.
-    pub traffic_groups: Vec<Draft<TrafficGroupSpec>>,
-    /// Virtual servers.
-    pub virtual_servers: Vec<Draft<VirtualServerSpec>>,
-    /// WAF rule sets. Omitted when empty, for compatibility with older clients.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub waf_rule_sets: Vec<Draft<WafRuleSetSpec>>,
-}
 
 /// How a declaration is compared with what is there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,73 +93,6 @@ pub enum PlanAction {
     Unchanged,
     /// The resource differs from the submitted configuration.
     Update,
-}
-
-impl Declaration {
-    /// The declared part of `config`, without secrets.
-    pub fn export(config: &Config) -> Self {
-        fn drafts<S: crate::Spec>(table: &crate::config::Table<S>) -> Vec<Draft<S>> {
-            table.iter().map(|resource| resource.redacted().to_draft()).collect()
-        }
-        Self {
-            acme_accounts: drafts(&config.acme_accounts),
-            certificates: config.certificates.iter().map(declared).collect(),
-            credential_sets: drafts(&config.credential_sets),
-            bgp_peers: drafts(&config.bgp_peers),
-            dns_zones: drafts(&config.dns_zones),
-            global_names: drafts(&config.global_names),
-            global_sites: drafts(&config.global_sites),
-            jwt_providers: drafts(&config.jwt_providers),
-            meshes: drafts(&config.meshes),
-            mesh_services: drafts(&config.mesh_services),
-            monitors: drafts(&config.monitors),
-            policies: drafts(&config.policies),
-            pools: drafts(&config.pools),
-            regions: drafts(&config.regions),
-            scripts: drafts(&config.scripts),
-            traffic_groups: drafts(&config.traffic_groups),
-            virtual_servers: drafts(&config.virtual_servers),
-            waf_rule_sets: drafts(&config.waf_rule_sets),
-        }
-    }
-
-    /// Every draft with the JSON pointer where it stands in the declaration.
-    pub fn into_drafts(self) -> Vec<(String, AnyDraft)> {
-        fn list<S>(
-            kind: Kind,
-            drafts: Vec<Draft<S>>,
-            wrap: fn(Draft<S>) -> AnyDraft,
-        ) -> impl Iterator<Item = (String, AnyDraft)> {
-            let numbered = drafts.into_iter().enumerate();
-            numbered.map(move |(i, draft)| (format!("/{}/{i}", kind.field()), wrap(draft)))
-        }
-        list(Kind::Monitor, self.monitors, AnyDraft::Monitor)
-            .chain(list(Kind::Pool, self.pools, AnyDraft::Pool))
-            .chain(list(Kind::Region, self.regions, AnyDraft::Region))
-            .chain(list(Kind::CredentialSet, self.credential_sets, AnyDraft::CredentialSet))
-            .chain(list(Kind::JwtProvider, self.jwt_providers, AnyDraft::JwtProvider))
-            .chain(list(Kind::Script, self.scripts, AnyDraft::Script))
-            .chain(list(Kind::WafRuleSet, self.waf_rule_sets, AnyDraft::WafRuleSet))
-            .chain(list(Kind::Policy, self.policies, AnyDraft::Policy))
-            .chain(list(Kind::Mesh, self.meshes, AnyDraft::Mesh))
-            .chain(list(Kind::MeshService, self.mesh_services, AnyDraft::MeshService))
-            .chain(list(Kind::AcmeAccount, self.acme_accounts, AnyDraft::AcmeAccount))
-            .chain(list(Kind::Certificate, self.certificates, AnyDraft::Certificate))
-            .chain(list(Kind::BgpPeer, self.bgp_peers, AnyDraft::BgpPeer))
-            .chain(list(Kind::TrafficGroup, self.traffic_groups, AnyDraft::TrafficGroup))
-            .chain(list(Kind::VirtualServer, self.virtual_servers, AnyDraft::VirtualServer))
-            .chain(list(Kind::DnsZone, self.dns_zones, AnyDraft::DnsZone))
-            .chain(list(Kind::GlobalSite, self.global_sites, AnyDraft::GlobalSite))
-            .chain(list(Kind::GlobalName, self.global_names, AnyDraft::GlobalName))
-            .collect()
-    }
-}
-
-/// A certificate as it was declared: what the cluster got by itself is no part of that.
-fn declared(certificate: &Arc<Resource<CertificateSpec>>) -> Draft<CertificateSpec> {
-    let mut draft = certificate.redacted().to_draft();
-    draft.spec.forget_obtained();
-    draft
 }
 
 /// What making `drafts` would change in `config`, which stands at `index`.

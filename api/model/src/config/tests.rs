@@ -3,8 +3,10 @@ use std::net::SocketAddr;
 use super::*;
 use crate::command::{Edit, Precondition, Rejection};
 use crate::limits::LISTENER_MAX_COUNT;
-use crate::spec::pool::MemberSpec;
-use crate::spec::virtual_server::Protocol;
+use crate::spec::jwt_provider::JwtProviderSpec;
+use crate::spec::policy::{PolicySpec, RegionSpec};
+use crate::spec::pool::{MemberSpec, PoolSpec};
+use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
 fn pool(name: &str) -> Edit {
     let spec = PoolSpec {

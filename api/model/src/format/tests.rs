@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
-use crate::config::AnyDraft;
+use crate::config::{AnyDraft, Kind};
 use crate::problem::Problem;
 use crate::state::Cluster;
 use crate::testing;
@@ -87,20 +87,7 @@ fn what_uses_nothing_new_is_written_as_ever() {
         (Kind::AcmeAccount, json!({ "directory_url": "https://ca.example.com/directory" })),
     ];
     // Those nodes are never sent these kinds.
-    let mut kinds = Kind::ALL.iter().filter(|kind| {
-        !matches!(
-            kind,
-            Kind::BgpPeer
-                | Kind::CredentialSet
-                | Kind::DnsZone
-                | Kind::GlobalName
-                | Kind::GlobalSite
-                | Kind::Mesh
-                | Kind::MeshService
-                | Kind::Script
-                | Kind::WafRuleSet
-        )
-    });
+    let mut kinds = Kind::ALL.iter().filter(|kind| kind.since() < OPERATIONS);
     assert!(kinds.all(|kind| documents.iter().any(|(listed, _)| listed == kind)));
     insta::assert_json_snapshot!(documents.map(|(kind, spec)| put(kind, "a", &spec)));
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::spec::certificate::CertificateSpec;
 use crate::spec::pool::MemberSpec;
 
 const CHAIN_PEM: &str = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n";

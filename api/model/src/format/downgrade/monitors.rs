@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::resources;
 use crate::config::{Config, Kind};
-use crate::format::is_new_monitor_type;
+use crate::format::added::is_new_monitor_type;
 use crate::resource::Spec;
 
 /// Reduces the monitors in `state`, which is the document of `config`.

@@ -1,0 +1,16 @@
+//! The versions of the log format.
+
+/// The format of log entries that this version reads: the greatest `since` in [`ADDED`](crate::format::ADDED).
+pub const FORMAT: u32 = 7;
+/// The first format in which what operators want of members stands apart from what is declared.
+pub const MEMBER_STATES_APART: u32 = 2;
+/// The first format with history, changes under a net, and accounts that are limited or come from a directory.
+pub const CONTROL_PLANE: u32 = 3;
+/// The first format with certificates that the cluster gets by itself.
+pub const ACME: u32 = 4;
+/// The first format with virtual servers whose packets the kernel forwards.
+pub const PACKETS: u32 = 5;
+/// The first format with multi-interface traffic groups, safe member changes, and recovery of a two-node pair.
+pub const OPERATIONS: u32 = 6;
+/// The first format with `allow_sources`, caching for each user, and private requests in scripts.
+pub const IDENTITIES: u32 = 7;

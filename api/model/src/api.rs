@@ -4,9 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
+use crate::base::resource::{Resource, ResourceRef};
 use crate::plan::Plan;
-use crate::resource::{Labels, Resource, ResourceRef};
 use crate::spec::node::NodeRole;
 use crate::spec::token::TokenSpec;
 use crate::spec::user::Role;
@@ -15,7 +14,19 @@ pub use self::alone::{ContinueAloneReport, ContinueAloneRequest};
 pub use self::steps::ClusterStep;
 
 mod alone;
+pub mod backup;
+pub mod event;
+pub mod history;
+#[cfg(feature = "openapi")]
+pub(crate) mod kind_schemas;
+pub mod member_wait;
+pub mod problem;
+pub mod server_test;
+pub mod sign_in;
 mod steps;
+pub mod tail;
+
+pub use crate::config::indexed::IndexedResource;
 
 /// One page of a list.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,33 +49,6 @@ pub struct ResourceIndex {
     pub index: u64,
     /// The resources, sorted by kind and name.
     pub items: Vec<IndexedResource>,
-}
-
-/// A resource without its spec.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct IndexedResource {
-    /// The resource kind.
-    pub kind: Kind,
-    /// The resource name.
-    pub name: String,
-    /// Free-form description.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub description: String,
-    /// Key/value pairs for selecting resources.
-    #[serde(default, skip_serializing_if = "Labels::is_empty")]
-    pub labels: Labels,
-    /// The Raft index of the last change.
-    pub revision: u64,
-    /// Time of the last change, in ms since the Unix epoch.
-    pub updated_at_ms: u64,
-    /// The resources that this one refers to, without duplicates.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub uses: Vec<ResourceRef>,
-    /// The host names that a policy matches, a certificate covers, or a virtual server selects by SNI. Lowercase, sorted,
-    /// and limited to the first 1,000.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub host_names: Vec<String>,
 }
 
 /// The revision that an `ETag` of a resource stands for, as it was given out or as a proxy made it when it

@@ -9,27 +9,31 @@ use std::sync::Arc;
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize};
 
-use crate::resource::{Draft, Labels, Resource, ResourceRef, Spec};
+use crate::base::resource::{Draft, Labels, Resource, Sealed, Spec};
+use crate::base::validate::FieldErrors;
 use crate::spec;
-use crate::spec::certificate::Sealed;
-use crate::validate::FieldErrors;
 
 mod acme;
 mod any_draft;
-mod edits;
+pub mod defaults;
+pub(crate) mod edits;
+mod filters;
 mod in_use;
-mod indexed;
+pub(crate) mod indexed;
 mod invariants;
 mod listeners;
 mod member_states;
 mod mesh;
 mod modes;
+pub(crate) mod reading;
+pub(crate) mod rejection;
 mod routing;
 mod table;
 mod traffic_groups;
 mod unix_sockets;
 
-pub use crate::kind::Kind;
+pub use crate::base::kind::Kind;
+pub use crate::base::resource::Reference;
 pub(crate) use edits::Rules;
 use table::Stamp;
 pub use table::Table;
@@ -139,7 +143,7 @@ macro_rules! config {
                 value: serde_json::Value,
             ) -> Result<Self, serde_json::Error> {
                 Ok(match kind {
-                    $( Kind::$Variant => Self::$Variant(crate::json::from_value(&value)?), )*
+                    $( Kind::$Variant => Self::$Variant(crate::encoding::json::from_value(&value)?), )*
                 })
             }
 
@@ -312,30 +316,6 @@ for_each_kind!(config);
 /// Older versions reject a kind that they do not know, even if its table is empty.
 fn is_omitted<S: Spec>(table: &Table<S>) -> bool {
     table.is_empty() && S::KIND.since() > 0
-}
-
-/// A use of one resource by another.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reference {
-    /// Where it stands in the referring resource's document.
-    pub pointer: String,
-    /// What it names.
-    pub target: ResourceRef,
-}
-
-impl Reference {
-    /// A reference at `pointer` to the `kind` called `name`.
-    pub fn new(pointer: impl Into<String>, kind: Kind, name: &str) -> Self {
-        Self { pointer: pointer.into(), target: ResourceRef { kind, name: name.to_owned() } }
-    }
-
-    /// The references in the list of `names` at `pointer`.
-    pub fn list(pointer: &str, kind: Kind, names: &[String]) -> impl Iterator<Item = Self> {
-        names
-            .iter()
-            .enumerate()
-            .map(move |(i, name)| Self::new(format!("{pointer}/{i}"), kind, name))
-    }
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::config::Kind;
-use crate::message::{Message, MessageKey};
+use crate::base::kind::Kind;
+use crate::base::message::{Message, MessageKey};
 
 /// Declares the problems of one area: for each what it means, its severity, its code and its parameters. The
 /// tables in `docs/problems.md` are made from this.

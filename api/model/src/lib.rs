@@ -13,77 +13,69 @@
 
 #![forbid(unsafe_code)]
 
+// The layers, from the lowest up, are in README.md.
 #[macro_use]
-mod api_enum;
-#[macro_use]
-mod kind;
+mod base;
 
-pub mod adaptive;
 pub mod api;
-pub mod backup;
-pub mod bgp;
-pub mod cache;
-pub mod command;
 pub mod config;
-pub mod defaults;
 pub mod diagnostic;
-pub mod diff;
-pub mod event;
-pub mod explain;
-pub mod format;
-pub mod gslb;
-pub mod ha;
-pub mod hex;
-pub mod history;
-pub mod issuance;
-pub mod json;
-pub mod key_change;
-#[cfg(feature = "openapi")]
-mod kind_schemas;
-pub mod limits;
-mod log_format;
-pub mod measurements;
-pub mod member_wait;
-pub mod mesh;
-pub mod message;
-pub mod packets;
-pub mod pem;
+mod encoding;
+mod log;
 pub mod plan;
-pub mod problem;
-pub mod resource;
-#[cfg(feature = "openapi")]
-mod schema;
-pub mod script;
-pub mod security;
-pub mod server_test;
-pub mod sign_in;
-pub mod simulation;
+mod report;
 pub mod spec;
 pub mod state;
-pub mod status;
-pub mod tail;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-pub mod validate;
-pub mod words;
-pub mod yaml;
 
-pub use backup::{Backup, BackupLock};
-pub use command::{
-    Command, CommandBody, Edit, EditAction, IdempotencyKey, Origin, Outcome, Precondition,
-    Rejection, TicketKey,
-};
-pub use config::{AnyDraft, AnyResource, Config, Kind, Reference, Table};
-pub use diagnostic::Diagnostic;
+pub use api::{backup, event, history, member_wait, problem, server_test, sign_in, tail};
+pub use base::{limits, message, resource, validate, words};
+pub use config::defaults;
+pub use encoding::{diff, hex, pem, yaml};
+pub use log::{command, key_change};
+pub use report::autopilot::{adaptive, simulation};
+pub use report::routing::{bgp, gslb};
+pub use report::{cache, explain, ha, measurements, packets, script, security, status};
+pub use state::format;
+
+/// ACME certificates: orders in progress, failures, renewal times, and what the API reports about them.
+pub mod issuance {
+    pub use crate::log::acme::*;
+    pub use crate::report::acme::*;
+}
+
+/// Reads JSON, both user input and what Ballast stored.
+pub mod json {
+    pub use crate::config::reading::*;
+    pub use crate::encoding::json::*;
+}
+
+/// The service mesh: the registry of workloads, what sidecars receive, and what the API reports.
+pub mod mesh {
+    pub use crate::log::mesh::*;
+    pub use crate::report::mesh::*;
+    pub use crate::state::mesh::resolve::*;
+}
+
+pub use api::backup::{Backup, BackupLock};
 #[cfg(feature = "openapi")]
-pub use kind_schemas::kind_schemas;
-pub use message::{Message, MessageKey};
+pub use api::kind_schemas::kind_schemas;
+pub use api::problem::Problem;
+pub use base::kind::Kind;
+pub use base::message::{Message, MessageKey};
+pub use base::resource::Reference;
+pub use base::resource::Sealed;
+pub use base::resource::{Draft, Resource, ResourceRef, Spec};
+pub use base::validate::{FieldError, FieldErrors};
+pub use config::edits::{Edit, EditAction, Precondition};
+pub use config::rejection::Rejection;
+pub use config::{AnyDraft, AnyResource, Config, Table};
+pub use diagnostic::Diagnostic;
+pub use log::command::{Command, CommandBody, IdempotencyKey, Origin, Outcome, TicketKey};
 pub use plan::{Declaration, Plan, PlanItem, PlanOptions};
-pub use problem::Problem;
-pub use resource::{Draft, Resource, ResourceRef, Spec};
 pub use spec::acme_account::ChallengeType;
 pub use spec::bgp_peer::BfdSettings;
-pub use spec::certificate::Sealed;
 pub use spec::certificate::acme::AcmeSource;
 pub use spec::dns_zone::NameServer;
 pub use spec::filters::{FilterName, Filters};
@@ -149,7 +141,6 @@ pub use spec::virtual_server::{
 pub use state::{
     Cluster, EndedSessions, JoinTicket, ProvisionalChange, Snapshot, State, UndoneChange,
 };
-pub use validate::{FieldError, FieldErrors};
 
 macro_rules! export_specs {
     ($( $(#[$doc:meta])* $Variant:ident($module:ident::$Spec:ident) $entry:tt )*) => {

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::command::Edit;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::resource::{Draft, ResourceRef};
+use crate::config::edits::Edit;
+use crate::config::{AnyDraft, Config};
 use crate::diagnostic::Diagnostic;
-use crate::diff::{FieldDiff, diff};
+use crate::encoding::diff::{FieldDiff, diff};
+use crate::encoding::pem::holds_private_key;
 use crate::message;
-use crate::pem::holds_private_key;
-use crate::resource::{Draft, ResourceRef};
 use crate::spec::pool::{AdminState, PoolSpec};
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
@@ -32,6 +33,7 @@ mod quic;
 mod routing;
 mod rules;
 mod scripts;
+mod sign_in;
 mod variables;
 mod warning;
 
@@ -220,7 +222,7 @@ fn undeclared<'a>(
     declared: &'a BTreeSet<ResourceRef>,
     options: &'a PlanOptions,
 ) -> impl Iterator<Item = PlanItem> + 'a {
-    let in_scope = |labels: &crate::resource::Labels| match &options.label {
+    let in_scope = |labels: &crate::base::resource::Labels| match &options.label {
         Some((key, value)) => labels.get(key) == Some(value),
         None => true,
     };

@@ -6,6 +6,7 @@ pub mod certificate;
 pub mod credential_set;
 pub mod dns_zone;
 pub mod filters;
+pub(crate) mod geoip;
 pub mod global_name;
 pub mod global_site;
 pub mod identity_provider;

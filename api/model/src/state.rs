@@ -5,29 +5,31 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{
-    Command, CommandBody, Edit, EditAction, IdempotencyKey, Outcome, Rejection, TicketKey,
-};
-use crate::config::{Config, Kind, Rules};
-use crate::format::ADDED;
-use crate::history::MOVE_MAX_COUNT;
-use crate::issuance::Issuances;
-use crate::key_change::KeyChange;
-use crate::limits::{
+use crate::base::kind::Kind;
+use crate::base::limits::{
     ACCESS_MAX_COUNT, EDIT_MAX_COUNT, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_MAX_COUNT, REFUSAL_MAX_COUNT,
 };
-use crate::mesh::MeshRegistry;
+use crate::base::message::Message;
+use crate::base::resource::{ResourceRef, Sealed};
+use crate::config::edits::{Edit, EditAction};
+use crate::config::rejection::Rejection;
+use crate::config::{Config, Rules};
+use crate::log::acme::Issuances;
+use crate::log::command::{Command, CommandBody, IdempotencyKey, Outcome, TicketKey};
+use crate::log::history::MOVE_MAX_COUNT;
+use crate::log::key_change::KeyChange;
+use crate::log::mesh::MeshRegistry;
 use crate::message;
-use crate::message::Message;
-use crate::resource::ResourceRef;
-use crate::spec::certificate::Sealed;
 use crate::spec::node::NodeRole;
 use crate::spec::user::Role;
+use crate::state::format::ADDED;
 
+mod acme;
 mod alone;
-mod issuance;
+pub mod format;
 mod joining;
-mod keys;
+mod key_change;
+pub(crate) mod mesh;
 mod moving;
 mod nodes;
 mod pending;
@@ -321,7 +323,7 @@ impl State {
         }
         if let Some(edit) = edits.iter().find(|edit| is_node_deletion(edit)) {
             // Through RemoveNode alone, which also bars its number and certificate.
-            let mut errors = crate::validate::FieldErrors::default();
+            let mut errors = crate::base::validate::FieldErrors::default();
             errors.of(edit.resource(), |errors| {
                 let why = message!(
                     "rejection.node_deleted",

@@ -1,9 +1,10 @@
 //! Configurations for tests: that of a cluster as it is when it is made, with nodes, which edits by
 //! users can't add.
 
-use crate::command::{Command, CommandBody, Edit, Origin, Outcome};
+use crate::base::resource::Sealed;
 use crate::config::Config;
-use crate::spec::certificate::Sealed;
+use crate::config::edits::Edit;
+use crate::log::command::{Command, CommandBody, Origin, Outcome};
 use crate::state::State;
 
 /// The configuration of a cluster that these edits made.

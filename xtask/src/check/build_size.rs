@@ -49,7 +49,7 @@ pub(super) fn decoders() -> Result<()> {
         ensure!(
             count <= DECODER_MAX_COUNT,
             "the decoder of {spec} is compiled {count} times instead of {DECODER_MAX_COUNT}; decode specs with the \
-             functions in api/model/src/json/stored.rs"
+             functions in api/model/src/encoding/json/stored.rs"
         );
     }
     Ok(())

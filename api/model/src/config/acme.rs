@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{Config, Kind};
-use crate::command::Edit;
+use super::Config;
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::Draft;
+use crate::base::validate::{FieldErrors, StaticMessage};
+use crate::config::edits::Edit;
 use crate::message;
-use crate::message::Message;
-use crate::resource::Draft;
 use crate::spec::acme_account::AcmeAccountSpec;
 use crate::spec::certificate::CertificateSpec;
-use crate::validate::{FieldErrors, StaticMessage};
 
 impl Config {
     /// Checks the names of a certificate against the challenge of its account.

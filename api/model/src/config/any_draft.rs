@@ -7,7 +7,8 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::{AnyDraft, Kind};
+use super::AnyDraft;
+use crate::base::kind::Kind;
 
 impl<'de> Deserialize<'de> for AnyDraft {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

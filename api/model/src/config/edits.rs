@@ -1,10 +1,15 @@
-//! Applies edits to a configuration atomically, and checks the rules that span resources.
+//! Edits: applies them to a configuration atomically, and checks the rules that span resources.
+
+use serde::{Deserialize, Serialize};
 
 use super::table::Stamp;
 use super::{AnyDraft, Config, listeners, modes};
-use crate::command::{Edit, EditAction, Precondition, Rejection};
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
+use crate::base::validate::{self, FieldErrors};
+use crate::config::rejection::Rejection;
 use crate::message;
-use crate::validate::{self, FieldErrors};
+use crate::spec::pool::member_states::MemberState;
 
 /// Which rules edits are checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,5 +200,111 @@ impl Config {
                 }
             });
         }
+    }
+}
+
+/// A change of one resource.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Edit {
+    /// The resource's kind.
+    pub kind: Kind,
+    /// The resource's name.
+    pub name: String,
+    /// What must hold before.
+    #[serde(default)]
+    pub precondition: Precondition,
+    /// What to do with it.
+    pub action: EditAction,
+}
+
+/// What an edit does.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EditAction {
+    /// Deletes it.
+    Delete,
+    /// Creates or replaces it.
+    Put {
+        /// What is declared.
+        draft: Box<AnyDraft>,
+        /// Random identifier, for the case that it is new.
+        uid: String,
+    },
+    /// Sets what an operator wants of a pool's member. Since format 2.
+    SetMember {
+        /// The member's name.
+        member: String,
+        /// What is wanted.
+        state: MemberState,
+    },
+}
+
+/// What must hold for an edit to be made.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Precondition {
+    /// There is no such resource (`If-None-Match: *`).
+    Absent,
+    /// Anything.
+    #[default]
+    Any,
+    /// There is one.
+    Exists,
+    /// It was last changed by this Raft index (`If-Match`).
+    Revision(u64),
+    /// No resource of its kind was created or changed after this Raft index. For checks that only the proposer can
+    /// make, and that depend on those resources. Since format 6.
+    KindUnchanged {
+        /// The index that the proposer checked.
+        since: u64,
+        /// Whether the resource existed then.
+        exists: bool,
+    },
+}
+
+impl Edit {
+    /// Creates or replaces the resource that `draft` declares.
+    pub fn put(draft: AnyDraft, uid: impl Into<String>) -> Self {
+        Self {
+            kind: draft.kind(),
+            name: draft.name().to_owned(),
+            precondition: Precondition::Any,
+            action: EditAction::Put { draft: Box::new(draft), uid: uid.into() },
+        }
+    }
+
+    /// Deletes a resource.
+    pub fn delete(kind: Kind, name: impl Into<String>) -> Self {
+        Self {
+            kind,
+            name: name.into(),
+            precondition: Precondition::Any,
+            action: EditAction::Delete,
+        }
+    }
+
+    /// Sets what an operator wants of a pool's member.
+    pub fn set_member(
+        pool: impl Into<String>,
+        member: impl Into<String>,
+        state: MemberState,
+    ) -> Self {
+        Self {
+            kind: Kind::Pool,
+            name: pool.into(),
+            precondition: Precondition::Any,
+            action: EditAction::SetMember { member: member.into(), state },
+        }
+    }
+
+    /// The same under a precondition.
+    #[must_use]
+    pub fn only_if(self, precondition: Precondition) -> Self {
+        Self { precondition, ..self }
+    }
+
+    /// What it changes.
+    pub fn resource(&self) -> ResourceRef {
+        ResourceRef { kind: self.kind, name: self.name.clone() }
     }
 }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Config;
-use crate::command::{Edit, EditAction, Rejection};
-use crate::resource::ResourceRef;
+use crate::base::resource::ResourceRef;
+use crate::config::edits::{Edit, EditAction};
+use crate::config::rejection::Rejection;
 
 impl Config {
     /// Every resource that refers to `target`.

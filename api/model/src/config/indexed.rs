@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AnyResource, Config, Kind};
-use crate::api::IndexedResource;
-use crate::resource::ResourceRef;
+use serde::{Deserialize, Serialize};
+
+use super::{AnyResource, Config};
+use crate::base::kind::Kind;
+use crate::base::resource::{Labels, ResourceRef};
 
 impl Config {
     /// Lists every resource with the resources that it refers to, ordered by kind and name.
@@ -34,6 +36,33 @@ impl Config {
         };
         Kind::ALL.iter().flat_map(|kind| self.resources(*kind)).map(entry).collect()
     }
+}
+
+/// A resource without its spec.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct IndexedResource {
+    /// The resource kind.
+    pub kind: Kind,
+    /// The resource name.
+    pub name: String,
+    /// Free-form description.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub description: String,
+    /// Key/value pairs for selecting resources.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+    /// The Raft index of the last change.
+    pub revision: u64,
+    /// Time of the last change, in ms since the Unix epoch.
+    pub updated_at_ms: u64,
+    /// The resources that this one refers to, without duplicates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uses: Vec<ResourceRef>,
+    /// The host names that a policy matches, a certificate covers, or a virtual server selects by SNI. Lowercase, sorted,
+    /// and limited to the first 1,000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_names: Vec<String>,
 }
 
 #[cfg(test)]

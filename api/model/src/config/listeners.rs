@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use super::{AnyDraft, Config};
-use crate::command::{Edit, EditAction, Rejection};
-use crate::config::Kind;
-use crate::limits::LISTENER_MAX_COUNT;
+use crate::base::kind::Kind;
+use crate::base::limits::LISTENER_MAX_COUNT;
+use crate::base::message::Message;
+use crate::base::resource::Draft;
+use crate::base::validate::FieldErrors;
+use crate::config::edits::{Edit, EditAction};
+use crate::config::rejection::Rejection;
 use crate::message;
-use crate::message::Message;
-use crate::resource::Draft;
 use crate::spec::virtual_server::{ListenerSpan, Transport, VirtualServerSpec};
-use crate::validate::FieldErrors;
 
 /// The virtual servers at each address, by their ports.
 #[derive(Default)]

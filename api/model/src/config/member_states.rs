@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::table::Stamp;
-use super::{AnyDraft, Config, Kind};
-use crate::command::Rejection;
-use crate::resource::ResourceRef;
+use super::{AnyDraft, Config};
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
+use crate::config::rejection::Rejection;
 use crate::spec::pool::member_states::{MemberState, MemberStates};
 use crate::spec::pool::{AdminState, PoolSpec};
 

@@ -5,18 +5,19 @@
 use std::sync::Arc;
 
 use super::routing::{check_count, conflict};
-use super::{AnyDraft, Config, Kind};
-use crate::command::Rejection;
-use crate::limits::MESH_SERVICE_MAX_COUNT;
+use super::{AnyDraft, Config};
+use crate::base::kind::Kind;
+use crate::base::limits::MESH_SERVICE_MAX_COUNT;
+use crate::base::message::Message;
+use crate::base::resource::{Draft, Resource, ResourceRef, Spec};
+use crate::base::validate::FieldErrors;
+use crate::config::rejection::Rejection;
 use crate::message;
-use crate::message::Message;
-use crate::resource::{Draft, Resource, ResourceRef, Spec};
 use crate::spec::mesh::MeshSpec;
 use crate::spec::mesh_service::{INGRESS, MeshProtocol, MeshServiceSpec};
 use crate::spec::policy::PolicySpec;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Mode, Protocol, Transport, VirtualServerSpec};
-use crate::validate::FieldErrors;
 
 /// Scoped accounts do not see the names in errors with this code.
 const CONFLICT: &str = "mode_conflict";

@@ -6,19 +6,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use super::{Config, Kind};
-use crate::NodeRole;
-use crate::command::{Edit, EditAction, Rejection};
-use crate::limits::PACKET_NETWORK_MAX_COUNT;
+use super::Config;
+use crate::base::kind::Kind;
+use crate::base::limits::PACKET_NETWORK_MAX_COUNT;
+use crate::base::message::Message;
+use crate::base::resource::{Draft, Resource};
+use crate::base::validate::FieldErrors;
+use crate::config::edits::{Edit, EditAction};
+use crate::config::rejection::Rejection;
 use crate::message;
-use crate::message::Message;
-use crate::resource::{Draft, Resource};
+use crate::spec::node::NodeRole;
 use crate::spec::pool::consistent_hash::HashKey;
 use crate::spec::pool::dns::AddressFamily;
 use crate::spec::pool::http2::MemberProtocol;
 use crate::spec::pool::{Algorithm, PoolSpec};
 use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
-use crate::validate::FieldErrors;
 
 /// A pool setting that a mode does not support: the field name and the reason.
 type Fault = (&'static str, Message);

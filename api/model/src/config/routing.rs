@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Config, Kind};
-use crate::limits::{
+use super::Config;
+use crate::base::kind::Kind;
+use crate::base::limits::{
     BGP_PEER_MAX_COUNT, DNS_ZONE_MAX_COUNT, GLOBAL_NAME_MAX_COUNT, GLOBAL_SITE_MAX_COUNT,
 };
+use crate::base::message::Message;
+use crate::base::resource::{Draft, Resource, Spec};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::resource::{Draft, Resource, Spec};
 use crate::spec::bgp_peer::BgpPeerSpec;
 use crate::spec::dns_zone::DnsZoneSpec;
 use crate::spec::global_name::{GlobalMethod, GlobalNameSpec};
@@ -17,7 +19,6 @@ use crate::spec::global_site::GlobalSiteSpec;
 use crate::spec::node::NodeSpec;
 use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::virtual_server::VirtualServerSpec;
-use crate::validate::FieldErrors;
 
 impl Config {
     /// The traffic groups whose owner is elected by VRRP.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::resource::{Draft, Labels, Resource, Spec};
+use crate::base::resource::{Draft, Labels, Resource, Spec};
 
 /// The resources of one kind, by name. Cloning is cheap; a change copies the index, never the
 /// resources.

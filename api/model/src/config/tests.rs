@@ -1,8 +1,10 @@
 use std::net::SocketAddr;
 
 use super::*;
-use crate::command::{Edit, Precondition, Rejection};
-use crate::limits::LISTENER_MAX_COUNT;
+use crate::base::limits::LISTENER_MAX_COUNT;
+use crate::base::resource::ResourceRef;
+use crate::config::edits::{Edit, Precondition};
+use crate::config::rejection::Rejection;
 use crate::spec::jwt_provider::JwtProviderSpec;
 use crate::spec::policy::{PolicySpec, RegionSpec};
 use crate::spec::pool::{MemberSpec, PoolSpec};
@@ -195,7 +197,7 @@ fn an_input_does_not_choose_how_much_memory_its_refusal_takes() {
     let Err(Rejection::Invalid { errors }) = with(&[pool("p")]).edited(&[edit], 2, 0) else {
         panic!("accepted")
     };
-    assert_eq!(errors.len(), crate::limits::FAULT_MAX_COUNT + 1);
+    assert_eq!(errors.len(), crate::base::limits::FAULT_MAX_COUNT + 1);
     assert_eq!(errors.last().unwrap().code, "more_faults");
 }
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::Config;
 use super::table::Stamp;
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::{Draft, Resource};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::resource::{Draft, Resource};
 use crate::spec::node::{NodeRole, NodeSpec};
 use crate::spec::traffic_group::{AdvertTransport, TrafficGroupSpec};
-use crate::validate::FieldErrors;
 
 impl Config {
     /// The configuration without these nodes, and the traffic groups that named one. No rule is looked at: the
@@ -207,6 +207,19 @@ impl Config {
                     group = Message::resource(Kind::TrafficGroup, &group.name)
                 )
             });
+        }
+    }
+}
+
+impl Config {
+    /// The place of `node` in the HA order of `group`: 0 is preferred. None where it has none.
+    pub fn rank(&self, group: &str, node: &str) -> Option<usize> {
+        let spec = &self.traffic_groups.get(group)?.spec;
+        if spec.nodes.is_empty() {
+            let traffic = self.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic);
+            traffic.map(|node| node.name.as_str()).position(|name| name == node)
+        } else {
+            spec.nodes.iter().position(|name| name == node)
         }
     }
 }

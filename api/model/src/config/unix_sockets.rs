@@ -1,12 +1,13 @@
 //! Keeps pools with members on Unix sockets away from UDP virtual servers. `modes` does the same for kernel modes.
 
-use super::{Config, Kind};
+use super::Config;
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::{Draft, Spec};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::resource::{Draft, Spec};
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Transport, VirtualServerSpec};
-use crate::validate::FieldErrors;
 
 impl Config {
     pub(super) fn check_udp_pools(&self, server: &VirtualServerSpec, errors: &mut FieldErrors) {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Diagnosis, Subject};
-use crate::config::Kind;
+use crate::base::kind::Kind;
 
 diagnoses! {
     /// A problem that the `adaptive` algorithm has found.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::json;
 
 use super::{Diagnosis, Diagnostic, Subject, named, short, span};
-use crate::config::Kind;
+use crate::base::kind::Kind;
 
 diagnoses! {
     /// What is wrong with a certificate; its sentence begins with the certificate's name.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Diagnosis;
-use crate::words::counted;
+use crate::base::words::counted;
 
 diagnoses! {
     /// Why a health check failed.

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::{Diagnosis, Subject, named};
-use crate::config::Kind;
-use crate::words::counted;
+use crate::base::kind::Kind;
+use crate::base::words::counted;
 
 diagnoses! {
     /// What is wrong with the cluster or one of its nodes.

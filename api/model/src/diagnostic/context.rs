@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Awaited, CheckFailure, Diagnostic};
-use crate::message::MessageKey;
+use crate::base::message::MessageKey;
 
 const ERROR_KEY: &str = "error_key";
 const MONITOR: &str = "monitor";

@@ -5,9 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Diagnosis, Diagnostic, Subject, short};
-use crate::config::Kind;
-use crate::ha::TrackedKind;
-use crate::words::counted;
+use crate::base::kind::Kind;
+use crate::base::reason::TrackedKind;
+use crate::base::words::counted;
 
 diagnoses! {
     /// What is wrong with a traffic group, or with a node as far as it may own some.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Diagnosis, Subject, span};
-use crate::config::Kind;
+use crate::base::kind::Kind;
 
 diagnoses! {
     /// A problem with an automatic (ACME) certificate.

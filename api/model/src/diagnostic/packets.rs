@@ -4,8 +4,8 @@ use std::fmt;
 
 use super::serving::some_of;
 use super::{Diagnosis, Subject, named};
-use crate::Mode;
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::spec::virtual_server::Mode;
 
 diagnoses! {
     /// A problem with packet forwarding in a node's kernel.

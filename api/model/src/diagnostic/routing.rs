@@ -3,9 +3,8 @@
 use std::fmt;
 
 use super::{Diagnosis, Subject};
-use crate::bgp::RouteReason;
-use crate::config::Kind;
-use crate::gslb::TargetState;
+use crate::base::kind::Kind;
+use crate::base::reason::{RouteReason, TargetState};
 
 diagnoses! {
     /// A problem with BGP, global load balancing or a GeoIP database.

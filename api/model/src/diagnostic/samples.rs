@@ -9,7 +9,7 @@ use super::{
     Loss, MemberProblem, NodeHindrance, PacketProblem, Received, ServingProblem, Shortage,
     TransitionReason, Withheld,
 };
-use crate::ha::TrackedKind;
+use crate::base::reason::TrackedKind;
 
 mod adaptive;
 mod mesh;

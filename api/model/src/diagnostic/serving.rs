@@ -5,9 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Diagnosis, Diagnostic, Subject, named, short, span};
-use crate::config::Kind;
-use crate::status::RootFault;
-use crate::words::counted;
+use crate::base::kind::Kind;
+use crate::base::reason::RootFault;
+use crate::base::words::counted;
 
 /// Most virtual servers that a sentence names.
 const NAME_MAX_COUNT: usize = 5;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
-use crate::CredentialSetSpec;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::config::{AnyDraft, Config};
 use crate::message;
-use crate::message::Message;
+use crate::spec::credential_set::CredentialSetSpec;
 use crate::spec::filters::Filters;
 use crate::spec::virtual_server::Protocol;
 

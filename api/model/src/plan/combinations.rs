@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
-use crate::config::{Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::config::Config;
 use crate::message;
-use crate::message::Message;
 use crate::spec::filters::cache::Cache;
 use crate::spec::filters::{FilterName, Filters};
 use crate::spec::policy::{Action, Piece, PolicyRule, Template};
+use crate::spec::pool::cgi::FastCgiSettings;
+use crate::spec::pool::http2::MemberProtocol;
 use crate::spec::virtual_server::{CacheableResponses, Persistence, VirtualServerSpec};
-use crate::{FastCgiSettings, MemberProtocol};
 
 /// The most warnings of each kind for one virtual server.
 const NAMED_MAX_COUNT: usize = 5;
@@ -234,7 +236,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{AnyDraft, Edit, Plan, testing};
+    use crate::config::AnyDraft;
+    use crate::config::edits::Edit;
+    use crate::plan::Plan;
+    use crate::testing;
 
     fn codes(rule: Value, server: Value) -> Vec<String> {
         let (mut spec, mut rule) = (server, rule);

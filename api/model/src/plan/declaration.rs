@@ -4,8 +4,9 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{AnyDraft, Config, Kind};
-use crate::resource::{Draft, Spec};
+use crate::base::kind::Kind;
+use crate::base::resource::{Draft, Spec};
+use crate::config::{AnyDraft, Config};
 use crate::spec;
 
 macro_rules! declaration {
@@ -83,6 +84,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::encoding::json::from_value;
 
     #[test]
     fn drafts_are_in_the_order_of_application() {
@@ -92,7 +94,7 @@ mod tests {
             "monitors": [draft("m", json!({ "type": "tcp" }))],
             "pools": [draft("b", json!({})), draft("a", json!({}))],
         });
-        let drafts = crate::json::from_value::<Declaration>(&declaration).unwrap().into_drafts();
+        let drafts = from_value::<Declaration>(&declaration).unwrap().into_drafts();
         let drafts: Vec<_> = drafts.iter().map(|(at, it)| format!("{at} {}", it.name())).collect();
         assert_eq!(drafts, ["/monitors/0 m", "/pools/0 b", "/pools/1 a", "/certificates/0 c"]);
     }

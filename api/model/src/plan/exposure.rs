@@ -1,9 +1,9 @@
 //! Warnings about settings that protect less than they seem to.
 
 use super::Warning;
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::resource::Draft;
 use crate::message;
-use crate::resource::Draft;
 use crate::spec::monitor::{MonitorKind, MonitorSpec};
 use crate::spec::virtual_server::{ConnectionAction, VirtualServerSpec};
 

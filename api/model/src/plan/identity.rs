@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use super::Warning;
-use crate::config::{Config, Kind};
+use crate::base::kind::Kind;
+use crate::config::Config;
 use crate::message;
 use crate::spec::filters::auth::folded;
 use crate::spec::policy::{Action, Condition, KeyPart, Piece, PolicyRule, StableBy};
-use crate::{Persistence, VirtualServerSpec};
+use crate::spec::virtual_server::{Persistence, VirtualServerSpec};
 
 /// Most rules that are named for one virtual server.
 const NAMED_MAX_COUNT: usize = 20;
@@ -117,8 +118,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::config::AnyDraft;
+    use crate::config::edits::Edit;
     use crate::plan::{Plan, unreachable_across_policies};
-    use crate::{AnyDraft, Edit};
 
     /// The warning codes for a virtual server with `forward_auth` and one rule, when only the policy changes.
     fn codes(forward_auth: &Value, mut rule: Value) -> Vec<String> {

@@ -1,7 +1,8 @@
 //! Warns of settings for a protocol that the virtual server does not use. They are valid, but have no effect.
 
 use super::Warning;
-use crate::config::{AnyDraft, Kind};
+use crate::base::kind::Kind;
+use crate::config::AnyDraft;
 use crate::message;
 use crate::spec::virtual_server::{HttpSettings, Protocol, QuicSettings, TcpSettings, UdpSettings};
 

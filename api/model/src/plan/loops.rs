@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::Warning;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::config::{AnyDraft, Config};
 use crate::message;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::VirtualServerSpec;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
 use super::routing::merged;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::resource::Spec;
+use crate::config::{AnyDraft, Config};
 use crate::message;
-use crate::resource::Spec;
 use crate::spec::mesh_service::{ANY_SERVICE, INGRESS, MeshServiceSpec};
 
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::Warning;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::config::{AnyDraft, Config};
 use crate::message;
-use crate::message::Message;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
 

@@ -1,7 +1,8 @@
 //! Warnings about monitors that probably do not check what was intended.
 
 use super::Warning;
-use crate::config::{AnyDraft, Kind};
+use crate::base::kind::Kind;
+use crate::config::AnyDraft;
 use crate::message;
 
 /// Warns about each script step with a backslash where a line ending was probably meant.

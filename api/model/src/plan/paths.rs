@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::Warning;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::config::{AnyDraft, Config};
 use crate::message;
 use crate::spec::policy::PolicySpec;
 use crate::spec::virtual_server::VirtualServerSpec;

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use crate::base::message::Message;
 use crate::config::Config;
 use crate::message;
-use crate::message::Message;
 use crate::spec::node::NodeRole;
 use crate::spec::pool::PoolSpec;
 

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::config::{AnyDraft, Config};
 use crate::message;
-use crate::message::Message;
 
 /// Warnings about the virtual servers that `drafts` change, directly or through their pool.
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {

@@ -4,9 +4,11 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::Warning;
-use crate::config::{AnyDraft, Config, Kind, Table};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::{Draft, Spec};
+use crate::config::{AnyDraft, Config, Table};
 use crate::message;
-use crate::resource::{Draft, Spec};
 use crate::spec::virtual_server::Mode;
 
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
@@ -74,7 +76,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
                     let message = message!(
                         "plan.target_unmonitored",
                         "{pool} has no monitor, so nothing checks that clients can reach the site",
-                        pool = message::Message::resource(Kind::Pool, &target.pool)
+                        pool = Message::resource(Kind::Pool, &target.pool)
                     );
                     Warning::about("target_unmonitored", Kind::GlobalName, &name.name, message)
                         .naming(Kind::Pool, &target.pool)

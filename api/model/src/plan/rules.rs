@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
-use crate::config::{Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::config::Config;
 use crate::message;
-use crate::message::Message;
 use crate::spec::policy::reach::{Analysis, Bypass, Cause, Outline};
 use crate::spec::policy::{PolicyRule, PolicySpec};
 

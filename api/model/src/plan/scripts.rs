@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
-use crate::config::{AnyDraft, Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::config::{AnyDraft, Config};
 use crate::message;
-use crate::message::Message;
 use crate::spec::filters::Filters;
 use crate::spec::policy::PolicyRule;
 use crate::spec::virtual_server::VirtualServerSpec;

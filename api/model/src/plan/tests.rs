@@ -57,7 +57,7 @@ fn an_export_applied_again_changes_nothing_although_it_holds_no_secrets() {
     let spec = CertificateSpec {
         chain_pem: CHAIN_PEM.to_owned(),
         private_key_pem: None,
-        private_key_sealed: Some(crate::Sealed {
+        private_key_sealed: Some(crate::base::resource::Sealed {
             key_id: 1,
             nonce: "n".to_owned(),
             ciphertext: "c".to_owned(),
@@ -310,8 +310,11 @@ fn renaming_a_member_that_is_out_of_service_is_warned_of() {
 #[test]
 fn a_changed_secret_is_one_change_of_the_declared_field() {
     let draft = |text: &str| {
-        let sealed =
-            crate::Sealed { key_id: 1, nonce: text.to_owned(), ciphertext: text.to_owned() };
+        let sealed = crate::base::resource::Sealed {
+            key_id: 1,
+            nonce: text.to_owned(),
+            ciphertext: text.to_owned(),
+        };
         let spec = CertificateSpec {
             chain_pem: CHAIN_PEM.to_owned(),
             private_key_sealed: Some(sealed),

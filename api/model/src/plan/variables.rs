@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
-use crate::config::{Config, Kind};
+use crate::base::kind::Kind;
+use crate::config::Config;
 use crate::message;
 use crate::spec::policy::Condition;
 
@@ -68,7 +69,7 @@ pub(super) fn of_persistence(
     policies: &BTreeSet<&str>,
 ) -> Vec<Warning> {
     let warnings = config.virtual_servers.iter().filter_map(|server| {
-        let crate::Persistence::Variable { name, .. } = &server.spec.persistence else {
+        let crate::spec::virtual_server::Persistence::Variable { name, .. } = &server.spec.persistence else {
             return None;
         };
         let used = &server.spec.policies;

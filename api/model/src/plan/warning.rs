@@ -6,11 +6,11 @@
 use serde_json::{Map, Value, json};
 
 use super::Plan;
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::ResourceRef;
 use crate::diagnostic::{Diagnostic, ServingProblem, Severity, Subject};
 use crate::message;
-use crate::message::Message;
-use crate::resource::ResourceRef;
 
 /// The parameter that lists the resources named by a warning.
 const RESOURCES: &str = "resources";

@@ -7,15 +7,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
-use crate::limits::{ACME_CONTACT_MAX_COUNT, ACME_PROPAGATION_MAX_S, ACME_TEXT_MAX_BYTES};
+use crate::base::kind::Kind;
+use crate::base::limits::{ACME_CONTACT_MAX_COUNT, ACME_PROPAGATION_MAX_S, ACME_TEXT_MAX_BYTES};
+use crate::base::resource::{Sealed, Spec};
+use crate::base::validate::{FieldErrors, StaticMessage, static_message};
+use crate::encoding::pem::Content;
 use crate::message;
-use crate::pem::Content;
-use crate::resource::Spec;
-use crate::spec::certificate::Sealed;
 use crate::spec::identity_provider::has_host;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
-use crate::validate::{FieldErrors, StaticMessage, static_message};
 
 /// An account with an ACME certificate authority (CA), such as Let's Encrypt, for automatic certificates.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -253,7 +252,7 @@ impl Spec for AcmeAccountSpec {
         }
         match (&self.dns, self.challenge) {
             (Some(dns), ChallengeType::Dns01) => errors.within("dns", |errors| {
-                crate::validate::name(errors, "hook", &dns.hook);
+                crate::base::validate::name(errors, "hook", &dns.hook);
                 errors.range("propagation_s", dns.propagation_s, 0, ACME_PROPAGATION_MAX_S);
             }),
             (None, ChallengeType::Dns01) => {

@@ -4,15 +4,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::certificate::Sealed;
 use super::monitor::password::Password;
 use super::traffic_group::without_repeats;
 use super::yes;
-use crate::config::{Kind, Reference};
-use crate::limits::{BGP_PASSWORD_MAX_BYTES, GROUP_NODE_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{BGP_PASSWORD_MAX_BYTES, GROUP_NODE_MAX_COUNT};
+use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 /// Stands in for a four-byte AS number in two-byte fields (RFC 6793 §9).
 const AS_TRANS: u32 = 23_456;
@@ -28,7 +27,7 @@ pub struct BgpPeerSpec {
     pub enabled: bool,
     /// IP address of the router. A session carries only routes of its own address family, so a dual-stack router needs
     /// two peers.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress))]
     pub address: IpAddr,
     /// TCP port of the router.
     #[serde(default = "default_port")]
@@ -43,7 +42,7 @@ pub struct BgpPeerSpec {
     /// Source addresses for the session (up to 16). Each node uses the first one that it has. If empty, the routing
     /// table decides. The source address is also the next hop of the routes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub source_addresses: Vec<IpAddr>,
     /// Proposed hold time, in seconds (3 to 3,600). Without BFD, the router keeps a dead node's routes for this long.
     #[serde(default = "default_hold_time_s")]

@@ -8,18 +8,20 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Kind, Reference};
-use crate::limits::{OCSP_RESPONSE_MAX_BYTES, PEM_MAX_BYTES};
+use crate::base::kind::Kind;
+use crate::base::limits::{OCSP_RESPONSE_MAX_BYTES, PEM_MAX_BYTES};
+use crate::base::resource::{Reference, Spec};
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::{self, Content};
 use crate::message;
-use crate::pem::{self, Content};
-use crate::resource::Spec;
 use crate::spec::tls::validate_pem;
 use crate::spec::virtual_server::validate_server_names;
-use crate::validate::FieldErrors;
 
 pub mod acme;
 
 use acme::{AcmeSource, Obtained};
+
+pub use crate::base::resource::Sealed;
 
 /// Stands behind a chain with which the private key was stored. Readers of PEM take no notice of it.
 const EXPOSED_KEY_NOTE: &str =
@@ -89,25 +91,6 @@ impl Default for CertificateSpec {
             acme: None,
             obtained: None,
         }
-    }
-}
-
-/// A secret encrypted with the cluster key (AES-256-GCM).
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
-pub struct Sealed {
-    /// ID of the cluster key that encrypted the secret.
-    pub key_id: u32,
-    /// The 12-byte nonce, base64-encoded.
-    pub nonce: String,
-    /// The ciphertext and authentication tag, base64-encoded.
-    pub ciphertext: String,
-}
-
-impl fmt::Debug for Sealed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Sealed(key {})", self.key_id)
     }
 }
 

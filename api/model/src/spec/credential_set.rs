@@ -7,10 +7,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::resource::Spec;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::FieldErrors;
 
 mod hash;
 

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic_group::without_repeats;
 use super::yes;
-use crate::config::Kind;
-use crate::limits::{DNS_ADDRESS_MAX_COUNT, DNS_TTL_MAX_S, NAME_SERVER_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{DNS_ADDRESS_MAX_COUNT, DNS_TTL_MAX_S, NAME_SERVER_MAX_COUNT};
+use crate::base::resource::Spec;
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 /// A DNS zone for global names. Delegate it to the nodes, which respond to its queries over UDP and TCP.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct DnsZoneSpec {
     pub domain: String,
     /// Addresses to listen on (1 to 16): floating addresses, or those of the nodes. Addresses that a node does not have
     /// are harmless, so all sites can use the same list.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>, min_items = 1))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>, min_items = 1))]
     pub addresses: Vec<IpAddr>,
     /// UDP and TCP port to listen on.
     #[serde(default = "default_port")]
@@ -54,7 +54,7 @@ pub struct NameServer {
     pub host: String,
     /// Public addresses of the host (up to 16). Required if the host is inside the zone, and otherwise not allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub addresses: Vec<IpAddr>,
 }
 

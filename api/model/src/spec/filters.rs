@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 pub mod auth;
 pub mod cache;

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::dns_zone::{tidy_domain, validate_addresses, validate_domain};
 use super::traffic_group::without_repeats;
-use crate::config::{Kind, Reference};
-use crate::limits::{DNS_TTL_MAX_S, GLOBAL_TARGET_MAX_COUNT, TARGET_REGION_MAX_COUNT};
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
+use crate::base::kind::Kind;
+use crate::base::limits::{DNS_TTL_MAX_S, GLOBAL_TARGET_MAX_COUNT, TARGET_REGION_MAX_COUNT};
+use crate::base::resource::{Reference, Spec};
+use crate::base::validate::{self, FieldErrors};
 
 /// A DNS name that resolves to the addresses of the best healthy site (global server load balancing, GSLB).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct GlobalNameSpec {
     pub sticky: bool,
     /// Addresses to return while all sites are down (up to 16). If empty, the addresses of all sites are returned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub fallback_addresses: Vec<IpAddr>,
 }
 

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::traffic_group::without_repeats;
-use crate::config::Kind;
-use crate::limits::GROUP_NODE_MAX_COUNT;
+use crate::base::kind::Kind;
+use crate::base::limits::GROUP_NODE_MAX_COUNT;
+use crate::base::resource::Spec;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::FieldErrors;
 
 /// A location that global names can send clients to: this cluster, another Ballast cluster, or a third party such as a
 /// cloud region or a CDN.

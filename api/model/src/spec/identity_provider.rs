@@ -8,17 +8,15 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
-use crate::diagnostic::IdentityProblem;
-use crate::limits::{
+use crate::base::kind::Kind;
+use crate::base::limits::{
     GROUP_ROLE_MAX_COUNT, IDENTITY_TEXT_MAX_BYTES, SIGN_IN_LIFETIME_MAX_S, SIGN_IN_LIFETIME_MIN_S,
 };
+use crate::base::resource::{Sealed, Spec};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Spec;
-use crate::spec::certificate::Sealed;
 use crate::spec::scope::Scope;
 use crate::spec::user::Role;
-use crate::validate::FieldErrors;
 
 mod dn;
 pub mod filter;
@@ -27,9 +25,6 @@ pub mod oidc;
 
 use ldap::LdapSettings;
 use oidc::OidcSettings;
-
-/// Google uses one issuer for all its accounts, whichever organization they belong to.
-const GOOGLE_ISSUER: &str = "https://accounts.google.com";
 
 /// An OpenID Connect (OIDC) provider or LDAP directory for single sign-on (SSO). Its users are named `name@provider`.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -128,31 +123,6 @@ impl IdentityProviderSpec {
             || given.iter().any(|it| it.role == role && it.scope.is_unlimited());
         let scopes = given.iter().filter(|it| it.role == role && !is_unlimited);
         Some((role, scopes.flat_map(|it| it.scope.selectors()).cloned().collect()))
-    }
-
-    /// Settings that may grant access to more users than intended. `name` is the provider's name.
-    pub fn problems(&self, name: &str) -> Vec<IdentityProblem> {
-        let mut problems = Vec::new();
-        if self.disabled {
-            return problems;
-        }
-        let provider = || name.to_owned();
-        if self.ldap.as_ref().is_some_and(|ldap| ldap.group_base.is_none()) {
-            let short = self.group_roles.iter().filter(|it| ldap::is_short_name(&it.group));
-            let groups: Vec<_> = short.map(|it| it.group.clone()).collect();
-            if !groups.is_empty() {
-                problems.push(IdentityProblem::GroupsUnanchored { provider: provider(), groups });
-            }
-        }
-        if let Some(oidc) = &self.oidc {
-            if oidc.issuer.starts_with("http://") {
-                problems.push(IdentityProblem::IssuerExposed { provider: provider() });
-            }
-            if self.default_role.is_some() && oidc.issuer.trim_end_matches('/') == GOOGLE_ISSUER {
-                problems.push(IdentityProblem::OpenToAnyAccount { provider: provider() });
-            }
-        }
-        problems
     }
 
     /// Whether the secret is sent to the same servers, with the same protection, as with `other`.

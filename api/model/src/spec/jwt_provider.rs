@@ -6,17 +6,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::yes;
-use crate::config::Kind;
-use crate::limits::{
+use crate::base::kind::Kind;
+use crate::base::limits::{
     JWKS_KEY_MAX_COUNT, JWKS_MAX_BYTES, JWKS_MAX_DEPTH, JWKS_REFRESH_MAX_S, JWKS_REFRESH_MIN_S,
     JWT_CLOCK_SKEW_MAX_S, JWT_LIST_MAX_COUNT, JWT_TEXT_MAX_BYTES,
 };
+use crate::base::resource::{Sealed, Spec};
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::{self, Content};
 use crate::message;
-use crate::pem::{self, Content};
-use crate::resource::Spec;
-use crate::spec::certificate::Sealed;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
-use crate::validate::FieldErrors;
 
 mod hmac;
 mod token_source;

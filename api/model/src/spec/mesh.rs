@@ -4,12 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use serde::{Deserialize, Serialize};
 
-use super::certificate::Sealed;
-use crate::config::Kind;
-use crate::limits::{ADDRESS_MAX_COUNT, MESH_CERTIFICATE_MAX_S};
+use crate::base::kind::Kind;
+use crate::base::limits::{ADDRESS_MAX_COUNT, MESH_CERTIFICATE_MAX_S};
+use crate::base::resource::{Sealed, Spec};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::FieldErrors;
 
 /// The service mesh of the cluster. Creating it generates a certificate authority (CA) for workloads, which is separate
 /// from the cluster's CA. A cluster has at most one mesh.
@@ -23,7 +22,7 @@ pub struct MeshSpec {
     pub trust_domain: String,
     /// IP addresses on which traffic nodes accept sidecars (1 to 64). Each node uses those that it has.
     #[serde(default = "default_addresses")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub addresses: Vec<IpAddr>,
     /// TCP port on which traffic nodes accept sidecars.
     #[serde(default = "default_port")]

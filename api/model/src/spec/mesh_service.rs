@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Kind, Reference};
-use crate::limits::{MESH_LIST_MAX_COUNT, POLICY_SPLIT_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{MESH_LIST_MAX_COUNT, POLICY_SPLIT_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::base::resource::{Reference, Spec};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 /// The caller that stands for the cluster's virtual servers. No service can have this name.
 pub const INGRESS: &str = "ingress";
@@ -96,7 +96,7 @@ pub struct MeshCall {
     /// Name of the service.
     pub service: String,
     /// Loopback port on which the application reaches that service.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::Port))]
     pub port: u16,
 }
 

@@ -5,17 +5,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::config::{Kind, Reference};
-use crate::json;
-use crate::limits::PROBE_INTERVAL_MIN_MS;
+use crate::base::kind::Kind;
+use crate::base::limits::PROBE_INTERVAL_MIN_MS;
+use crate::base::message::Message;
+use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::validate::{FieldErrors, StaticMessage, static_message};
+use crate::encoding::json;
+use crate::encoding::pem::Content;
 use crate::message;
-use crate::message::Message;
-use crate::pem::Content;
-use crate::resource::Spec;
-use crate::spec::certificate::Sealed;
 use crate::spec::policy::syntax::Regex;
 use crate::spec::tls::tidy_pem;
-use crate::validate::{FieldErrors, StaticMessage, static_message};
 
 pub mod agent;
 pub mod database;

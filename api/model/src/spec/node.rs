@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
-use crate::limits::INTERFACE_MAX_COUNT;
+use crate::base::kind::Kind;
+use crate::base::limits::INTERFACE_MAX_COUNT;
+use crate::base::resource::Spec;
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 /// A machine in the cluster. The resource is created when the node joins; only `availability`, `capacity`,
 /// `interfaces` and `voter` can be edited.

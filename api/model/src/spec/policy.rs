@@ -7,18 +7,17 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::certificate::Sealed;
 use super::filters::Filters;
 use super::pool::queue::validate_priority;
 use super::virtual_server::Persistence;
-use crate::config::{Kind, Reference};
-use crate::limits::{
+use crate::base::kind::Kind;
+use crate::base::limits::{
     POLICY_LIST_MAX_COUNT, POLICY_RATE_LIMIT_MAX_COUNT, POLICY_REGEX_TOTAL_MAX_COST,
     POLICY_RULE_MAX_COUNT,
 };
+use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 pub mod action;
 pub mod cidr;

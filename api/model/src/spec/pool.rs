@@ -6,13 +6,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::config::{Kind, Reference};
-use crate::json;
-use crate::limits::{POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT};
+use crate::base::resource::{Reference, Spec};
+use crate::base::validate::FieldErrors;
+use crate::encoding::json;
 use crate::message;
-use crate::resource::Spec;
 use crate::spec::yes;
-use crate::validate::FieldErrors;
 
 pub mod adaptive;
 pub mod adaptive_concurrency;
@@ -140,7 +140,7 @@ pub struct PoolSpec {
     /// one that it has in the member's address family, so list an address of every traffic node. A node that has none
     /// of them cannot reach the members. If no address of a family is listed, the operating system chooses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub source_addresses: Vec<IpAddr>,
     /// Maximum number of idle connections kept per member and worker thread (0 to 4,096). Connections used within the
     /// last second are kept regardless of this limit, unless it is 0.
@@ -203,10 +203,10 @@ pub struct MemberSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// IP address of the member. Required unless `path` is set. For host names, use `dns_members`.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress, required = false))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress, required = false))]
     pub address: IpAddr,
     /// Port that the member listens on (1 to 65535). Required unless `path` is set.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port, required = false))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::Port, required = false))]
     pub port: u16,
     /// Path of the Unix socket that the member listens on, instead of `address` and `port` (up to 107 bytes). Each node
     /// connects to its own socket, which must be in a directory listed in `data_plane.unix_socket_directories` in

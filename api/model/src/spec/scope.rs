@@ -7,12 +7,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::json;
-use crate::limits::SCOPE_MAX_COUNT;
+use crate::base::limits::SCOPE_MAX_COUNT;
+use crate::base::message::Message;
+use crate::base::resource::Labels;
+use crate::base::validate::FieldErrors;
+use crate::encoding::json;
 use crate::message;
-use crate::message::Message;
-use crate::resource::Labels;
-use crate::validate::FieldErrors;
 
 /// The label of resources that every scoped account can see and refer to, but not change.
 pub const SHARED_LABEL: &str = "shared";

@@ -7,15 +7,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Kind, Reference};
-use crate::limits::{
+use crate::base::kind::Kind;
+use crate::base::limits::{
     SCRIPT_BODY_MAX_BYTES, SCRIPT_LIST_MAX_COUNT, SCRIPT_MAX_COUNT, SCRIPT_SOURCE_MAX_BYTES,
     SCRIPT_TIME_MAX_US,
 };
+use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::spec::certificate::Sealed;
-use crate::validate::{self, FieldErrors};
 
 /// A Lua (Luau) script. It runs where a virtual server or a rule references it.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

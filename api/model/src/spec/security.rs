@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{BAN_MAX_S, WAF_EXCLUSION_MAX_COUNT};
+use crate::base::limits::{BAN_MAX_S, WAF_EXCLUSION_MAX_COUNT};
+use crate::base::validate::FieldErrors;
+use crate::message;
+use crate::spec::policy::Cidr;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
-use crate::validate::FieldErrors;
-use crate::{Cidr, message};
 
 const LIST_MAX_COUNT: usize = 64;
 

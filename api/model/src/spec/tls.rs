@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-pub mod suite;
-
-use crate::limits::{CA_CERTIFICATE_MAX_COUNT, PEM_MAX_BYTES};
+use crate::base::limits::{CA_CERTIFICATE_MAX_COUNT, PEM_MAX_BYTES};
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::{self, Content, Pem};
 use crate::message;
-use crate::pem::{self, Content, Pem};
-use crate::validate::FieldErrors;
+
+pub mod suite;
 
 /// A TLS protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

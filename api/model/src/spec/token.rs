@@ -5,13 +5,13 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
-use crate::limits::TOKEN_NETWORK_MAX_COUNT;
-use crate::resource::Spec;
+use crate::base::kind::Kind;
+use crate::base::limits::TOKEN_NETWORK_MAX_COUNT;
+use crate::base::resource::Spec;
+use crate::base::validate::FieldErrors;
 use crate::spec::policy::Cidr;
 use crate::spec::scope::Scope;
 use crate::spec::user::Role;
-use crate::validate::FieldErrors;
 
 /// A long-lived API token. Its secret is shown once, at creation, and stored as a hash.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]

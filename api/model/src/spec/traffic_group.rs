@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::node::NodeSpec;
 use super::{no, yes};
-use crate::config::{Kind, Reference};
-use crate::limits::{
+use crate::base::kind::Kind;
+use crate::base::limits::{
     ADVERT_INTERVAL_MAX_MS, ADVERT_INTERVAL_MIN_MS, FAILBACK_DELAY_MAX_S, FOREIGN_ROUTER_MAX_COUNT,
     GROUP_NODE_MAX_COUNT, TRACKED_MAX_COUNT, VIRTUAL_ADDRESS_MAX_COUNT,
 };
+use crate::base::resource::{Reference, Spec};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 mod bgp;
 
@@ -68,7 +68,7 @@ pub struct TrafficGroupSpec {
     /// Addresses of VRRP routers outside the cluster that can also own the floating addresses (up to 16). Use this when
     /// migrating from keepalived, for example. These routers cannot sign advertisements.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub foreign_routers: Vec<IpAddr>,
     /// Whether and when the group automatically returns to a preferred node (preemption).
     #[serde(default)]
@@ -92,7 +92,7 @@ pub struct TrafficGroupSpec {
 #[serde(deny_unknown_fields)]
 pub struct VirtualAddress {
     /// Unicast IPv4 or IPv6 address. Loopback and IPv6 link-local addresses are not allowed.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress))]
     pub address: IpAddr,
     /// Prefix length (1 to 32 for IPv4, 1 to 128 for IPv6). If omitted, it is 32 or 128, so no subnet route is added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -208,7 +208,7 @@ pub struct Tracking {
 #[serde(deny_unknown_fields)]
 pub struct TrackedGateway {
     /// IP address of the gateway.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress))]
     pub address: IpAddr,
     /// Amount subtracted from the node's priority while the gateway is unreachable (1 to 100).
     #[serde(default = "default_weight")]

@@ -4,12 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::resource::{Sealed, Spec};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Spec;
-use crate::spec::certificate::Sealed;
 use crate::spec::scope::Scope;
-use crate::validate::FieldErrors;
 
 mod guessable;
 

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::pool::queue::validate_priority;
 use super::yes;
-use crate::config::{Kind, Reference};
-use crate::limits::{ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::base::resource::{Reference, Spec};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::{self, FieldErrors};
 
 mod access_log;
 mod buffering;
@@ -78,11 +78,11 @@ pub struct VirtualServerSpec {
     pub protocol: Protocol,
     /// IP addresses to listen on (1 to 64). Use `0.0.0.0` or `::` for all addresses of the node, except in the kernel
     /// modes.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub addresses: Vec<IpAddr>,
     /// Ports to listen on at each address (up to 64). Can be omitted if `port_ranges` is set.
     #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::Port>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::Port>))]
     pub ports: Vec<u16>,
     /// Additional port ranges to listen on, such as `8000-8010` (up to 16). Together they can cover up to 20,000 ports,
     /// or all ports in the kernel modes.
@@ -126,8 +126,8 @@ pub struct VirtualServerSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub connection_scripts: Vec<String>,
     /// WAF exclusions and automatic bans.
-    #[serde(default, skip_serializing_if = "crate::SecuritySettings::is_empty")]
-    pub security: crate::SecuritySettings,
+    #[serde(default, skip_serializing_if = "crate::spec::security::SecuritySettings::is_empty")]
+    pub security: crate::spec::security::SecuritySettings,
     /// Connection limits per client IP address or subnet.
     #[serde(default)]
     pub source_limits: SourceLimits,
@@ -253,7 +253,7 @@ impl VirtualServerSpec {
             connection_limit: None,
             connection_rules: Vec::new(),
             connection_scripts: Vec::new(),
-            security: crate::SecuritySettings::default(),
+            security: crate::spec::security::SecuritySettings::default(),
             source_limits: SourceLimits::default(),
             priority: Priority::default(),
             queue_priority: 0,

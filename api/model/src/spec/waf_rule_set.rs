@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Kind;
-use crate::limits::{WAF_FILE_MAX_COUNT, WAF_RULE_SET_MAX_BYTES};
+use crate::base::kind::Kind;
+use crate::base::limits::{WAF_FILE_MAX_COUNT, WAF_RULE_SET_MAX_BYTES};
+use crate::base::resource::Spec;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Spec;
-use crate::validate::FieldErrors;
 
 /// SecLang (ModSecurity) rule files for the `waf` filter, such as the OWASP Core Rule Set (CRS).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl WafRuleSetSpec {
         let lossy = || {
             bytes.split(|it| *it == b'\n').all(is_readable).then(|| String::from_utf8_lossy(bytes))
         };
-        Some(crate::json::decode(bytes).ok().or_else(lossy)?.replace("\r\n", "\n"))
+        Some(crate::encoding::json::decode(bytes).ok().or_else(lossy)?.replace("\r\n", "\n"))
     }
 
     /// The total size of the files.

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::State;
-use crate::command::Edit;
+use crate::base::log_format::FORMAT;
+use crate::base::resource::{Draft, Resource};
 use crate::config::AnyDraft;
-use crate::format::FORMAT;
-use crate::resource::{Draft, Resource};
+use crate::config::edits::Edit;
 use crate::spec::node::{NodeRole, NodeSpec};
 
 /// Most dropped nodes that are remembered; the oldest are forgotten first.

@@ -6,13 +6,16 @@
 use std::sync::Arc;
 
 use super::{JoinTicket, State, bounded};
-use crate::command::{CommandBody, Edit, Rejection};
-use crate::config::{AnyDraft, Kind, Rules};
-use crate::limits::JOIN_TICKET_MAX_COUNT;
+use crate::base::kind::Kind;
+use crate::base::limits::JOIN_TICKET_MAX_COUNT;
+use crate::base::resource::{Draft, ResourceRef};
+use crate::base::validate::FieldErrors;
+use crate::config::edits::Edit;
+use crate::config::rejection::Rejection;
+use crate::config::{AnyDraft, Rules};
+use crate::log::command::CommandBody;
 use crate::message;
-use crate::resource::{Draft, ResourceRef};
 use crate::spec::node::NodeSpec;
-use crate::validate::FieldErrors;
 
 impl State {
     pub(super) fn create_ticket(

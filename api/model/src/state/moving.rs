@@ -1,10 +1,13 @@
 //! A node that comes back with other addresses.
 
 use super::State;
-use crate::command::{CommandBody, Edit, Rejection};
-use crate::config::{AnyDraft, Kind, Rules};
-use crate::resource::ResourceRef;
-use crate::validate::FieldErrors;
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
+use crate::base::validate::FieldErrors;
+use crate::config::edits::Edit;
+use crate::config::rejection::Rejection;
+use crate::config::{AnyDraft, Rules};
+use crate::log::command::CommandBody;
 
 impl State {
     pub(super) fn move_node(

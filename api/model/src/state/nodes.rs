@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use super::State;
-use crate::command::{CommandBody, Edit, Rejection};
-use crate::config::{Kind, Rules};
-use crate::resource::ResourceRef;
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
+use crate::config::Rules;
+use crate::config::edits::Edit;
+use crate::config::rejection::Rejection;
+use crate::log::command::CommandBody;
 
 impl State {
     pub(super) fn change_nodes(

@@ -9,11 +9,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::State;
-use crate::command::{
-    Command, CommandBody, Edit, EditAction, IdempotencyKey, Origin, Precondition,
-};
-use crate::config::Kind;
-use crate::resource::ResourceRef;
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
+use crate::config::edits::{Edit, EditAction, Precondition};
+use crate::log::command::{Command, CommandBody, IdempotencyKey, Origin};
 use crate::spec::pool::AdminState;
 use crate::spec::pool::member_states::MemberState;
 

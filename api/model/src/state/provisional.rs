@@ -14,14 +14,17 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{State, bounded};
-use crate::command::{Command, CommandBody, Edit, EditAction, Rejection};
-use crate::config::{AnyDraft, Kind, Rules};
-use crate::limits::PROVISIONAL_CHANGE_MAX_COUNT;
+use crate::base::kind::Kind;
+use crate::base::limits::PROVISIONAL_CHANGE_MAX_COUNT;
+use crate::base::message::Message;
+use crate::base::resource::ResourceRef;
+use crate::base::validate::FieldErrors;
+use crate::config::edits::{Edit, EditAction};
+use crate::config::rejection::Rejection;
+use crate::config::{AnyDraft, Rules};
+use crate::log::command::{Command, CommandBody};
 use crate::message;
-use crate::message::Message;
-use crate::resource::ResourceRef;
 use crate::spec::pool::member_states::MemberStates;
-use crate::validate::FieldErrors;
 
 /// Maximum number of rolled-back changes to remember.
 const UNDONE_MAX_COUNT: usize = 8;

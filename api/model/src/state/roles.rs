@@ -1,12 +1,14 @@
 //! Promotes witnesses to traffic nodes, and demotes traffic nodes to witnesses.
 
 use super::State;
-use crate::command::{Edit, Rejection};
-use crate::config::{AnyDraft, Kind};
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
+use crate::base::validate::FieldErrors;
+use crate::config::AnyDraft;
+use crate::config::edits::Edit;
+use crate::config::rejection::Rejection;
 use crate::message;
-use crate::resource::ResourceRef;
 use crate::spec::node::{Availability, NodeRole};
-use crate::validate::FieldErrors;
 
 impl State {
     /// Sets a node's role. Refuses to demote a node that traffic groups refer to, or the last traffic node.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::{EndedSessions, State, bounded};
-use crate::command::{CommandBody, Rejection};
-use crate::limits::{REVOKED_SESSION_MAX_COUNT, USED_CODE_MAX_COUNT};
+use crate::base::limits::{REVOKED_SESSION_MAX_COUNT, USED_CODE_MAX_COUNT};
+use crate::config::rejection::Rejection;
+use crate::log::command::CommandBody;
 use crate::message;
 
 impl State {

@@ -1,10 +1,11 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::command::{Origin, Precondition};
+use crate::base::resource::Draft;
 use crate::config::AnyDraft;
-use crate::key_change::{Envelope, KeyStep, NewKeys};
-use crate::resource::Draft;
+use crate::config::edits::Precondition;
+use crate::log::command::Origin;
+use crate::log::key_change::{Envelope, KeyStep, NewKeys};
 use crate::spec::certificate::CertificateSpec;
 use crate::spec::node::NodeSpec;
 use crate::spec::pool::{MemberSpec, PoolSpec};
@@ -421,7 +422,8 @@ fn a_disabled_virtual_server_shares_an_address_once_every_node_knows_of_it() {
         panic!("refused for another reason")
     };
     assert!(errors[0].message.contains("virtual server a"), "{errors:?}");
-    let body = CommandBody::AnnounceFormat { node_id: 1, format: crate::format::CONTROL_PLANE };
+    let body =
+        CommandBody::AnnounceFormat { node_id: 1, format: crate::base::log_format::CONTROL_PLANE };
     state.apply(4, &command(0, body));
     assert!(matches!(state.apply(5, &second("b")), Outcome::Applied { .. }));
 }

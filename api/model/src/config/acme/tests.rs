@@ -1,6 +1,6 @@
 use super::*;
-use crate::command::Rejection;
 use crate::config::AnyDraft;
+use crate::config::rejection::Rejection;
 use crate::spec::acme_account::{ChallengeType, DnsSettings};
 use crate::spec::certificate::acme::AcmeSource;
 

@@ -1,6 +1,7 @@
-use crate::command::Edit;
-use crate::config::{AnyDraft, Config, Kind};
-use crate::resource::{Draft, ResourceRef};
+use crate::base::kind::Kind;
+use crate::base::resource::{Draft, ResourceRef};
+use crate::config::edits::Edit;
+use crate::config::{AnyDraft, Config};
 use crate::spec::policy::{Action, PolicyRule, PolicySpec};
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::config::Kind;
+use crate::base::kind::Kind;
 
 fn server(name: &str, address: &str, ports: &[u16], ranges: &[&str]) -> Edit {
     let spec = json!({

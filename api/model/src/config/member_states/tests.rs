@@ -2,8 +2,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::command::Edit;
 use crate::config::AnyDraft;
+use crate::config::edits::Edit;
 use crate::spec::pool::member_states::GivenStates;
 
 fn any_state() -> impl Strategy<Value = MemberState> {

@@ -1,8 +1,9 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::command::{Edit, Rejection};
 use crate::config::AnyDraft;
+use crate::config::edits::Edit;
+use crate::config::rejection::Rejection;
 use crate::testing;
 
 fn put(kind: Kind, name: &str, spec: &Value) -> Edit {

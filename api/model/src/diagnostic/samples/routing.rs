@@ -1,8 +1,7 @@
 //! One sample of each problem with BGP and global load balancing.
 
-use crate::bgp::RouteReason;
+use crate::base::reason::{RouteReason, TargetState};
 use crate::diagnostic::RoutingProblem;
-use crate::gslb::TargetState;
 
 pub(super) fn all() -> [RoutingProblem; 10] {
     let (group, address, peer) =

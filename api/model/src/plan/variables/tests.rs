@@ -1,7 +1,12 @@
 use serde_json::json;
 
 use super::*;
-use crate::{AnyDraft, Draft, Edit, PolicySpec, PoolSpec, VirtualServerSpec};
+use crate::base::resource::Draft;
+use crate::config::AnyDraft;
+use crate::config::edits::Edit;
+use crate::spec::policy::PolicySpec;
+use crate::spec::pool::PoolSpec;
+use crate::spec::virtual_server::VirtualServerSpec;
 
 #[test]
 fn persistence_on_a_variable_that_no_rule_sets_is_reported() {

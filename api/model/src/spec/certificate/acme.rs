@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{ACME_NAME_MAX_COUNT, ACME_TEXT_MAX_BYTES};
+use crate::base::limits::{ACME_NAME_MAX_COUNT, ACME_TEXT_MAX_BYTES};
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::is_server_name;
-use crate::validate::FieldErrors;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -157,7 +157,7 @@ impl AcmeSource {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        crate::validate::name(errors, "account", &self.account);
+        crate::base::validate::name(errors, "account", &self.account);
         if let Some(profile) = &self.profile {
             errors.length("profile", profile.len(), 1, ACME_TEXT_MAX_BYTES);
         }

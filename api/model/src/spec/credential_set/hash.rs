@@ -1,7 +1,7 @@
 //! Recognizes password hashes, and bounds what checking one may cost. Any client can trigger a check.
 
+use crate::base::message::Message;
 use crate::message;
-use crate::message::Message;
 
 /// A password hash format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

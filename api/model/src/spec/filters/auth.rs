@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{FilterSettings, Filters};
-use crate::config::Kind;
-use crate::limits::{POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
 use crate::spec::credential_set::{CREDENTIAL_MAX_BYTES, ENTRY_MAX_COUNT};
 use crate::spec::jwt_provider::validate_parameter_name;
 use crate::spec::policy::syntax;
-use crate::validate::{self, FieldErrors};
 
 /// Stands for the requested URL in [`ForwardAuth::sign_in_url`].
 pub const URL_PLACEHOLDER: &str = "${url}";

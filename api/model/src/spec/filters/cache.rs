@@ -1,17 +1,13 @@
 //! Settings of the cache filter, and of the filter that handles `PURGE` requests.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
-use crate::config::{Config, Kind};
+use crate::base::kind::Kind;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::resource::Resource;
 use crate::spec::monitor::StatusRange;
 use crate::spec::policy::{Cidr, syntax};
-use crate::spec::virtual_server::VirtualServerSpec;
-use crate::validate::FieldErrors;
 
 /// Maximum number of entries in each list.
 const LIST_MAX_COUNT: usize = 32;
@@ -219,19 +215,5 @@ impl FilterSettings for CachePurge {
         if let Some(name) = &self.virtual_server {
             visit("/virtual_server", Kind::VirtualServer, name);
         }
-    }
-}
-
-impl Config {
-    /// The virtual servers that have a cache, in their own filters or in a rule.
-    pub fn caching_virtual_servers(&self) -> impl Iterator<Item = &Resource<VirtualServerSpec>> {
-        let policies = self.policies.iter();
-        let policies =
-            policies.filter(|it| it.spec.rules.iter().any(|rule| rule.filters.cache.is_some()));
-        let policies: BTreeSet<&str> = policies.map(|policy| policy.name.as_str()).collect();
-        self.virtual_servers.iter().map(AsRef::as_ref).filter(move |server| {
-            server.spec.http.filters.cache.is_some()
-                || server.spec.policies.iter().any(|name| policies.contains(name.as_str()))
-        })
     }
 }

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::security::{validate_paths, validate_words};
-use crate::validate::FieldErrors;
 
 /// Requires clients to keep a cookie, and busy clients to solve a proof of work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
-use crate::validate::FieldErrors;
 
 /// Default limit for the size of a decompressed response body, in bytes.
 pub const DECOMPRESS_DEFAULT_MAX_BYTES: u64 = 256 << 20;
@@ -171,7 +171,8 @@ pub(super) fn validate_content_types(errors: &mut FieldErrors, ranges: &[String]
 pub(super) mod tests {
     use serde_json::{Value, json};
 
-    use crate::{FieldErrors, Filters};
+    use crate::base::validate::FieldErrors;
+    use crate::spec::filters::Filters;
 
     /// The pointers of the validation errors in a `filters` object.
     pub(crate) fn invalid_fields(filters: Value) -> Vec<String> {

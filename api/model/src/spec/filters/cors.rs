@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
-use crate::validate::FieldErrors;
 
 /// Maximum number of entries in each list.
 const LIST_MAX_COUNT: usize = 256;

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
 use super::static_files::{HOST, base_directory, is_directory_host};
-use crate::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::base::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
-use crate::validate::FieldErrors;
 
 /// Replaces the bodies of error responses. The status and headers such as `WWW-Authenticate`, `Retry-After` and `Allow`
 /// are kept. gRPC calls are left unchanged.

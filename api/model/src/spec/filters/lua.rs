@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
-use crate::config::Kind;
+use crate::base::kind::Kind;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::script::validate_scripts;
-use crate::validate::FieldErrors;
 
 /// Runs scripts for HTTP requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,14 +1,13 @@
 //! Settings of the static file filter.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::{FilterSettings, Filters};
-use crate::config::{Config, Kind};
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
-use crate::validate::FieldErrors;
 
 /// In a root: the request's host name.
 pub const HOST: &str = "${host}";
@@ -266,22 +265,6 @@ impl Filters {
     pub fn directories(&self) -> impl Iterator<Item = &str> {
         let pages = self.error_pages.iter().flat_map(|settings| settings.directories());
         self.static_files.iter().flat_map(|settings| settings.directories()).chain(pages)
-    }
-}
-
-impl Config {
-    /// The directories that enabled virtual servers and policies serve files from, each with the resource's kind and
-    /// name.
-    pub fn file_roots(&self) -> BTreeSet<(Kind, &str, &str)> {
-        let servers = self.virtual_servers.iter().filter(|server| server.spec.enabled);
-        let servers = servers.map(|it| (Kind::VirtualServer, &it.name, &it.spec.http.filters));
-        let rules = self.policies.iter().flat_map(|policy| {
-            policy.spec.rules.iter().map(|rule| (Kind::Policy, &policy.name, &rule.filters))
-        });
-        let roots = servers.chain(rules).flat_map(|(kind, name, filters)| {
-            filters.directories().map(move |root| (kind, name.as_str(), root))
-        });
-        roots.collect()
     }
 }
 

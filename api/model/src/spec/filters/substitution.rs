@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
 use super::compression::validate_content_types;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Maximum number of replacements.
 pub const REPLACEMENT_MAX_COUNT: usize = 32;

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::FilterSettings;
-use crate::config::Kind;
-use crate::limits::{WAF_BODY_MAX_BYTES, WAF_UPLOAD_MAX_BYTES};
+use crate::base::kind::Kind;
+use crate::base::limits::{WAF_BODY_MAX_BYTES, WAF_UPLOAD_MAX_BYTES};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
 use crate::spec::security::validate_words;
-use crate::validate::{self, FieldErrors};
 
 /// Inspects requests with a WAF rule set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

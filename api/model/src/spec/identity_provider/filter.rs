@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::validate::{StaticMessage, static_message};
+use crate::base::validate::{StaticMessage, static_message};
 
 /// Maximum nesting depth of filters.
 const DEPTH_MAX: usize = 16;

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use super::dn::Dn;
 use super::filter::{Filter, SyntaxError};
 use super::has_host;
-use crate::limits::{
+use crate::base::limits::{
     IDENTITY_TEXT_MAX_BYTES, LDAP_SERVER_MAX_COUNT, LDAP_TIMEOUT_MAX_MS, LDAP_TIMEOUT_MIN_MS,
 };
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::Content;
 use crate::message;
-use crate::pem::Content;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
-use crate::validate::FieldErrors;
 
 /// The placeholder for the username entered at sign-in.
 pub const USERNAME: &str = "{username}";
@@ -196,7 +196,7 @@ impl LdapSettings {
 }
 
 /// Whether a group is given by its `cn` alone.
-pub(super) fn is_short_name(group: &str) -> bool {
+pub(crate) fn is_short_name(group: &str) -> bool {
     !group.contains('=')
 }
 

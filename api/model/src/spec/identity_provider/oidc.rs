@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::validate_url;
-use crate::limits::{IDENTITY_LIST_MAX_COUNT, IDENTITY_TEXT_MAX_BYTES};
+use crate::base::limits::{IDENTITY_LIST_MAX_COUNT, IDENTITY_TEXT_MAX_BYTES};
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::Content;
 use crate::message;
-use crate::pem::Content;
 use crate::spec::jwt_provider::JwtAlgorithm;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
-use crate::validate::FieldErrors;
 
 /// An OpenID Connect (OIDC) provider and Ballast's client registration with it (OpenID Connect Core 1.0).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,7 +1,8 @@
 use super::filter::{Comparison, Filter, escaped_for_dn, filled};
 use super::*;
+use crate::base::resource::Draft;
 use crate::config::AnyDraft;
-use crate::resource::Draft;
+use crate::diagnostic::IdentityProblem;
 use crate::spec::scope::LabelSelector;
 
 fn faults(spec: &IdentityProviderSpec) -> Vec<String> {

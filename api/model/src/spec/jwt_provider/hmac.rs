@@ -6,9 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use serde::{Deserialize, Serialize};
 
+use crate::base::resource::Sealed;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::spec::certificate::Sealed;
-use crate::validate::FieldErrors;
 
 /// Anyone who has a token can test guesses offline. RFC 7518 §3.2 requires 256 bits for HS256.
 const SECRET_MIN_BYTES: usize = 32;

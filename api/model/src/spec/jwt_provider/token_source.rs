@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
-use crate::validate::FieldErrors;
 
 /// Where to look for the token. Set at least one field. If a request has several tokens, all must be valid, and claims
 /// come from the first in the order header, query, cookie.

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Longest text that an agent is sent, in bytes.
 pub const AGENT_SEND_MAX_BYTES: usize = 256;

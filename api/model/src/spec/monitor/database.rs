@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{validate_name, validate_pattern};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Maximum length of an SQL query, in bytes.
 pub const QUERY_MAX_BYTES: usize = 4_096;

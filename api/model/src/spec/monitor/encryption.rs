@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::MonitorKind;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::pool::tls::PoolTls;
 use crate::spec::tls::{is_server_name, validate_ca_pem};
 use crate::spec::yes;
-use crate::validate::FieldErrors;
 
 /// TLS settings for a monitor's probes, independent of the pool's.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::validate::{self, FieldErrors};
 
 /// Most variables of one monitor.
 pub const VARIABLE_MAX_COUNT: usize = 32;

@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Longest name of a service, in bytes.
 pub const GRPC_SERVICE_MAX_BYTES: usize = 256;

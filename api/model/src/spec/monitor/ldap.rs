@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::validate_name;
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Settings for an LDAP health check.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

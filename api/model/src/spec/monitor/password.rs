@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::tcp::TcpProbe;
 use super::{MonitorKind, MonitorSpec};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Longest password, in bytes.
 pub const PASSWORD_MAX_BYTES: usize = 1_024;

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Settings for an SMTP health check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

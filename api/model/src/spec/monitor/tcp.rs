@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::udp::from_hex;
 use super::{exclusive, validate_pattern};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Most steps in one script.
 pub const STEP_MAX_COUNT: usize = 16;

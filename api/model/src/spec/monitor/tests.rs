@@ -154,16 +154,17 @@ fn stored_password_is_kept_only_while_it_is_sent_the_same_way() {
 #[test]
 fn old_process_gets_a_connect_check_for_a_type_that_it_does_not_know() {
     let spec = json!({"type": "mysql", "mysql": {"user": "a"}, "port": 9, "down_interval_ms": 900});
-    let draft = crate::AnyDraft::from_value(Kind::Monitor, json!({"name": "m", "spec": spec}));
-    let config = crate::testing::config([crate::Edit::put(draft.unwrap(), "uid")]);
-    let state = crate::State { config, ..crate::State::default() };
-    let reduced = state.for_format(crate::format::PACKETS).unwrap();
+    let draft =
+        crate::config::AnyDraft::from_value(Kind::Monitor, json!({"name": "m", "spec": spec}));
+    let config = crate::testing::config([crate::config::edits::Edit::put(draft.unwrap(), "uid")]);
+    let state = crate::state::State { config, ..crate::state::State::default() };
+    let reduced = state.for_format(crate::base::log_format::PACKETS).unwrap();
     let expected = MonitorSpec { port: Some(9), ..MonitorSpec::new(MonitorKind::Tcp) };
     assert_eq!(reduced["config"]["monitors"][0]["spec"], json!(expected));
 }
 
-fn draft(kind: Kind, name: &str, spec: &serde_json::Value) -> crate::AnyDraft {
-    crate::AnyDraft::from_value(kind, json!({"name": name, "spec": spec})).unwrap()
+fn draft(kind: Kind, name: &str, spec: &serde_json::Value) -> crate::config::AnyDraft {
+    crate::config::AnyDraft::from_value(kind, json!({"name": name, "spec": spec})).unwrap()
 }
 
 #[test]
@@ -183,9 +184,15 @@ fn old_process_keeps_a_connect_check_only_in_pools_that_serve_http() {
         draft(Kind::Pool, "web", &pool),
         draft(Kind::VirtualServer, "web", &server),
     ];
-    let edits = drafts.into_iter().zip(0..).map(|(it, n)| crate::Edit::put(it, format!("uid{n}")));
-    let state = crate::State { config: crate::testing::config(edits), ..crate::State::default() };
-    let pools = &state.for_format(crate::format::PACKETS).unwrap()["config"]["pools"];
+    let edits = drafts
+        .into_iter()
+        .zip(0..)
+        .map(|(it, n)| crate::config::edits::Edit::put(it, format!("uid{n}")));
+    let state = crate::state::State {
+        config: crate::testing::config(edits),
+        ..crate::state::State::default()
+    };
+    let pools = &state.for_format(crate::base::log_format::PACKETS).unwrap()["config"]["pools"];
     assert_eq!(pools[0]["spec"]["monitors"], json!(["alive"]));
     assert_eq!(pools[1]["spec"]["monitors"], pool["monitors"]);
 }
@@ -194,8 +201,10 @@ fn old_process_keeps_a_connect_check_only_in_pools_that_serve_http() {
 fn export_omits_the_password_and_applies_without_a_change() {
     let sealed = json!({"key_id": 1, "nonce": "n", "ciphertext": "c"});
     let spec = json!({"type": "redis", "use_password": true, "password_sealed": sealed});
-    let config =
-        crate::testing::config([crate::Edit::put(draft(Kind::Monitor, "m", &spec), "uid")]);
+    let config = crate::testing::config([crate::config::edits::Edit::put(
+        draft(Kind::Monitor, "m", &spec),
+        "uid",
+    )]);
     let export = crate::plan::Declaration::export(&config);
     assert!(!json!(export).to_string().contains("sealed"));
     let drafts: Vec<_> = export.into_drafts().into_iter().map(|(_, draft)| draft).collect();
@@ -223,7 +232,10 @@ fn plan_warns_about_literal_escapes_and_ignored_priorities() {
 #[test]
 fn plan_counts_dns_members_and_warns_about_unused_tcp_settings() {
     let pool = json!({"members": [{"address": "10.0.0.1", "port": 80}]});
-    let config = crate::testing::config([crate::Edit::put(draft(Kind::Pool, "p", &pool), "uid")]);
+    let config = crate::testing::config([crate::config::edits::Edit::put(
+        draft(Kind::Pool, "p", &pool),
+        "uid",
+    )]);
     let server = json!({"protocol": "http", "addresses": ["127.0.0.1"], "ports": [80], "pool": "p",
         "tcp": {"keep_alive_s": 60}});
     let drafts = [

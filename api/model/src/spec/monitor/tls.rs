@@ -4,9 +4,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::is_server_name;
-use crate::validate::FieldErrors;
 
 /// Longest time ahead that the end of a certificate is looked for, in days.
 pub const CERTIFICATE_DAYS_MAX: u32 = 3_650;

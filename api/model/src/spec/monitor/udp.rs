@@ -4,10 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::{FieldErrors, StaticMessage, static_message};
 use crate::message;
 use crate::spec::policy::syntax::Regex;
 use crate::spec::yes;
-use crate::validate::{FieldErrors, StaticMessage, static_message};
 
 /// Largest datagram that is sent, in bytes: what an Ethernet frame takes.
 pub const UDP_PROBE_MAX_BYTES: usize = 1_472;

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::rewrite::Redirect;
 use super::syntax;
-use crate::config::Kind;
-use crate::limits::{POLICY_BODY_MAX_BYTES, POLICY_SPLIT_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{POLICY_BODY_MAX_BYTES, POLICY_SPLIT_MAX_COUNT};
+use crate::base::message::Message;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::validate::FieldErrors;
 
 /// The action of a rule: the string `"continue"`, `"stop"` or `"close"`, or an object with exactly one field, such as
 /// `{"pool": "web"}`.

@@ -6,15 +6,14 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::config::Kind;
-use crate::gslb::GeoipDatabase;
-use crate::json;
-use crate::limits::REGION_CIDR_MAX_COUNT;
-use crate::limits::REGION_SELECTOR_MAX_COUNT;
+use crate::base::kind::Kind;
+use crate::base::limits::{REGION_CIDR_MAX_COUNT, REGION_SELECTOR_MAX_COUNT};
+use crate::base::message::Message;
+use crate::base::resource::Spec;
+use crate::base::validate::FieldErrors;
+use crate::encoding::json;
 use crate::message;
-use crate::message::Message;
-use crate::resource::Spec;
-use crate::validate::FieldErrors;
+use crate::spec::geoip::GeoipDatabase;
 
 /// ISO 3166-1 alpha-2, and XK, which GeoIP databases use for Kosovo. A misspelled code in a deny list would match nothing.
 const COUNTRIES: &str = "\

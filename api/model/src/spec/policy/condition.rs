@@ -6,12 +6,12 @@ use super::cidr::Cidr;
 use super::connection::CertificateMatch;
 use super::rewrite::Scheme;
 use super::{syntax, variables};
-use crate::limits::{
+use crate::base::limits::{
     POLICY_CONDITION_MAX_COUNT, POLICY_CONDITION_MAX_DEPTH, POLICY_LIST_MAX_COUNT,
     POLICY_TEXT_MAX_BYTES,
 };
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::validate::{self, FieldErrors};
 
 /// A condition on a request, such as `{"host": ["example.com"]}` or `{"all": [...]}`. A list of hosts, methods, media
 /// types, networks or regions has 1 to 1,024 entries and matches if any entry does. A rule can have up to 256
@@ -48,7 +48,7 @@ pub enum Condition {
     /// Matches the scheme that the client used, as reported by a trusted proxy if there is one.
     Scheme(Scheme),
     /// Matches the port that the client connected to, as reported by a trusted proxy if there is one.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::Port>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::Port>))]
     Port(Vec<u16>),
     /// Matches the server name (SNI) of the TLS handshake. Use an exact name, or `*.example.com` for subdomains at any
     /// depth. It never matches without TLS or without a name.

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::template::Place;
 use super::{HeaderEdits, Piece, Template, syntax};
-use crate::limits::POLICY_HEADER_EDIT_MAX_COUNT;
+use crate::base::limits::POLICY_HEADER_EDIT_MAX_COUNT;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Longest `expires_s`: 10 years.
 const EXPIRES_MAX_S: u32 = 315_360_000;

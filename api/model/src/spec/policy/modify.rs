@@ -8,13 +8,13 @@ use super::action::pool;
 use super::headers::HeaderReplacement;
 use super::template::{Place, Template};
 use super::{PolicyRule, syntax, variables};
-use crate::limits::{
+use crate::base::limits::{
     POLICY_CLAIM_MAX_COUNT, POLICY_HEADER_EDIT_MAX_COUNT, POLICY_KEY_PART_MAX_COUNT,
     POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT, POLICY_TEXT_MAX_BYTES,
 };
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
 use crate::spec::jwt_provider::TokenSource;
-use crate::validate::{self, FieldErrors};
 
 /// Header changes, applied in the order `remove`, `replace`, `expires_s`, `set`, `add`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

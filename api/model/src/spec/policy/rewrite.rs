@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::syntax;
 use super::template::{Piece, Place, Template};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// An HTTP redirect. Omitted parts of the URL are taken from the request; at least one part must change.
 /// Values are templates, which can contain variables such as `${host}`, `${path}`, `${query}`, `${header.NAME}` and

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::template::Place;
 use super::{HeaderEdits, Piece, PolicyRule, PolicySpec, Template};
-use crate::limits::{POLICY_LIST_MAX_COUNT, POLICY_TEXT_MAX_BYTES};
+use crate::base::limits::{POLICY_LIST_MAX_COUNT, POLICY_TEXT_MAX_BYTES};
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::validate::{self, FieldErrors};
 
 /// Secret values by name. `Debug` prints only the names.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,10 +5,10 @@ use std::net::Ipv6Addr;
 use regex_syntax::ast::{self, Ast};
 use regex_syntax::hir::{self, Class, Hir, HirKind};
 
-use crate::limits::{POLICY_REGEX_MAX_BYTES, POLICY_REGEX_MAX_COST, POLICY_TEXT_MAX_BYTES};
+use crate::base::limits::{POLICY_REGEX_MAX_BYTES, POLICY_REGEX_MAX_COST, POLICY_TEXT_MAX_BYTES};
+use crate::base::message::Message;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::validate::FieldErrors;
 
 /// Fields that belong to one connection or say where a message ends (RFC 9110 §7.6.1, RFC 9112 §6),
 /// and `Host`, which `rewrite` changes. Editing them would break framing.

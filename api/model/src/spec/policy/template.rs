@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::connection::CertificateField;
 use super::{syntax, variables};
-use crate::limits::POLICY_TEXT_MAX_BYTES;
+use crate::base::limits::POLICY_TEXT_MAX_BYTES;
+use crate::base::message::Message;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::validate::FieldErrors;
 
 /// A string with variables (up to 4,096 bytes). These are available everywhere: `${client_address}`, `${peer_address}`,
 /// `${scheme}`, `${host}`, `${port}`, `${sni}`, `${method}`, `${path}`, `${query}`, `${url}`, `${request_id}`,

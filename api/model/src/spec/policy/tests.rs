@@ -1,9 +1,9 @@
+use proptest::prelude::*;
+
 use super::*;
-use crate::limits::*;
+use crate::base::limits::*;
 
 mod arbitrary;
-
-use proptest::prelude::*;
 
 fn rule(when: Condition) -> PolicyRule {
     PolicyRule::new("r", Some(when)).then(Action::Pool("web".to_owned()))
@@ -306,7 +306,7 @@ proptest! {
         prop_assert_eq!(&read, &spec);
         let document = serde_json::json!({ "name": "a", "spec": &spec });
         let shorter =
-            crate::defaults::Defaults::default().leave_out(Kind::Policy, &document);
+            crate::config::defaults::Defaults::default().leave_out(Kind::Policy, &document);
         let read: PolicySpec = serde_json::from_value(shorter["spec"].clone()).unwrap();
         prop_assert_eq!(&read, &spec);
         let mut errors = FieldErrors::default();

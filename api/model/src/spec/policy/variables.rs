@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::template::Place;
 use super::{Action, Condition, PathRewrite, Piece, PolicyRule, QueryRewrite, Template, syntax};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Maximum number of variables that one rule sets.
 const VARIABLE_MAX_COUNT: usize = 16;
@@ -68,7 +68,9 @@ impl PolicyRule {
             _ => None,
         });
         let in_keys = in_keys.chain(match &self.persistence {
-            Some(crate::Persistence::Variable { name, .. }) => Some(name.as_str()),
+            Some(crate::spec::virtual_server::Persistence::Variable { name, .. }) => {
+                Some(name.as_str())
+            }
             _ => None,
         });
         let is_foreign = |name: &&str| self.variables.iter().all(|own| own.name != *name);

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::PoolSpec;
 use super::http2::MemberProtocol;
 use super::unix_socket::is_normalized;
+use crate::base::message::Message;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 const PATH_MAX_BYTES: usize = 1_024;
 const LIST_MAX_COUNT: usize = 32;
@@ -221,7 +222,7 @@ fn is_path(path: &str) -> bool {
     path.len() <= PATH_MAX_BYTES && is_normalized(path)
 }
 
-fn invalid_path() -> crate::Message {
+fn invalid_path() -> Message {
     message!(
         "pool.invalid_cgi_path",
         "must start with a slash and have at most {max} bytes, without empty, . or .. segments",

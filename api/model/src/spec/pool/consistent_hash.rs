@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Smallest lookup table, in slots.
 pub const HASH_TABLE_SIZE_MIN: u32 = 251;

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::opt_out::{self, PoolSetting};
 use super::{AdminState, default_weight, is_zero};
-use crate::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX};
+use crate::base::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Most names in one pool.
 pub const DNS_MEMBER_MAX_COUNT: usize = 64;

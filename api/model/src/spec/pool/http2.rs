@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// The protocol in which requests are sent to members. It applies to HTTP virtual servers and to `http` monitors without
 /// their own `port`.

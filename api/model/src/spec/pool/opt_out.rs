@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{MemberSpec, PoolSpec};
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// A setting of the pool that a member can opt out of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Passive health checks: temporarily ejects members based on their responses to client traffic. Each node decides
 /// independently. A failure is a connection that is refused, times out or is lost before the response; a response

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Most clients that a pool may remember.
 pub const PERSISTENCE_ENTRY_MAX_COUNT: u32 = 2_000_000;

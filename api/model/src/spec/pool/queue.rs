@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Most requests that may wait for a pool.
 pub const QUEUE_MAX_COUNT: u32 = 100_000;

@@ -1,8 +1,8 @@
 //! The local addresses from which a pool's members are contacted.
 
 use super::PoolSpec;
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::validate::{self, FieldErrors};
 
 /// Maximum number of source addresses in one pool.
 pub const SOURCE_ADDRESS_MAX_COUNT: usize = 64;

@@ -4,13 +4,14 @@ use serde::{Deserialize, Serialize};
 
 use super::PoolSpec;
 use super::dns::DnsRecord;
-use crate::config::{Kind, Reference};
+use crate::base::kind::Kind;
+use crate::base::resource::Reference;
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::Content;
 use crate::message;
-use crate::pem::Content;
 use crate::spec::tls::suite::{self, CipherSuite, KeyExchangeGroup};
 use crate::spec::tls::{TlsVersion, is_server_name, tidy_pem, validate_ca_pem, validate_versions};
 use crate::spec::yes;
-use crate::validate::FieldErrors;
 
 /// TLS settings for connections to a pool's members. They apply to `http`, `https`, `tcp` and `tls` virtual servers,
 /// and to monitors without their own `port` or `encryption`.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::opt_out::PoolSetting;
 use super::{AdminState, MemberSpec, PoolSpec, default_weight, is_zero, member_address};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Longest socket path, in bytes: `sun_path` without its terminator.
 const PATH_MAX_BYTES: usize = 107;
@@ -42,7 +42,7 @@ impl MemberSpec {
             )
         });
         if is_valid && self.name.is_none() {
-            crate::validate::name(errors, "name", file_name(path));
+            crate::base::validate::name(errors, "name", file_name(path));
         }
     }
 }
@@ -128,7 +128,7 @@ impl TryFrom<MemberDocument> for MemberSpec {
             (None, _, None) => return Err(Error::missing_field("port")),
             (Some(path), None, None) => placeholder_address(path),
             (Some(_), ..) => {
-                return Err(crate::json::invalid(message!(
+                return Err(crate::encoding::json::invalid(message!(
                     "pool.path_with_address",
                     "must have either path, or address and port, but not both"
                 )));

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
 use super::{AdminState, MemberSpec, PoolSpec};
-use crate::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT};
+use crate::base::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 impl PoolSpec {
     /// Whether two members may share a name or address. Quickly rules this out if all are named by their address.
@@ -128,7 +128,7 @@ impl MemberSpec {
         if let Some(name) = &self.name
             && *name != self.socket_address().to_string()
         {
-            crate::validate::name(errors, "name", name);
+            crate::base::validate::name(errors, "name", name);
         }
         match &self.path {
             Some(path) => self.validate_path(path, errors),

@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::TlsVersion;
-use crate::validate::FieldErrors;
 
 /// A cipher suite, by IANA name. Only AEAD suites with forward secrecy are supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -5,9 +5,9 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::{TrafficGroupSpec, without_repeats};
-use crate::limits::{BGP_COMMUNITY_MAX_COUNT, BGP_PEER_MAX_COUNT};
+use crate::base::limits::{BGP_COMMUNITY_MAX_COUNT, BGP_PEER_MAX_COUNT};
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// How a traffic group's addresses are announced with BGP. Every healthy node announces each address as a host route, so
 /// that routers can spread traffic over the nodes (ECMP).

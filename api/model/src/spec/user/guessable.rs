@@ -3,8 +3,8 @@
 //! NIST SP 800-63B §5.1.1.2 requires rejecting common words, repetitions, sequences and the product's name. Weak
 //! passwords of the required length follow a few patterns, so this matches patterns instead of a list of millions.
 
+use crate::base::message::Message;
 use crate::message;
-use crate::message::Message;
 
 /// Minimum number of distinct characters.
 const DIFFERENT_MIN_COUNT: usize = 5;

@@ -10,10 +10,10 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::json;
-use crate::limits::{LOGGED_HEADER_MAX_COUNT, LOGGED_HEADER_NAME_MAX_BYTES};
+use crate::base::limits::{LOGGED_HEADER_MAX_COUNT, LOGGED_HEADER_NAME_MAX_BYTES};
+use crate::base::validate::FieldErrors;
+use crate::encoding::json;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Access log settings. A plain `true` or `false` is shorthand for setting `enabled` and leaving the other fields at
 /// their defaults.

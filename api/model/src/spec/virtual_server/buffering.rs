@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Least that may be held of a message, in bytes.
 const MESSAGE_MIN_BYTES: u32 = 1_024;

@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::VirtualServerSpec;
-use crate::Cidr;
-use crate::config::{Kind, Reference};
+use crate::base::kind::Kind;
+use crate::base::resource::Reference;
+use crate::base::validate::FieldErrors;
 use crate::message;
+use crate::spec::policy::Cidr;
 use crate::spec::script::{list_references, validate_scripts};
-use crate::validate::FieldErrors;
 
 /// Most rules of one virtual server.
 const RULE_MAX_COUNT: usize = 64;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::base::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::validate_content_type;
-use crate::validate::FieldErrors;
 
 /// A custom error page for requests that fail before a member responds. It replaces the one-line text error. Responses
 /// from members and policies are not replaced, and gRPC calls still get a gRPC status.

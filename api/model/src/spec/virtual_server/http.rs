@@ -9,11 +9,11 @@ use super::{
     PersistenceCookie, Protocol, QuicSettings, RequestIdSettings, TracingSettings, access_log,
     error_page, is_true, min_rate, upgrade,
 };
-use crate::Cidr;
-use crate::limits::TRUSTED_SOURCE_MAX_COUNT;
+use crate::base::limits::TRUSTED_SOURCE_MAX_COUNT;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::filters::Filters;
-use crate::validate::FieldErrors;
+use crate::spec::policy::Cidr;
 
 /// How the client's IP address is passed to members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Limits for each HTTP/2 or HTTP/3 client connection. A client that exceeds a limit gets `REFUSED_STREAM`, or `GOAWAY`
 /// with `ENHANCE_YOUR_CALM` (`H3_EXCESSIVE_LOAD` in HTTP/3), and the violation is counted.

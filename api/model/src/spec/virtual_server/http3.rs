@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Protocol, VirtualServerSpec};
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::TlsVersion;
-use crate::validate::FieldErrors;
 
 /// 30 days.
 const ALT_SVC_MAX_AGE_MAX_S: u32 = 30 * 86_400;
@@ -28,7 +28,7 @@ pub struct QuicSettings {
     /// UDP port to advertise in `Alt-Svc`, if a device in front of Ballast translates ports. If omitted, it is the port
     /// that the client connected to.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<crate::schema::Port>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<crate::base::schema::Port>))]
     pub alt_svc_port: Option<u16>,
 }
 
@@ -111,8 +111,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::Transport;
-    use crate::resource::Spec;
+    use crate::base::resource::Spec;
+    use crate::spec::virtual_server::Transport;
 
     fn spec(more: &Value) -> VirtualServerSpec {
         let mut spec = json!({

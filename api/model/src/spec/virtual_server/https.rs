@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Longest that clients are told to stay with TLS, in seconds (10 years).
 const MAX_AGE_MAX_S: u64 = 10 * 365 * 24 * 3_600;

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Protocol;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// The load shedding priority of a virtual server. When a node runs low on file descriptors, memory or CPU time,
 /// virtual servers with a lower priority refuse new connections first.

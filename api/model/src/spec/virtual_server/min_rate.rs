@@ -4,7 +4,7 @@
 //! their framing), so that they only meet those who are slow on purpose.
 
 use super::HttpSettings;
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Least rate of clients unless told otherwise, in bytes per second.
 pub(super) const DEFAULT_BYTES_PER_S: u32 = 240;

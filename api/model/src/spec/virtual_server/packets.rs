@@ -6,11 +6,12 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{Mode, Protocol, ServerNames, Transport, VirtualServerSpec};
-use crate::config::{Kind, Reference};
-use crate::limits::{PACKET_REGION_MAX_COUNT, SOURCE_ADDRESS_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{PACKET_REGION_MAX_COUNT, SOURCE_ADDRESS_MAX_COUNT};
+use crate::base::message::Message;
+use crate::base::resource::Reference;
+use crate::base::validate::{self, FieldErrors};
 use crate::message;
-use crate::message::Message;
-use crate::validate::{self, FieldErrors};
 
 /// The highest configurable packet rate per source, in packets per second.
 const PACKET_RATE_MAX: u32 = 100_000_000;
@@ -24,12 +25,12 @@ pub struct PacketSettings {
     /// them in the virtual server's traffic group so that responses return to the node that has the connection. If
     /// empty, members see the client's address and must use an address of that traffic group as their gateway.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
     pub source_addresses: Vec<IpAddr>,
     /// Encapsulation used to send packets to members, for mode `tunnel`.
     pub tunnel: Tunnel,
     /// UDP port on which members decapsulate packets if `tunnel` is `gue` (1 to 65535).
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port))]
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::Port))]
     pub gue_port: u16,
     /// When to use SYN cookies, for protocol `tcp`. They protect members from SYN floods with spoofed addresses: a new
     /// client must respond before its connection is forwarded.

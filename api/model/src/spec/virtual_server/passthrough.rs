@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Kind, Reference};
-use crate::limits::{SNI_NAME_MAX_COUNT, SNI_ROUTE_MAX_COUNT};
+use crate::base::kind::Kind;
+use crate::base::limits::{SNI_NAME_MAX_COUNT, SNI_ROUTE_MAX_COUNT};
+use crate::base::resource::Reference;
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::monitor::exclusive;
 use crate::spec::monitor::udp::from_hex;
-use crate::validate::FieldErrors;
 
 /// Most application protocols of one route.
 const ALPN_MAX_COUNT: usize = 16;

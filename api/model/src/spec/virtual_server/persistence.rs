@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::is_token;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Longest time that a client is remembered without a request, in seconds (30 days).
 pub const PERSISTENCE_IDLE_MAX_S: u32 = 30 * 24 * 3_600;

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::is_server_name;
-use crate::validate::FieldErrors;
 
 /// Options for the cookie of `cookie` persistence, whether the virtual server or a rule enables it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,13 +8,13 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Mode, Protocol, Transport, VirtualServerSpec, list_without_repeats};
-use crate::json;
-use crate::limits::{
+use crate::base::limits::{
     ADDRESS_MAX_COUNT, PORT_MAX_COUNT, PORT_RANGE_MAX_COUNT, RANGE_PORT_MAX_COUNT,
 };
+use crate::base::message::Message;
+use crate::base::validate::FieldErrors;
+use crate::encoding::json;
 use crate::message;
-use crate::message::Message;
-use crate::validate::FieldErrors;
 
 /// An inclusive range of ports, written `8000-8010`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

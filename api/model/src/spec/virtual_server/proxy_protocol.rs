@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Cidr;
-use crate::limits::TRUSTED_SOURCE_MAX_COUNT;
-use crate::validate::FieldErrors;
+use crate::base::limits::TRUSTED_SOURCE_MAX_COUNT;
+use crate::base::validate::FieldErrors;
+use crate::spec::policy::Cidr;
 
 /// Accepts the PROXY protocol (version 1 or 2) from a load balancer in front of Ballast. The address in the header
 /// becomes the client address everywhere: in logs, `X-Forwarded-For`, hashing, policies and per-source limits.

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::passthrough::is_server_name;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 const NAME_MAX_COUNT: usize = 1_024;
 /// The XDP program keeps this many labels of a name.

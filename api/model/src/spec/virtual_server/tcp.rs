@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::validate::FieldErrors;
+use crate::base::validate::FieldErrors;
 
 /// Settings for the `tcp`, `tls` and `tls_passthrough` protocols.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::validate::FieldErrors;
+use crate::encoding::pem::Content;
 use crate::message;
-use crate::pem::Content;
 use crate::spec::tls::suite::{self, CipherSuite, KeyExchangeGroup};
 use crate::spec::tls::{TlsVersion, tidy_pem, validate_ca_pem, validate_pem, validate_versions};
 use crate::spec::virtual_server::passthrough::validate_server_names;
 use crate::spec::virtual_server::{Protocol, list_without_repeats};
-use crate::validate::FieldErrors;
 
 /// Most protocols that a virtual server agrees to by ALPN.
 const ALPN_PROTOCOL_MAX_COUNT: usize = 8;

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::message::Message;
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::message::Message;
-use crate::validate::FieldErrors;
 
 /// Settings for the `udp` protocol. Datagrams from one client port to one address form a session, which is served by
 /// one member. A session counts as a connection for all connection limits.

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::validate::FieldErrors;
 use crate::message;
-use crate::validate::FieldErrors;
 
 /// Most protocols of a virtual server.
 const UPGRADE_MAX_COUNT: usize = 8;

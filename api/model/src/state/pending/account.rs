@@ -1,8 +1,8 @@
 //! The account behind a pending change, so that the merge can tell whether it was revoked.
 
 use super::PendingChange;
-use crate::config::Kind;
-use crate::resource::ResourceRef;
+use crate::base::kind::Kind;
+use crate::base::resource::ResourceRef;
 use crate::spec::scope::Scope;
 use crate::spec::user::Role;
 use crate::state::State;

@@ -1,6 +1,9 @@
 use super::*;
+use crate::base::kind::Kind;
+use crate::base::resource::Draft;
+use crate::config::AnyDraft;
+use crate::log::command::Outcome;
 use crate::spec::pool::{MemberSpec, PoolSpec};
-use crate::{AnyDraft, Draft, Kind, Outcome};
 
 const MEMBER: &str = "10.0.0.1:80";
 

@@ -1,9 +1,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::command::{Origin, Outcome};
-use crate::resource::Draft;
-use crate::spec::certificate::{CertificateSpec, Sealed};
+use crate::base::resource::{Draft, Sealed};
+use crate::log::command::{Origin, Outcome};
+use crate::spec::certificate::CertificateSpec;
 use crate::spec::node::{NodeRole, NodeSpec};
 use crate::spec::pool::member_states::MemberState;
 use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};

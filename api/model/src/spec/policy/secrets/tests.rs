@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::resource::Spec;
+use crate::base::resource::Spec;
 
 fn policy(value: &str, secrets: &Value) -> PolicySpec {
     let rule = json!({ "name": "r", "request_headers": { "set": { "X-Key": value } } });

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::resource::Spec;
+use crate::base::resource::Spec;
 use crate::spec::pool::PoolSpec;
 
 fn faults(member: &serde_json::Value) -> Vec<(String, String)> {
@@ -81,7 +81,7 @@ fn names_bring_no_more_members_than_a_pool_may_have() {
     };
     let mut spec = PoolSpec { dns_members: (0..16).map(member).collect(), ..PoolSpec::default() };
     assert_eq!(faults_of(&spec), []);
-    spec.members.push(crate::MemberSpec::new(([10, 0, 0, 1], 80).into()));
+    spec.members.push(crate::spec::pool::MemberSpec::new(([10, 0, 0, 1], 80).into()));
     assert_eq!(faults_of(&spec), [("/spec/dns_members".to_owned(), "out_of_range".to_owned())]);
 }
 

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::resource::Spec;
+use crate::base::resource::Spec;
 
 fn errors(spec: Value) -> Vec<String> {
     let spec: PoolSpec = serde_json::from_value(spec).unwrap();
@@ -21,7 +21,7 @@ fn a_unix_member_is_serialized_without_address_and_port() {
 
 #[test]
 fn a_member_has_a_path_or_an_address_and_port() {
-    let read = |member| crate::json::read_as::<MemberSpec>(member).unwrap_err();
+    let read = |member| crate::encoding::json::read_as::<MemberSpec>(member).unwrap_err();
     assert_eq!(read(json!({})).code, "required");
     assert_eq!(read(json!({"address": "::1"})).code, "required");
     assert!(read(json!({"path": "/a", "port": 1})).message.contains("not both"));

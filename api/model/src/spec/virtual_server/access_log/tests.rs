@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::HttpSettings;
+use crate::spec::virtual_server::HttpSettings;
 
 fn parse(value: impl Serialize) -> AccessLogSettings {
     let http: HttpSettings = serde_json::from_value(json!({ "access_log": value })).unwrap();

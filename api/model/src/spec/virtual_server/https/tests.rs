@@ -1,8 +1,8 @@
 use std::net::SocketAddr;
 
 use super::*;
-use crate::resource::Spec;
-use crate::{Protocol, VirtualServerSpec};
+use crate::base::resource::Spec;
+use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
 fn faults(protocol: Protocol, force: Option<ForceHttps>, hsts: Option<Hsts>) -> Vec<String> {
     let listen: SocketAddr = "192.0.2.1:80".parse().unwrap();

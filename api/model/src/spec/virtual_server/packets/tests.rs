@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::resource::Spec as _;
+use crate::base::resource::Spec as _;
 
 /// Returns the error pointers for a minimal virtual server with these additional fields.
 fn faults(fields: Value) -> Vec<String> {

@@ -1,8 +1,9 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::resource::Spec;
-use crate::{FieldErrors, Protocol, VirtualServerSpec};
+use crate::base::resource::Spec;
+use crate::base::validate::FieldErrors;
+use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
 fn faults(persistence: Value) -> Vec<String> {
     let mut errors = FieldErrors::default();

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::resource::Spec as _;
+use crate::base::resource::Spec as _;
 
 fn spec(ports: &[u16], ranges: &[&str]) -> Result<VirtualServerSpec, String> {
     let document = json!({

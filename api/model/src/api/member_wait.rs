@@ -1,0 +1,173 @@
+//! Waiting for a member to become healthy or idle on every traffic node. The API and `ballastctl` share this.
+//!
+//! Invariant: a node's report counts only once the node has applied the change that is waited for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use crate::base::message::Message;
+use crate::message;
+use crate::report::status::{Health, MemberStatus, NodeReport, NodeStatus};
+use crate::spec::node::NodeRole;
+use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
+
+/// How long a node must be silent before it is skipped, in ms. One lost status request says little.
+const SILENT_AFTER_MS: u64 = 3_000;
+
+/// What a member is waited for to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MemberGoal {
+    /// Its health checks have a verdict, up or down.
+    Checked,
+    /// It is enabled, and up or unmonitored.
+    Healthy,
+    /// No request or connection to it is in flight.
+    Idle,
+}
+
+/// A wait in progress.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MemberWait {
+    goal: MemberGoal,
+    pool: String,
+    member: String,
+    index: u64,
+    /// Nodes that were found unreachable before the wait began.
+    unreachable: BTreeSet<String>,
+    silent_since_ms: BTreeMap<String, u64>,
+}
+
+impl MemberWait {
+    /// A wait that follows the write at `index`. `not_applied` is what that write reported, as `node=reason`.
+    pub fn new(
+        goal: MemberGoal,
+        pool: &str,
+        member: &str,
+        index: u64,
+        not_applied: &[String],
+    ) -> Self {
+        let unreachable = not_applied.iter().filter_map(|entry| entry.strip_suffix("=unreachable"));
+        Self {
+            goal,
+            pool: pool.to_owned(),
+            member: member.to_owned(),
+            index,
+            unreachable: unreachable.map(str::to_owned).collect(),
+            silent_since_ms: BTreeMap::new(),
+        }
+    }
+
+    /// What is still missing according to `nodes`, node by node; none once the goal is reached. `elapsed_ms` is the time
+    /// since the wait began.
+    pub fn pending(&mut self, nodes: &[NodeReport], elapsed_ms: u64) -> Option<String> {
+        let (mut pending, mut is_any_heard) = (Vec::new(), false);
+        for node in nodes.iter().filter(|node| node.role == NodeRole::Traffic) {
+            let missing = match &node.status {
+                Some(status) => {
+                    is_any_heard = true;
+                    self.unreachable.remove(&node.name);
+                    self.silent_since_ms.remove(&node.name);
+                    self.missing_on(status)
+                }
+                None if self.unreachable.contains(&node.name) => None,
+                None => {
+                    let since_ms =
+                        self.silent_since_ms.entry(node.name.clone()).or_insert(elapsed_ms);
+                    let is_recent = elapsed_ms.saturating_sub(*since_ms) < SILENT_AFTER_MS;
+                    is_recent.then(|| "not responding".to_owned())
+                }
+            };
+            pending.extend(missing.map(|missing| format!("{}: {missing}", node.name)));
+        }
+        if !is_any_heard && self.goal == MemberGoal::Healthy {
+            return Some("no traffic node is responding".to_owned());
+        }
+        (!pending.is_empty()).then(|| pending.join("; "))
+    }
+
+    fn missing_on(&self, status: &NodeStatus) -> Option<String> {
+        let mut planes = status.planes.iter();
+        if planes.any(|plane| plane.plane == "health" && plane.applied_index < self.index) {
+            return Some("the change is not applied yet".to_owned());
+        }
+        let is_it = |it: &&MemberStatus| it.pool == self.pool && it.member == self.member;
+        let Some(member) = status.members.iter().find(is_it) else {
+            return (self.goal == MemberGoal::Healthy).then(|| "no such member".to_owned());
+        };
+        let reason = &member.reason;
+        match (self.goal, member.health) {
+            (MemberGoal::Idle, _) if member.in_flight > 0 => {
+                Some(format!("{} in flight", member.in_flight))
+            }
+            (MemberGoal::Idle, _) => {
+                let old = status.old_processes.iter().find(|it| it.counted_index < self.index)?;
+                let why = old.error.as_deref().unwrap_or("its connections are not counted yet");
+                Some(format!("old process {}: {why}", old.pid))
+            }
+            (_, Health::Checking) => Some(format!("checking, {reason}")),
+            (MemberGoal::Checked, _) => None,
+            (MemberGoal::Healthy, Health::Down) => Some(format!("down, {reason}")),
+            (MemberGoal::Healthy, _) if member.admin_state == AdminState::Enabled => None,
+            (MemberGoal::Healthy, _) => {
+                Some(member.agent.clone().unwrap_or_else(|| member.admin_state.as_str().to_owned()))
+            }
+        }
+    }
+}
+
+/// The member of that name, or else the only one at that `address:port`.
+pub fn find_member<'a>(pool: &'a PoolSpec, name_or_address: &str) -> Option<&'a MemberSpec> {
+    let Ok(address) = name_or_address.parse::<SocketAddr>() else {
+        let path = name_or_address.strip_prefix("unix:").unwrap_or(name_or_address);
+        let by_path = || pool.members.iter().find(|member| member.path.as_deref() == Some(path));
+        return pool.member(name_or_address).or_else(by_path);
+    };
+    pool.member(&address.to_string()).or_else(|| {
+        let mut found = pool.members.iter().filter(|member| member.socket_address() == address);
+        found.next().filter(|_| found.next().is_none())
+    })
+}
+
+/// How another change has invalidated a wait for `member`, which was set to `state`. `pool` is its pool at present.
+/// Check this after the nodes' reports, so that it is the more recent of the two.
+pub fn conflicting_change(
+    member: &MemberSpec,
+    state: AdminState,
+    pool: Option<&PoolSpec>,
+) -> Option<String> {
+    conflicting_change_message(member, state, pool).map(|message| message.text)
+}
+
+/// [`conflicting_change`] with its key.
+pub fn conflicting_change_message(
+    member: &MemberSpec,
+    state: AdminState,
+    pool: Option<&PoolSpec>,
+) -> Option<Message> {
+    let name = member.name();
+    Some(match pool.and_then(|pool| pool.member(&name)) {
+        None => message!(
+            "status.member_removed",
+            "{name} was removed by another change during the wait; the history shows by whom",
+            name
+        ),
+        Some(now) if now.admin_state != state => message!(
+            "status.member_state_changed",
+            "{name} was set to {state} by another change during the wait; the history shows by whom",
+            name,
+            state = now.admin_state.as_str()
+        ),
+        Some(now) if now.socket_address() != member.socket_address() => message!(
+            "status.member_moved",
+            "{name} was moved to {address} by another change during the wait; the history shows by whom",
+            name,
+            address = now.endpoint()
+        ),
+        Some(_) => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests;

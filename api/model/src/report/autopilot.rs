@@ -1,0 +1,4 @@
+//! Autopilot: adaptive balancing and what-if simulations.
+
+pub mod adaptive;
+pub mod simulation;

@@ -1,0 +1,4 @@
+//! BGP and global DNS.
+
+pub mod bgp;
+pub mod gslb;

@@ -1,0 +1,196 @@
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::resolve::SidecarConfig;
+use crate::base::resource::{Labels, Resource, Spec};
+use crate::config::Table;
+use crate::config::rejection::Rejection;
+use crate::log::mesh::{Credential, EnrollmentToken, MeshChange, Registration, WorkloadState};
+use crate::spec::pool::AdminState;
+use crate::state::State;
+
+fn put<S: Spec>(table: &mut Table<S>, name: &str, spec: Value) {
+    let resource = Resource {
+        name: name.to_owned(),
+        labels: Labels::new(),
+        description: "private".to_owned(),
+        spec: serde_json::from_value(spec).unwrap(),
+        uid: name.to_owned(),
+        revision: 1,
+        created_at_ms: 0,
+        updated_at_ms: 0,
+    };
+    *table = std::mem::take(table).with(Arc::new(resource));
+}
+
+/// web calls orders and billing, and only orders allows it.
+fn shop() -> State {
+    let mut state = State::default();
+    let config = &mut state.config;
+    for name in ["web", "orders", "billing", "unrelated"] {
+        put(&mut config.pools, name, json!({ "monitors": [name] }));
+        put(&mut config.monitors, name, json!({ "type": "tcp" }));
+        put(&mut config.policies, name, json!({ "rules": [] }));
+        let mut spec = json!({ "pools": [name], "policies": [name] });
+        match name {
+            "web" => {
+                spec["calls"] = json!([{ "service": "orders", "port": 1 }, { "service": "billing", "port": 2 }]);
+            }
+            "orders" => spec["allow"] = json!([{ "from": ["web"] }]),
+            _ => {}
+        }
+        put(&mut config.mesh_services, name, spec);
+    }
+    state
+}
+
+fn add_token(state: &mut State, single_use: bool) -> Credential {
+    let token = EnrollmentToken {
+        service: "orders".to_owned(),
+        secret_hash: String::new(),
+        expires_at_ms: 100,
+        single_use,
+    };
+    state.change_mesh(&MeshChange::CreateToken { id: "t".to_owned(), token }, 0).unwrap();
+    Credential::Token("t".to_owned())
+}
+
+fn enroll(
+    state: &mut State,
+    id: &str,
+    credential: &Credential,
+    at_ms: u64,
+) -> Result<(), Rejection> {
+    let (id, credential) = (id.to_owned(), credential.clone());
+    state.change_mesh(
+        &MeshChange::Enroll { name: id.clone(), id, service: "orders".to_owned(), credential },
+        at_ms,
+    )
+}
+
+fn register(state: &mut State, id: &str, session: u64, workload_state: WorkloadState, pool: &str) {
+    let address = Some(([10, 0, 0, id.as_bytes()[0]], 15_006).into());
+    let registration = Registration {
+        session,
+        state: workload_state,
+        pool: Some(pool.to_owned()),
+        address,
+        ..Registration::default()
+    };
+    state.change_mesh(&MeshChange::Register([(id.to_owned(), registration)].into()), 1).unwrap();
+}
+
+fn revoke(state: &mut State, workload: &str) {
+    state
+        .change_mesh(
+            &MeshChange::Revoke { service: "orders".to_owned(), workload: workload.to_owned() },
+            2,
+        )
+        .unwrap();
+}
+
+fn members(state: &State, pool: &str) -> Vec<(String, AdminState)> {
+    let config = state.config_with_workloads();
+    config
+        .pools
+        .get(pool)
+        .unwrap()
+        .spec
+        .members
+        .iter()
+        .map(|it| (it.name.clone().unwrap(), it.admin_state))
+        .collect()
+}
+
+#[test]
+fn a_token_enrolls_until_it_expires_is_used_up_or_its_workload_is_revoked() {
+    let mut state = shop();
+    let token = add_token(&mut state, true);
+    assert_eq!(enroll(&mut state, "a", &token, 100), Err(Rejection::AlreadyUsed));
+    enroll(&mut state, "a", &token, 99).unwrap();
+    assert_eq!(enroll(&mut state, "b", &token, 99), Err(Rejection::AlreadyUsed));
+
+    let token = add_token(&mut state, false);
+    enroll(&mut state, "b", &token, 1).unwrap();
+    enroll(&mut state, "c", &token, 1).unwrap();
+    revoke(&mut state, "b");
+    assert_eq!(enroll(&mut state, "d", &token, 3), Err(Rejection::AlreadyUsed));
+    assert_eq!(Vec::from_iter(state.mesh.revoked()), ["b"]);
+}
+
+#[test]
+fn revoking_a_pod_covers_its_earlier_and_later_enrollments() {
+    let (mut state, pod) = (shop(), Credential::Pod("uid".to_owned()));
+    enroll(&mut state, "a", &pod, 1).unwrap();
+    enroll(&mut state, "b", &pod, 1).unwrap();
+    revoke(&mut state, "b");
+    assert_eq!(Vec::from_iter(state.mesh.revoked()), ["a", "b"]);
+    assert_eq!(enroll(&mut state, "c", &pod, 3), Err(Rejection::AlreadyUsed));
+}
+
+#[test]
+fn only_healthy_workloads_of_the_pools_own_service_are_members() {
+    let mut state = shop();
+    let token = add_token(&mut state, false);
+    for (id, health, pool) in [
+        ("a", WorkloadState::Healthy, "orders"),
+        ("b", WorkloadState::Unhealthy, "orders"),
+        ("c", WorkloadState::Healthy, "billing"),
+    ] {
+        enroll(&mut state, id, &token, 1).unwrap();
+        register(&mut state, id, 2, health, pool);
+    }
+    assert_eq!(members(&state, "orders"), [("a".to_owned(), AdminState::Enabled)]);
+    assert_eq!(members(&state, "billing"), []);
+
+    register(&mut state, "a", 1, WorkloadState::Offline, "orders");
+    assert_eq!(members(&state, "orders").len(), 1, "a stale session changed the registration");
+    revoke(&mut state, "a");
+    register(&mut state, "a", 3, WorkloadState::Healthy, "orders");
+    assert_eq!(members(&state, "orders"), [("a".to_owned(), AdminState::ForcedOffline)]);
+}
+
+#[test]
+fn a_new_workload_takes_the_name_of_a_stopped_one_but_not_of_a_running_one() {
+    for (first_state, names) in
+        [(WorkloadState::Offline, ["a-a", "a"]), (WorkloadState::Healthy, ["a", "a-b"])]
+    {
+        let mut state = shop();
+        let credential = add_token(&mut state, false);
+        enroll(&mut state, "a", &credential, 1).unwrap();
+        register(&mut state, "a", 1, first_state, "orders");
+        let [id, service, name] = ["b", "orders", "a"].map(str::to_owned);
+        state.change_mesh(&MeshChange::Enroll { id, service, name, credential }, 1).unwrap();
+        assert_eq!(Vec::from_iter(state.mesh.workloads.values().map(|it| it.name.as_str())), names);
+    }
+}
+
+#[test]
+fn a_revocation_outlasts_the_longest_certificate() {
+    let mut state = shop();
+    enroll(&mut state, "a", &Credential::Pod("uid".to_owned()), 1).unwrap();
+    revoke(&mut state, "a");
+    let clean_up = MeshChange::CleanUp { unaddressed: Vec::new(), expired: vec!["a".to_owned()] };
+    let lifetime_ms = u64::from(crate::base::limits::MESH_CERTIFICATE_MAX_S) * 1_000;
+    state.change_mesh(&clean_up, lifetime_ms + 2).unwrap();
+    assert_eq!(state.mesh.revoked().count(), 1);
+    state.change_mesh(&clean_up, 2 * lifetime_ms).unwrap();
+    assert!(state.mesh.is_empty());
+}
+
+#[test]
+fn a_sidecar_receives_only_what_its_service_needs() {
+    fn names<S>(table: &Table<S>) -> Vec<&str> {
+        table.iter().map(|it| it.name.as_str()).collect()
+    }
+    let state = shop();
+    let config = SidecarConfig::of("web", &state.config, &state.config_with_workloads()).unwrap();
+    assert_eq!(names(&config.resources.pools), ["billing", "orders"]);
+    assert_eq!(names(&config.resources.policies), ["orders"]);
+    assert_eq!(names(&config.resources.monitors), ["web"]);
+    assert!(config.resources.mesh_services.iter().all(|it| it.spec.allow.is_empty()));
+    let text = serde_json::to_string(&config).unwrap();
+    assert!(!text.contains("unrelated") && !text.contains("private"), "{text}");
+    assert_eq!(serde_json::from_str::<SidecarConfig>(&text).unwrap(), config);
+}

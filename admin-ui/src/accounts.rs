@@ -4,7 +4,7 @@ use ballast_model::Role;
 use serde_json::Value;
 
 use crate::format;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::list::{Cell, State};
 
 /// How long before its expiry a token is shown as expiring, in ms.
@@ -43,10 +43,10 @@ impl SignInSecurity {
     /// The list cell. States that need attention sort first.
     pub(crate) fn cell(self) -> Cell {
         let (state, text) = match self {
-            Self::Missing => (State::Warning, either("2FA setup required", "需要设置双因素认证")),
-            Self::Password => (State::Good, either("Password only", "仅密码")),
-            Self::Factor => (State::Good, either("Password and 2FA", "密码和双因素认证")),
-            Self::Disabled => (State::Off, either("Sign-in disabled", "已禁止登录")),
+            Self::Missing => (State::Warning, tr!("2FA setup required")),
+            Self::Password => (State::Good, tr!("Password only")),
+            Self::Factor => (State::Good, tr!("Password and 2FA")),
+            Self::Disabled => (State::Off, tr!("Sign-in disabled")),
         };
         Cell::State { rank: self as u8, state, text: text.to_owned(), reason: String::new() }
     }
@@ -69,14 +69,14 @@ pub(crate) fn scope_of(document: &Value) -> String {
 pub(crate) fn expiration(token: &Value, now_ms: u64) -> Cell {
     let cell = |rank, state, text: String| Cell::State { rank, state, text, reason: String::new() };
     let Some(end_ms) = token["spec"]["expires_at_ms"].as_u64() else {
-        return cell(3, State::Good, either("Never expires", "永不过期").to_owned());
+        return cell(3, State::Good, tr!("Never expires").to_owned());
     };
     let left_ms = end_ms.saturating_sub(now_ms);
-    let left = format::span(texts(), left_ms);
+    let left = format::span(left_ms);
     match left_ms {
-        0 => cell(0, State::Bad, either("Expired", "已过期").to_owned()),
-        1..=EXPIRY_WARNING_MS => cell(1, State::Warning, say!("Expires in {left}", "{left}后到期")),
-        _ => cell(2, State::Good, say!("Valid for {left}", "有效期剩余 {left}")),
+        0 => cell(0, State::Bad, tr!("Expired").to_owned()),
+        1..=EXPIRY_WARNING_MS => cell(1, State::Warning, say!("Expires in {left}", left)),
+        _ => cell(2, State::Good, say!("Valid for {left}", left)),
     }
 }
 
@@ -88,11 +88,11 @@ pub(crate) fn last_use(token: &Value, now_ms: u64) -> Cell {
         Some((last["at_ms"].as_u64()?, last["source"].as_str().unwrap_or_default()))
     });
     match uses.max() {
-        None => Cell::Number(f64::MAX, either("Not used recently", "近期未使用").to_owned()),
+        None => Cell::Number(f64::MAX, tr!("Not used recently").to_owned()),
         Some((at_ms, source)) => {
             let ago_ms = now_ms.saturating_sub(at_ms);
-            let ago = format::span(texts(), ago_ms);
-            let text = say!("{ago} ago, from {source}", "{ago}前，来自 {source}");
+            let ago = format::span(ago_ms);
+            let text = say!("{ago} ago, from {source}", ago, source);
             Cell::Number(format::f64_of(ago_ms), text)
         }
     }

@@ -19,7 +19,7 @@ use crate::components::{
 use crate::drafts::Drafts;
 use crate::editor::{Editor, EditorDialogs};
 use crate::format;
-use crate::i18n::{self, Language, either, texts};
+use crate::i18n::{self, Language, say, tr};
 use crate::kind;
 use crate::live::{Link, Live};
 use crate::pages::{MustEnrol, Palette, PendingNotices, SetUp, SignIn, SignInAgain, SiteForm};
@@ -31,30 +31,33 @@ use theme::ThemeSwitch;
 /// Where the browser keeps the language that was chosen.
 const LANGUAGE_KEY: &str = "ballast.language";
 
-/// Puts the console on the page.
+/// Puts the console on the page, once its language is loaded. If that fails, the console is in English.
 pub(crate) fn start() {
-    if let Some(boot) = document().get_element_by_id("boot") {
-        boot.remove();
-    }
-    mount_to_body(App);
+    // The executor of Leptos does not exist before the first mount.
+    wasm_bindgen_futures::spawn_local(async {
+        let client = Client::browser(&window().location().origin().unwrap_or_default());
+        let language = match (&client, preferred_language()) {
+            (Ok(client), language) if load(client, language).await => language,
+            _ => Language::ENGLISH,
+        };
+        i18n::choose(language);
+        if let Some(boot) = document().get_element_by_id("boot") {
+            boot.remove();
+        }
+        mount_to_body(move || match client {
+            Ok(client) => view! { <App client language /> }.into_any(),
+            Err(error) => view! { <p>{error.chain()}</p> }.into_any(),
+        });
+    });
 }
 
 #[component]
-fn App() -> impl IntoView {
-    provide_context(RwSignal::new(first_language()));
+fn App(client: Client, language: Language) -> impl IntoView {
+    provide_context(RwSignal::new(language));
     provide_context(Toasts::new());
-    let origin = window().location().origin().unwrap_or_default();
-    let client = match Client::browser(&origin) {
-        Ok(client) => client,
-        Err(error) => return view! { <p>{error.chain()}</p> }.into_any(),
-    };
-    let session = Session::new(client.clone());
+    let session = Session::new(client);
     provide_context(session);
-    spawn_local(async move {
-        // What is drawn before the sentences are there stays English.
-        learn(&client, i18n::language()).await;
-        session.resume();
-    });
+    session.resume();
     let user = Memo::new(move |_| session.user());
     view! {
         <Router>
@@ -93,14 +96,13 @@ fn Localised(children: ChildrenFn) -> impl IntoView {
 /// What is shown to somebody who is not signed in.
 #[component]
 fn Front(stage: Stage) -> impl IntoView {
-    let t = texts();
     let session = Session::here();
     let content = match stage {
         Stage::SetUp => view! { <SetUp /> }.into_any(),
         Stage::SignedOut => view! { <SignIn /> }.into_any(),
         Stage::Unreachable(problem) => view! {
-            <Failure title=t.not_reached problem />
-            <Button look=Look::Primary text=t.try_again press=move || session.resume() />
+            <Failure title=tr!("Could not reach the cluster") problem />
+            <Button look=Look::Primary text=tr!("Try again") press=move || session.resume() />
         }
         .into_any(),
         Stage::Unknown | Stage::SignedIn(_) | Stage::Expired(_) => view! { <Loading /> }.into_any(),
@@ -138,7 +140,6 @@ fn SignedIn() -> impl IntoView {
 
 #[component]
 fn Shell() -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     let session = Session::here();
     let toasts = Toasts::here();
@@ -148,7 +149,7 @@ fn Shell() -> impl IntoView {
     let user = move || session.user();
     view! {
         <a class="skip" href="#main">
-            {t.skip_to_content}
+            {tr!("Skip to content")}
         </a>
         <div class="shell">
             <header class="topbar">
@@ -161,14 +162,14 @@ fn Shell() -> impl IntoView {
                 <Palette />
                 <LinkBadge />
                 <LanguageSwitch />
-                <A href="/account" attr:class="user" attr:title=t.signed_in_as>
+                <A href="/account" attr:class="user" attr:title=tr!("Signed in" @ "user")>
                     {user}
                 </A>
                 <Button
                     look=Look::Quiet
                     symbol=Symbol::SignOut
                     icon_only=true
-                    text=t.sign_out
+                    text=tr!("Sign out")
                     press=move || session.sign_out(toasts)
                 />
             </header>
@@ -189,9 +190,8 @@ fn Shell() -> impl IntoView {
 /// Where everything is, in groups.
 #[component]
 fn Navigation() -> impl IntoView {
-    let t = texts();
     let session = Session::here();
-    let overview = link("/".to_owned(), Symbol::Overview, t.overview);
+    let overview = link("/".to_owned(), Symbol::Overview, tr!("Overview"));
     let traffic = [
         Kind::VirtualServer,
         Kind::Pool,
@@ -212,29 +212,29 @@ fn Navigation() -> impl IntoView {
         kinds.iter().map(of_kind).collect_view()
     };
     view! {
-        <nav class="sidebar" aria-label=t.navigation>
+        <nav class="sidebar" aria-label=tr!("Main")>
             {overview}
-            {link("/measurements".to_owned(), Symbol::Measurements, either("Metrics", "监控"))}
+            {link("/measurements".to_owned(), Symbol::Measurements, tr!("Metrics"))}
             <Show when=move || session.may(Role::Operator)>
-                {link("/security".to_owned(), Symbol::Security, either("Security", "安全"))}
+                {link("/security".to_owned(), Symbol::Security, tr!("Security"))}
             </Show>
-            <p class="nav-head">{either("Traffic", "流量")}</p>
-            {link("/sites".to_owned(), Symbol::Language, either("Sites", "站点"))}
+            <p class="nav-head">{tr!("Traffic")}</p>
+            {link("/sites".to_owned(), Symbol::Language, tr!("Sites"))}
             {all(&traffic)}
-            {link("/mesh".to_owned(), Symbol::Mesh, either("Service mesh", "服务网格"))}
-            {link("/map".to_owned(), Symbol::Map, either("Map", "拓扑图"))}
-            <p class="nav-head">{either("Cluster", "集群")}</p>
-            {link("/ha".to_owned(), Symbol::HighAvailability, t.ha.title)}
-            {link("/global-dns".to_owned(), Symbol::Regions, either("Global DNS", "全局 DNS"))}
-            {link("/nodes".to_owned(), Symbol::Nodes, t.nodes)}
-            {link("/changes".to_owned(), Symbol::Waiting, either("Changes", "更改"))}
-            {link("/audit".to_owned(), Symbol::Audit, either("Audit trail", "审计日志"))}
+            {link("/mesh".to_owned(), Symbol::Mesh, tr!("Service mesh"))}
+            {link("/map".to_owned(), Symbol::Map, tr!("Map"))}
+            <p class="nav-head">{tr!("Cluster")}</p>
+            {link("/ha".to_owned(), Symbol::HighAvailability, tr!("High availability"))}
+            {link("/global-dns".to_owned(), Symbol::Regions, tr!("Global DNS"))}
+            {link("/nodes".to_owned(), Symbol::Nodes, tr!("Nodes"))}
+            {link("/changes".to_owned(), Symbol::Waiting, tr!("Changes"))}
+            {link("/audit".to_owned(), Symbol::Audit, tr!("Audit trail"))}
             <Show when=move || session.may(Role::Admin)>
-                <p class="nav-head">{either("Access", "访问控制")}</p>
+                <p class="nav-head">{tr!("Access")}</p>
                 {all(&access)}
-                {link("/settings".to_owned(), Symbol::Settings, either("Settings", "设置"))}
+                {link("/settings".to_owned(), Symbol::Settings, tr!("Settings"))}
             </Show>
-            {link("/account".to_owned(), Symbol::Account, either("My account", "我的账户"))}
+            {link("/account".to_owned(), Symbol::Account, tr!("My account"))}
             <ThemeSwitch />
         </nav>
     }
@@ -265,14 +265,13 @@ fn Brand() -> impl IntoView {
 /// Whether what is shown is fresh.
 #[component]
 fn LinkBadge() -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     let badge = move || {
         let (tone, symbol, text) = match live.link() {
-            Link::Connecting => (Tone::Neutral, Symbol::Checking, t.connecting),
-            Link::Live => (Tone::Good, Symbol::Up, t.live),
-            Link::Polling => (Tone::Warning, Symbol::Partial, t.polling),
-            Link::Lost => (Tone::Bad, Symbol::Down, t.no_contact),
+            Link::Connecting => (Tone::Neutral, Symbol::Checking, tr!("Connecting")),
+            Link::Live => (Tone::Good, Symbol::Up, tr!("Live")),
+            Link::Polling => (Tone::Warning, Symbol::Partial, tr!("Polling every 2 s")),
+            Link::Lost => (Tone::Bad, Symbol::Down, tr!("Disconnected")),
         };
         view! { <Badge tone symbol text /> }
     };
@@ -286,7 +285,6 @@ fn LinkBadge() -> impl IntoView {
 /// Says how old the page is when nothing new comes.
 #[component]
 fn StaleNotice() -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     move || {
         if live.link() != Link::Lost {
@@ -294,8 +292,14 @@ fn StaleNotice() -> impl IntoView {
         }
         let heard = live.heard_ms.get();
         let age = live.now_ms.get().saturating_sub(heard);
-        let title =
-            if heard == 0 { t.not_reached.to_owned() } else { (t.stale)(&format::span(t, age)) };
+        let title = if heard == 0 {
+            tr!("Could not reach the cluster").to_owned()
+        } else {
+            say!(
+                "No response from the cluster for {age}: this data is out of date",
+                age = format::span(age)
+            )
+        };
         let why = live.problem.get().map(|problem| view! { <Why told=i18n::told(&problem) /> });
         Some(view! {
             <div class="notice warning" role="status">
@@ -321,15 +325,14 @@ fn NoQuorumNotice() -> impl IntoView {
         path.with(|path| path != "/nodes")
             && live.status.with(|status| status.as_ref().is_some_and(lacks_majority))
     });
-    let text = either(
-        "No quorum: the configuration is read-only. Members can still be drained, disabled and enabled.",
-        "失去多数派：配置当前只读。仍可排空、停用和启用成员。",
+    let text = tr!(
+        "No quorum: the configuration is read-only. Members can still be drained, disabled and enabled."
     );
     view! {
         <Show when=move || is_shown.get()>
             <div class="notice warning" role="status">
                 <Icon symbol=Symbol::Warning />
-                <p>{text} " " <A href="/nodes">{either("Restore quorum", "恢复多数派")}</A></p>
+                <p>{text} " " <A href="/nodes">{tr!("Restore quorum")}</A></p>
             </div>
         </Show>
     }
@@ -339,7 +342,7 @@ fn NoQuorumNotice() -> impl IntoView {
 fn LanguageSwitch() -> impl IntoView {
     let language = expect_context::<RwSignal<Language>>();
     let client = Session::here().client();
-    let other = language.get_untracked().other();
+    let other = language.get_untracked().next();
     let press = move |_| {
         if let Ok(Some(storage)) = window().local_storage() {
             // Without storage the choice lasts as long as the page.
@@ -347,7 +350,9 @@ fn LanguageSwitch() -> impl IntoView {
         }
         let client = client.clone();
         spawn_local(async move {
-            learn(&client, other).await;
+            if !load(&client, other).await {
+                return;
+            }
             language.set(other);
             // This button is drawn anew with the rest of the page.
             request_animation_frame(|| {
@@ -365,24 +370,23 @@ fn LanguageSwitch() -> impl IntoView {
     }
 }
 
-/// Loads the translations of the API's messages. If that fails, they are shown in English.
-async fn learn(client: &Client, language: Language) {
-    if language == Language::English {
-        return;
+/// Fetches what a language needs. Returns whether it can be shown.
+async fn load(client: &Client, language: Language) -> bool {
+    if language != Language::ENGLISH {
+        let file = format!("{}.txt", language.tag());
+        let request = Request::at(Method::GET, ["locales", file.as_str()]);
+        let (read, ()) = join(client.send(&request), parts::load_translation()).await;
+        if let Ok(read) = read {
+            language.load(&String::from_utf8_lossy(&read.body));
+        }
     }
-    let request = Request::at(Method::GET, ["assets", "messages.txt"]);
-    let (read, ()) = join(client.send(&request), parts::load_chinese()).await;
-    if let Ok(read) = read {
-        i18n::learn(&String::from_utf8_lossy(&read.body));
-    }
+    language.is_loaded()
 }
 
 /// The language that was chosen before, or the browser's.
-fn first_language() -> Language {
+fn preferred_language() -> Language {
     let chosen = window().local_storage().ok().flatten();
     let chosen = chosen.and_then(|storage| storage.get_item(LANGUAGE_KEY).ok().flatten());
     let preferred = chosen.or_else(|| window().navigator().language()).unwrap_or_default();
-    let language = Language::of_tag(&preferred);
-    i18n::choose(language);
-    language
+    Language::of_tag(&preferred)
 }

@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use crate::forms::rules::merge::{Choices, Merge};
 use crate::forms::rules::{self, RULES};
 use crate::forms::{Field, Form, Forms, Shape};
+use crate::i18n::{self, say};
 
 /// Fields that only the server sets. They are removed from a copy of a resource.
 pub(crate) const SET_BY_SERVER: [&str; 6] =
@@ -394,11 +395,10 @@ pub(crate) fn messages_at(errors: &[FieldError], pointer: &str) -> Option<String
 /// The API's message, unless it is written in terms of fields that the form does not show.
 fn message(error: &FieldError) -> String {
     match error.message_key.as_ref().map(|key| key.id.as_str()) {
-        Some("monitor.password_required") => crate::i18n::say!(
-            "Enter the password again. It is not kept in a copy, or if the type, port, TLS settings, query, script or program changes.",
-            "请重新输入密码。复制健康检查，或更改类型、端口、TLS 设置、查询、脚本或程序时，不会保留原密码。"
+        Some("monitor.password_required") => say!(
+            "Enter the password again. It is not kept in a copy, or if the type, port, TLS settings, query, script or program changes."
         ),
-        _ => (crate::i18n::texts().fault)(error),
+        _ => i18n::fault(error),
     }
 }
 

@@ -127,10 +127,7 @@ impl DraftSet {
         };
         let sentence = |it: &ResourceRef| {
             let title = kind::title(it.kind, &it.name);
-            say!(
-                "{title} already exists and will be replaced by your draft",
-                "{title} 已存在，将被您的草稿替换"
-            )
+            say!("{title} already exists and will be replaced by your draft", title)
         };
         self.0.keys().filter(is_taken).map(sentence).collect()
     }

@@ -166,7 +166,7 @@ impl Editor {
         let title = kind::title(kind, name);
         self.open(
             kind,
-            crate::format::spaced(&say!("Edit {title}", "编辑{title}")),
+            crate::format::spaced(&say!("Edit {title}", title)),
             Origin::There(name.to_owned()),
         );
     }

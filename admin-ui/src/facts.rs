@@ -4,7 +4,7 @@ use ballast_model::Kind;
 use serde_json::Value;
 
 use crate::forms::{Field, Forms, Shape};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::typed::InputFormat;
 
 /// Maximum number of list entries to show.
@@ -63,7 +63,7 @@ pub(crate) fn listed(texts: impl ExactSizeIterator<Item = String>) -> String {
     let shown = texts.take(LISTED_MAX_COUNT).collect::<Vec<_>>().join(", ");
     match more {
         0 => shown,
-        more => say!("{shown} and {more} more", "{shown} 及另外 {more} 项"),
+        more => say!("{shown} and {more} more", shown, more),
     }
 }
 
@@ -94,8 +94,8 @@ fn format_value(forms: &Forms, shape: &Shape, value: &Value) -> String {
             }
             listed(list.iter().map(|entry_value| format_value(forms, entry, entry_value)))
         }
-        (_, Value::Bool(true)) => either("yes", "是").to_owned(),
-        (_, Value::Bool(false)) => either("no", "否").to_owned(),
+        (_, Value::Bool(true)) => tr!("yes").to_owned(),
+        (_, Value::Bool(false)) => tr!("no").to_owned(),
         (_, Value::String(text)) => text.clone(),
         (_, other) => other.to_string(),
     }

@@ -1,8 +1,8 @@
 //! Numbers, sizes and spans of time as people read them.
-//!
-//! Pure: the language comes in as its table of texts.
 
-use crate::i18n::Texts;
+use ballast_model::catalog::needs_space;
+
+use crate::i18n::tr;
 
 /// A whole number with its digits in groups of three.
 pub(crate) fn count(number: u64) -> String {
@@ -59,7 +59,7 @@ pub(crate) fn duration(micros: u64) -> String {
 }
 
 /// A span of time in its two largest units.
-pub(crate) fn span(t: &Texts, ms: u64) -> String {
+pub(crate) fn span(ms: u64) -> String {
     let s = ms / 1_000;
     let (minutes, hours, days) = (s / 60, s / 3_600, s / 86_400);
     let two = |large: u64, large_unit, small: u64, small_unit| {
@@ -70,15 +70,15 @@ pub(crate) fn span(t: &Texts, ms: u64) -> String {
         }
     };
     if days > 0 {
-        two(days, t.unit_day, hours % 24, t.unit_hour)
+        two(days, tr!("\u{a0}d"), hours % 24, tr!("\u{a0}h"))
     } else if hours > 0 {
-        two(hours, t.unit_hour, minutes % 60, t.unit_minute)
+        two(hours, tr!("\u{a0}h"), minutes % 60, tr!("\u{a0}min"))
     } else if minutes >= 10 {
-        format!("{minutes}{}", t.unit_minute)
+        format!("{minutes}{}", tr!("\u{a0}min"))
     } else if minutes > 0 {
-        two(minutes, t.unit_minute, s % 60, t.unit_second)
+        two(minutes, tr!("\u{a0}min"), s % 60, tr!("\u{a0}s"))
     } else {
-        format!("{s}{}", t.unit_second)
+        format!("{s}{}", tr!("\u{a0}s"))
     }
 }
 
@@ -88,13 +88,7 @@ pub(crate) fn sentence(text: &str) -> String {
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
-/// Whether Chinese typography puts a space between these characters: one is Chinese, the other a Latin letter or digit.
-pub(crate) fn needs_space(a: char, b: char) -> bool {
-    let is_chinese = |c| ('\u{4e00}'..='\u{9fff}').contains(&c);
-    (is_chinese(a) && b.is_ascii_alphanumeric()) || (a.is_ascii_alphanumeric() && is_chinese(b))
-}
-
-/// The text with those spaces. Not for text that users wrote, which must stay as it is.
+/// Adds spaces between Chinese and Latin text. Not for text that users wrote, which must stay as it is.
 pub(crate) fn spaced(text: &str) -> String {
     let mut spaced = String::with_capacity(text.len());
     for c in text.chars() {

@@ -1,8 +1,8 @@
 //! Form definitions: every field of every resource, derived from the API's own schema.
 //!
-//! Types, choices, defaults and English help come from the OpenAPI document. `assets/fields.txt` adds labels, Chinese
-//! translations and the field order, with one line per field. Both are loaded when the first form opens. A field that
-//! is missing from `fields.txt` is still shown, after the others.
+//! Types, choices, defaults and English help come from the OpenAPI document. `assets/fields.txt` adds labels and the
+//! field order. Both are loaded when the first form opens. A field that is missing from `fields.txt` is still shown,
+//! after the others. Translations are in the catalog's `[fields]` section.
 
 pub(crate) mod claims;
 mod notes;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use ballast_model::Kind;
 use serde_json::{Value, json};
 
-use crate::i18n::language;
+use crate::i18n::Localized;
 use notes::Notes;
 
 /// The name of the type with the fields that every resource has besides its spec.
@@ -26,10 +26,6 @@ pub(crate) const ENVELOPE: &str = "Resource";
 pub(crate) struct Forms {
     types: BTreeMap<String, Shape>,
 }
-
-/// A text in English and in Chinese.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Bilingual([String; 2]);
 
 /// The type of a field's value.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,18 +55,18 @@ pub(crate) enum Shape {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Word {
     pub(crate) value: String,
-    pub(crate) label: Bilingual,
+    pub(crate) label: Localized,
 }
 
 /// A field of a type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Field {
     pub(crate) name: String,
-    pub(crate) label: Bilingual,
+    pub(crate) label: Localized,
     /// The help text.
-    pub(crate) help: Bilingual,
+    pub(crate) help: Localized,
     /// The unit of a number, such as `ms`.
-    pub(crate) unit: Bilingual,
+    pub(crate) unit: Localized,
     pub(crate) shape: Shape,
     pub(crate) is_required: bool,
     /// A required field may be empty if one of these sibling fields is set.
@@ -157,17 +153,6 @@ impl Forms {
             Form::Word => json!(word),
             Form::Wrapped(field) => json!({ word.as_str(): self.blank(&field.shape) }),
         }
-    }
-}
-
-impl Bilingual {
-    pub(crate) fn new(english: impl Into<String>, chinese: impl Into<String>) -> Self {
-        Self([english.into(), chinese.into()])
-    }
-
-    /// The text in the selected language.
-    pub(crate) fn chosen(&self) -> &str {
-        &self.0[language() as usize]
     }
 }
 

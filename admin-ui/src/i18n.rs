@@ -1,378 +1,259 @@
-//! The console's texts, one value per language.
+//! Translation. English is written where it is used, in [`tr!`] and [`say!`]. Every other language is one catalog in
+//! `locales`, which is fetched when that language is chosen; see `locales/README.md`.
 //!
-//! A text stands beside what shows it, in both languages at once: [`words!`] and [`say!`], without either of which it does
-//! not compile. [`Texts`] has those that many places share. Problems and reasons are put into words by their codes. What is
-//! known as a text alone is English and marked so.
+//! Texts are looked up when they are drawn, and the whole page is redrawn when the language changes. So a translated
+//! text must not be kept in a static; use [`Localized`] there.
 
-mod catalog;
-mod en;
-mod ha;
+mod common;
 mod zh;
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::cell::Cell;
+use std::fmt::Display;
+use std::sync::OnceLock;
 
+use ballast_model::catalog::{self, Catalog};
+use ballast_model::diagnostic::transition_summary;
 use ballast_model::{Diagnostic, FieldError, MessageKey, Problem};
 
-#[cfg(feature = "app")]
-pub(crate) use catalog::learn;
-pub(crate) use ha::HaTexts;
-/// Puts a problem or a reason into Chinese words.
-#[cfg(feature = "app")]
+#[cfg_attr(not(feature = "app"), expect(unused_imports, reason = "pages use them"))]
+pub(crate) use common::{
+    action_title, behind, concern, in_pools, node_count, problem_count, state_changed,
+};
 pub(crate) use zh::text as chinese_diagnostic;
 
-/// A language of the console.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Language {
-    English,
-    /// Simplified Chinese.
-    Chinese,
-}
-
-/// What is shown now. The whole page is drawn anew when it changes.
-static CHOSEN: AtomicU8 = AtomicU8::new(0);
-
-impl Language {
-    /// Every language.
-    pub(crate) const ALL: [Self; 2] = [Self::English, Self::Chinese];
-
-    /// Its texts.
-    pub(crate) fn texts(self) -> &'static Texts {
-        match self {
-            Self::English => &en::TEXTS,
-            Self::Chinese => &zh::TEXTS,
-        }
-    }
-
-    /// Its tag (BCP 47).
-    pub(crate) fn tag(self) -> &'static str {
-        match self {
-            Self::English => "en",
-            Self::Chinese => "zh-CN",
-        }
-    }
-
-    /// Its name in itself.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::English => "English",
-            Self::Chinese => "简体中文",
-        }
-    }
-
-    /// The one to switch to.
-    pub(crate) fn other(self) -> Self {
-        match self {
-            Self::English => Self::Chinese,
-            Self::Chinese => Self::English,
-        }
-    }
-
-    /// The language that fits a tag best.
-    pub(crate) fn of_tag(tag: &str) -> Self {
-        let primary = tag.split(['-', '_']).next().unwrap_or_default();
-        if primary.eq_ignore_ascii_case("zh") { Self::Chinese } else { Self::English }
-    }
-}
-
-/// Chooses the language of [`texts`].
-pub(crate) fn choose(language: Language) {
-    CHOSEN.store(language as u8, Ordering::Relaxed);
-}
-
-/// The language that was chosen.
-pub(crate) fn language() -> Language {
-    let chosen = usize::from(CHOSEN.load(Ordering::Relaxed));
-    Language::ALL.get(chosen).copied().unwrap_or(Language::English)
-}
-
-/// The texts of the language that was chosen.
-pub(crate) fn texts() -> &'static Texts {
-    language().texts()
-}
-
-/// The text of the language that was chosen.
-pub(crate) fn either(english: &'static str, chinese: &'static str) -> &'static str {
-    match language() {
-        Language::English => english,
-        Language::Chinese => chinese,
-    }
-}
-
-/// What a problem says.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Told {
-    /// In the language that was chosen.
-    pub(crate) text: String,
-    /// What there are only the cluster's own, English words for.
-    pub(crate) foreign: String,
-}
-
-/// Puts a problem into words.
-pub(crate) fn told(problem: &Problem) -> Told {
-    let detail = if problem.detail.is_empty() { &problem.title } else { &problem.detail };
-    // The console itself speaks the right language.
-    if language() == Language::English || problem.status == 0 {
-        return Told { text: detail.clone(), foreign: String::new() };
-    }
-    zh::told(problem, detail)
-}
-
-/// Takes what puts problems and reasons into Chinese words.
-#[cfg(feature = "app")]
-pub(crate) fn learn_diagnostics(text: fn(&Diagnostic) -> Option<String>) {
-    zh::DIAGNOSTICS.get_or_init(|| text);
-}
-
-/// The message with this key in the chosen language. `None` means that its English text is to be shown.
-pub(crate) fn translated(key: Option<&MessageKey>) -> Option<String> {
-    catalog::translate(key.filter(|_| language() == Language::Chinese))
-}
-
-/// The title of errors with this code in the chosen language. `None` in English, and for unknown codes.
-pub(crate) fn code_title(code: &str) -> Option<&'static str> {
-    catalog::title(code).filter(|_| language() == Language::Chinese)
-}
-
-/// The name of a plane, such as `proxy`, in the chosen language.
-pub(crate) fn plane_name(plane: &str) -> &str {
-    match language() {
-        Language::English => plane,
-        Language::Chinese => zh::plane_name(plane),
-    }
-}
-
-/// A status problem or a reason as a sentence: in the chosen language if its code is known, otherwise in English.
-pub(crate) fn sentence(diagnostic: &Diagnostic) -> String {
-    let translated = (texts().diagnostic)(diagnostic);
-    crate::format::sentence(translated.as_ref().unwrap_or(&diagnostic.message))
-}
-
-/// Declares texts, each in English and in Chinese; `chosen` has those of the language that was chosen.
-#[cfg(feature = "app")]
-macro_rules! words {
-    ($(#[$meta:meta])* $Name:ident { $( $field:ident: $english:literal, $chinese:literal; )+ }) => {
-        $(#[$meta])*
-        pub(crate) struct $Name { $( pub(crate) $field: &'static str, )+ }
-
-        impl $Name {
-            /// In the language that was chosen.
-            pub(crate) fn chosen() -> &'static Self {
-                static ENGLISH: $Name = $Name { $( $field: $english, )+ };
-                static CHINESE: $Name = $Name { $( $field: $chinese, )+ };
-                match $crate::i18n::language() {
-                    $crate::i18n::Language::English => &ENGLISH,
-                    $crate::i18n::Language::Chinese => &CHINESE,
-                }
-            }
-        }
+/// Translates a text into a `&'static str`. If the same English needs another translation here, add a context:
+/// `tr!("Time" @ "duration")`.
+macro_rules! tr {
+    ($english:literal) => {
+        $crate::i18n::text($english)
+    };
+    ($english:literal @ $context:literal) => {
+        $crate::i18n::lookup("console", concat!($english, " @", $context)).unwrap_or($english)
     };
 }
-#[cfg(feature = "app")]
-pub(crate) use words;
+pub(crate) use tr;
 
-/// A sentence in the language that was chosen; `{name}` is what has that name where the sentence stands.
+/// Translates a template and fills it in: `say!("{node} owns {count} groups", node, count = groups.len())`. A context
+/// is added as in [`tr!`]. A test checks that the parameters match the placeholders.
 macro_rules! say {
-    ($english:literal, $chinese:literal $(,)?) => {
-        match $crate::i18n::language() {
-            $crate::i18n::Language::English => format!($english),
-            $crate::i18n::Language::Chinese => format!($chinese),
-        }
+    (@value $name:ident) => { $name };
+    (@value $name:ident $value:expr) => { $value };
+    ($english:literal $(@ $context:literal)? $(, $name:ident $(= $value:expr)?)* $(,)?) => {
+        $crate::i18n::fill(
+            $crate::i18n::tr!($english $(@ $context)?),
+            &[$( (stringify!($name), &$crate::i18n::say!(@value $name $($value)?)) ),*],
+        )
     };
 }
 pub(crate) use say;
 
-/// Every text of the console.
-pub(crate) struct Texts {
-    // Words that stand alone.
-    pub(crate) addresses: &'static str,
-    pub(crate) algorithm: &'static str,
-    pub(crate) api_address: &'static str,
-    pub(crate) applied: &'static str,
-    pub(crate) cancel: &'static str,
-    pub(crate) close: &'static str,
-    pub(crate) cluster_address: &'static str,
-    pub(crate) configuration_index: &'static str,
-    pub(crate) connections: &'static str,
-    pub(crate) delete: &'static str,
-    pub(crate) details: &'static str,
-    pub(crate) dismiss: &'static str,
-    pub(crate) edit: &'static str,
-    pub(crate) failures: &'static str,
-    pub(crate) in_flight: &'static str,
-    pub(crate) index: &'static str,
-    pub(crate) leader: &'static str,
-    pub(crate) listeners: &'static str,
-    pub(crate) loading: &'static str,
-    pub(crate) members: &'static str,
-    pub(crate) members_up: &'static str,
-    pub(crate) monitors: &'static str,
-    pub(crate) name: &'static str,
-    pub(crate) navigation: &'static str,
-    pub(crate) never: &'static str,
-    pub(crate) nodes: &'static str,
-    pub(crate) none: &'static str,
-    pub(crate) overview: &'static str,
-    pub(crate) page_not_found: &'static str,
-    pub(crate) password: &'static str,
-    pub(crate) planes: &'static str,
-    pub(crate) pool: &'static str,
-    pub(crate) pools: &'static str,
-    pub(crate) replication: &'static str,
-    pub(crate) request_id: &'static str,
-    pub(crate) requests: &'static str,
-    pub(crate) requests_per_second: &'static str,
-    pub(crate) failures_per_second: &'static str,
-    pub(crate) failures_note: &'static str,
-    pub(crate) revision: &'static str,
-    pub(crate) save: &'static str,
-    pub(crate) sign_out: &'static str,
-    pub(crate) not_signed_out: &'static str,
-    pub(crate) signed_in_as: &'static str,
-    pub(crate) skip_to_content: &'static str,
-    pub(crate) state: &'static str,
-    pub(crate) summary: &'static str,
-    pub(crate) term: &'static str,
-    pub(crate) throughput: &'static str,
-    pub(crate) try_again: &'static str,
-    pub(crate) uptime: &'static str,
-    pub(crate) used_by: &'static str,
-    pub(crate) username: &'static str,
-    pub(crate) up_for: &'static str,
-    pub(crate) version: &'static str,
-    pub(crate) virtual_servers: &'static str,
-    pub(crate) weight: &'static str,
-    pub(crate) when_all_down: &'static str,
+/// The tag (BCP 47) and the name of each language, English first.
+const LANGUAGES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/languages.rs"));
+/// Most field errors that one sentence lists.
+const FAULT_MAX_COUNT: usize = 5;
 
-    // States.
-    pub(crate) answering: &'static str,
-    pub(crate) checking: &'static str,
-    pub(crate) connecting: &'static str,
-    pub(crate) disabled: &'static str,
-    pub(crate) down: &'static str,
-    pub(crate) draining: &'static str,
-    pub(crate) enabled: &'static str,
-    pub(crate) forced_offline: &'static str,
-    pub(crate) listening: &'static str,
-    pub(crate) live: &'static str,
-    pub(crate) no_contact: &'static str,
-    pub(crate) no_leader: &'static str,
-    pub(crate) no_quorum: &'static str,
-    pub(crate) not_answering: &'static str,
-    pub(crate) not_listening: &'static str,
-    pub(crate) partial: &'static str,
-    pub(crate) polling: &'static str,
-    pub(crate) raft_candidate: &'static str,
-    pub(crate) raft_follower: &'static str,
-    pub(crate) raft_leader: &'static str,
-    pub(crate) raft_learner: &'static str,
-    pub(crate) role_traffic: &'static str,
-    pub(crate) role_witness: &'static str,
-    pub(crate) starting: &'static str,
-    pub(crate) unknown: &'static str,
-    pub(crate) unmonitored: &'static str,
-    pub(crate) up: &'static str,
+static CATALOGS: [OnceLock<Catalog>; LANGUAGES.len()] =
+    [const { OnceLock::new() }; LANGUAGES.len()];
+/// Needs so much code that it is in a chunk of its own, which is fetched with the first catalog.
+static TRANSLATE_DIAGNOSTIC: OnceLock<TranslateDiagnostic> = OnceLock::new();
 
-    // The overview.
-    pub(crate) all_well: &'static str,
-    pub(crate) health_of_cluster: &'static str,
-    pub(crate) read_only: &'static str,
-    pub(crate) writable: &'static str,
+thread_local! {
+    static CHOSEN: Cell<Language> = const { Cell::new(Language::ENGLISH) };
+}
 
-    // Algorithms, and what a pool does with all members down.
-    pub(crate) consistent_hash: &'static str,
-    pub(crate) least_connections: &'static str,
-    pub(crate) least_time: &'static str,
-    pub(crate) p2c: &'static str,
-    pub(crate) peak_ewma: &'static str,
-    pub(crate) random: &'static str,
-    pub(crate) round_robin: &'static str,
-    pub(crate) source_hash: &'static str,
-    pub(crate) fail_open: &'static str,
-    pub(crate) fail_closed: &'static str,
+/// Translates a status problem or a reason.
+pub(crate) type TranslateDiagnostic = fn(&Catalog, &Diagnostic) -> Option<String>;
 
-    // What an operator does to members.
-    pub(crate) disable: &'static str,
-    pub(crate) disabling: &'static str,
-    pub(crate) drain: &'static str,
-    pub(crate) drain_deadline: &'static str,
-    pub(crate) drain_hint: &'static str,
-    pub(crate) drain_now: &'static str,
-    pub(crate) drain_over: &'static str,
-    pub(crate) enable: &'static str,
-    pub(crate) enabling: &'static str,
-    pub(crate) force_offline: &'static str,
-    pub(crate) forcing_offline: &'static str,
-    pub(crate) offline_hint: &'static str,
-    pub(crate) starting_drain: &'static str,
-    pub(crate) after_30_s: &'static str,
-    pub(crate) after_1_min: &'static str,
-    pub(crate) after_5_min: &'static str,
-    pub(crate) after_15_min: &'static str,
-    pub(crate) after_1_h: &'static str,
-    pub(crate) health_by_node: &'static str,
+/// A language of the console.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Language(usize);
 
-    // Pools and virtual servers that are not there, or can't be changed.
-    pub(crate) host_name: &'static str,
-    pub(crate) unresolved_on: fn(node: &str, why: &str) -> String,
-    pub(crate) no_members: &'static str,
-    pub(crate) no_members_hint: &'static str,
-    pub(crate) no_pools: &'static str,
-    pub(crate) no_pools_hint: &'static str,
-    pub(crate) no_virtual_servers: &'static str,
-    pub(crate) no_virtual_servers_hint: &'static str,
-    pub(crate) not_deleted: &'static str,
-    pub(crate) not_saved: &'static str,
-    pub(crate) pool_not_found: &'static str,
+impl Language {
+    pub(crate) const ENGLISH: Self = Self(0);
 
-    // Signing in.
-    pub(crate) new_password: &'static str,
-    pub(crate) new_password_hint: &'static str,
-    pub(crate) not_reached: &'static str,
-    pub(crate) passwords_differ: &'static str,
-    pub(crate) repeat_password: &'static str,
-    pub(crate) session_expired: &'static str,
-    pub(crate) set_up: &'static str,
-    pub(crate) set_up_button: &'static str,
-    pub(crate) set_up_failed: &'static str,
-    pub(crate) set_up_hint: &'static str,
-    pub(crate) second_factor_code: &'static str,
-    pub(crate) second_factor_hint: &'static str,
-    pub(crate) setup_code: &'static str,
-    pub(crate) setup_code_hint: &'static str,
-    pub(crate) sign_in: &'static str,
-    pub(crate) sign_in_failed: &'static str,
-    pub(crate) sign_in_instead: &'static str,
-    pub(crate) sign_in_with: fn(&str) -> String,
-    pub(crate) unreachable: &'static str,
-    pub(crate) unreachable_hint: &'static str,
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        (0..LANGUAGES.len()).map(Self)
+    }
 
-    // Units, with the space before them, at which no line is broken.
-    pub(crate) unit_day: &'static str,
-    pub(crate) unit_hour: &'static str,
-    pub(crate) unit_minute: &'static str,
-    pub(crate) unit_second: &'static str,
+    /// Its tag (BCP 47).
+    pub(crate) fn tag(self) -> &'static str {
+        LANGUAGES[self.0].0
+    }
 
-    /// High availability.
-    pub(crate) ha: &'static HaTexts,
+    /// Its name in itself.
+    pub(crate) fn name(self) -> &'static str {
+        LANGUAGES[self.0].1
+    }
 
-    // Sentences with something in them.
-    pub(crate) behind: fn(u64) -> String,
-    /// A problem or a reason; none where its code is not known.
-    pub(crate) diagnostic: fn(&Diagnostic) -> Option<String>,
-    pub(crate) drain_left: fn(&str) -> String,
-    pub(crate) drain_title: fn(&str) -> String,
-    pub(crate) fault: fn(&FieldError) -> String,
-    pub(crate) in_pools: fn(usize) -> String,
-    pub(crate) last_probe: fn(&str) -> String,
-    pub(crate) member_changed: fn(&str, &str) -> String,
-    pub(crate) member_unchanged: fn(&str) -> String,
-    pub(crate) node_count: fn(usize) -> String,
-    pub(crate) not_yet_on: fn(&str) -> String,
-    pub(crate) offline_title: fn(&str) -> String,
-    pub(crate) problem_count: fn(usize) -> String,
-    pub(crate) since: fn(&str) -> String,
-    pub(crate) stale: fn(&str) -> String,
+    /// The language to switch to.
+    pub(crate) fn next(self) -> Self {
+        Self((self.0 + 1) % LANGUAGES.len())
+    }
+
+    /// The language that fits a tag best.
+    pub(crate) fn of_tag(tag: &str) -> Self {
+        let primary = |tag: &str| tag.split(['-', '_']).next().map(str::to_ascii_lowercase);
+        let exact = Self::all().find(|it| it.tag().eq_ignore_ascii_case(tag));
+        let similar = || Self::all().find(|it| primary(it.tag()) == primary(tag));
+        exact.or_else(similar).unwrap_or(Self::ENGLISH)
+    }
+
+    /// Whether it can be shown.
+    pub(crate) fn is_loaded(self) -> bool {
+        self == Self::ENGLISH || CATALOGS[self.0].get().is_some()
+    }
+
+    /// Loads its catalog from the file's text.
+    pub(crate) fn load(self, text: &str) {
+        CATALOGS[self.0].get_or_init(|| Catalog::parse(text));
+    }
+}
+
+/// An English text that outlives a change of language, with the place of its translations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Localized {
+    pub(crate) english: String,
+    section: &'static str,
+    /// The first one that the catalog has is used.
+    keys: Vec<String>,
+    /// Which of the entry's texts it is. They are separated by `|`.
+    column: usize,
+}
+
+impl Localized {
+    pub(crate) fn new(
+        english: impl Into<String>,
+        section: &'static str,
+        keys: &[String],
+        column: usize,
+    ) -> Self {
+        Self { english: english.into(), section, keys: keys.to_vec(), column }
+    }
+
+    /// A text of the console, as in [`tr!`].
+    pub(crate) fn console(english: &str) -> Self {
+        Self::new(english, "console", &[english.to_owned()], 0)
+    }
+
+    /// The text in the chosen language.
+    pub(crate) fn chosen(&self) -> &str {
+        let entry = self.keys.iter().find_map(|key| lookup(self.section, key));
+        let text = entry.and_then(|entry| entry.split('|').nth(self.column)).map(str::trim);
+        text.filter(|text| !text.is_empty()).unwrap_or(&self.english)
+    }
+}
+
+/// The description of an API error.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Told {
+    /// In the chosen language.
+    pub(crate) text: String,
+    /// The part that is available in English only.
+    pub(crate) foreign: String,
+}
+
+/// Chooses the language of all texts that are looked up from now on.
+pub(crate) fn choose(language: Language) {
+    CHOSEN.set(language);
+}
+
+/// Whether the chosen language is English.
+pub(crate) fn is_english() -> bool {
+    CHOSEN.get() == Language::ENGLISH
+}
+
+/// The language to request an import report in. The API rejects languages that the importer does not have.
+pub(crate) fn import_language() -> Language {
+    let is_known = catalog().is_some_and(|catalog| catalog.entries("import").next().is_some());
+    if is_known { CHOSEN.get() } else { Language::ENGLISH }
+}
+
+/// Takes the function that translates problems and reasons.
+pub(crate) fn load_diagnostics(translate: TranslateDiagnostic) {
+    TRANSLATE_DIAGNOSTIC.get_or_init(|| translate);
+}
+
+/// An entry of the chosen language's catalog. `None` means that the English text is to be shown.
+pub(crate) fn lookup(section: &str, key: &str) -> Option<&'static str> {
+    catalog()?.get(section, key)
+}
+
+/// Implements [`tr!`].
+pub(crate) fn text(english: &'static str) -> &'static str {
+    lookup("console", english).unwrap_or(english)
+}
+
+/// Implements [`say!`].
+pub(crate) fn fill(template: &str, parameters: &[(&str, &dyn Display)]) -> String {
+    let parameter = |name: &str| Some(parameters.iter().find(|it| it.0 == name)?.1.to_string());
+    catalog::fill(template, &parameter).unwrap_or_else(|| template.to_owned())
+}
+
+/// Translates a description from the model, such as that of a `RouteReason`.
+pub(crate) fn phrase(english: &'static str) -> &'static str {
+    lookup("phrases", english).unwrap_or(english)
+}
+
+/// Describes an API error.
+pub(crate) fn told(problem: &Problem) -> Told {
+    let detail = if problem.detail.is_empty() { &problem.title } else { &problem.detail };
+    let whole = |text| Told { text, foreign: String::new() };
+    // An error without a status comes from the console, and is translated already.
+    if is_english() || problem.status == 0 {
+        return whole(detail.clone());
+    }
+    if !problem.errors.is_empty() {
+        let errors = problem.errors.iter().take(FAULT_MAX_COUNT);
+        let faults: Vec<_> = errors.map(|it| format!("{} {}", it.pointer, fault(it))).collect();
+        return whole(faults.join(phrase("; ")));
+    }
+    let title = || code_title(&problem.code).unwrap_or_default().to_owned();
+    translated(problem.message_key.as_deref())
+        .map_or_else(|| Told { text: title(), foreign: detail.clone() }, whole)
+}
+
+/// Describes a field error. One that the console itself has found has no key, and is translated by its code.
+pub(crate) fn fault(error: &FieldError) -> String {
+    translated(error.message_key.as_deref())
+        .unwrap_or_else(|| lookup("faults", &error.code).unwrap_or(&error.message).to_owned())
+}
+
+/// The message with this key in the chosen language. `None` means that its English text is to be shown.
+pub(crate) fn translated(key: Option<&MessageKey>) -> Option<String> {
+    catalog()?.message(key?)
+}
+
+/// The title of errors with this code in the chosen language. `None` in English, and for unknown codes.
+pub(crate) fn code_title(code: &str) -> Option<&'static str> {
+    lookup("errors", code)
+}
+
+/// The name of a plane, such as `proxy`, in the chosen language.
+pub(crate) fn plane_name(plane: &str) -> &str {
+    lookup("phrases", &format!("{plane} @plane")).unwrap_or(plane)
+}
+
+/// The reason for a node's state in a traffic group. `None` for an unknown code.
+pub(crate) fn failover_reason(code: &str) -> Option<&'static str> {
+    lookup("failover", code).or_else(|| transition_summary(code))
+}
+
+/// A status problem or a reason in the chosen language. `None` if it is available in English only.
+pub(crate) fn diagnostic(diagnostic: &Diagnostic) -> Option<String> {
+    match catalog() {
+        Some(catalog) => TRANSLATE_DIAGNOSTIC.get()?(catalog, diagnostic),
+        None => Some(diagnostic.message.clone()),
+    }
+}
+
+/// A status problem or a reason as a sentence: in the chosen language if its code is known, otherwise in English.
+pub(crate) fn sentence(problem: &Diagnostic) -> String {
+    crate::format::sentence(diagnostic(problem).as_ref().unwrap_or(&problem.message))
+}
+
+fn catalog() -> Option<&'static Catalog> {
+    CATALOGS[CHOSEN.get().0].get()
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -33,24 +33,18 @@ pub(crate) fn reworded(warning: &Diagnostic) -> Option<String> {
     let key = warning.message_key.as_deref()?;
     let parameter = |name: &str| key.parameters.get(name)?.as_str();
     let fact = match key.id.as_str() {
-        "backup.one_account_skipped" => say!("1 account is skipped.", "已跳过 1 个账户。"),
+        "backup.one_account_skipped" => say!("1 account is skipped."),
         "backup.accounts_skipped" => {
             let count = parameter("count")?;
-            say!("{count} accounts are skipped.", "已跳过 {count} 个账户。")
+            say!("{count} accounts are skipped.", count)
         }
         "restore.2fa_rule_skipped" => {
             let role = parameter("role")?;
-            say!(
-                "The backup's 2FA requirement for the role {role} and higher is skipped.",
-                "已跳过备份中对 {role} 及以上角色的双因素认证要求。"
-            )
+            say!("The backup's 2FA requirement for the role {role} and higher is skipped.", role)
         }
         _ => return None,
     };
-    Some(say!(
-        "{fact} To include accounts, select “Also restore users and tokens”.",
-        "{fact}如需恢复，请勾选“同时恢复用户和令牌”。"
-    ))
+    Some(say!("{fact} To include accounts, select “Also restore users and tokens”.", fact))
 }
 
 #[cfg(test)]

@@ -62,7 +62,6 @@ mod pages;
 mod parts;
 #[cfg(feature = "app")]
 mod route;
-mod routing;
 #[cfg(feature = "app")]
 mod session;
 #[cfg(feature = "app")]

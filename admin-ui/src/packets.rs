@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use ballast_model::packets::{DropReason, PacketFate, PacketQuestion, PacketReport};
 use ballast_model::status::{ClusterStatus, KernelMember, KernelVirtualServer, ServedBy};
 
-use crate::i18n::{either, say};
+use crate::i18n::{self, say, tr};
 
 /// An arbitrary ephemeral port, used as the default client port.
 const SOURCE_PORT: u16 = 49_152;
@@ -69,43 +69,16 @@ pub(crate) fn members(seen: &[(String, KernelVirtualServer)]) -> Vec<KernelMembe
 /// A short label for the component that serves clients.
 pub(crate) fn served_by(by: ServedBy) -> &'static str {
     match by {
-        ServedBy::Kernel => either("kernel", "内核"),
-        ServedBy::Nobody => either("none", "无"),
-        ServedBy::Workers => either("workers", "工作线程"),
+        ServedBy::Kernel => tr!("kernel"),
+        ServedBy::Nobody => tr!("none"),
+        ServedBy::Workers => tr!("workers"),
     }
 }
 
 /// Explains a drop reason and what to do about it. An unknown code from a newer version is returned unchanged.
 pub(crate) fn meaning(code: &str) -> String {
     let Some(reason) = DropReason::from_name(code) else { return code.to_owned() };
-    let chinese = match reason {
-        DropReason::NoMember => {
-            "服务器池中没有成员可接受新客户端：成员故障或已停用，或者已达到成员或虚拟服务器的 connection_limit。"
-        }
-        DropReason::Denied => "客户端属于 deny_regions 之一，或不在任何 allow_regions 中。",
-        DropReason::PacketRate => "客户端发送的数据包超过 packet_rate_per_s 的限制。",
-        DropReason::FlowRate => "客户端新建连接超过 source_limits.connection_rate_per_s 的限制。",
-        DropReason::Malformed => "数据包格式错误：标志位相互矛盾，或长度不符。",
-        DropReason::Fragment => "收到了后续分片，但未收到首个分片。",
-        DropReason::Budget => "每秒收到的分片和 ICMP 错误超过了节点的限制。",
-        DropReason::TooBig => "数据包超过了到成员的路径 MTU。已通知客户端改发较小的数据包。",
-        DropReason::NoRoute => {
-            "节点没有通往成员的路由，或成员不响应 ARP（IPv6：邻居发现）。TTL 已耗尽的数据包也计入此项。"
-        }
-        DropReason::NoPort => "source_addresses 没有空闲端口：请再添加一个地址。",
-        DropReason::BadCookie => "SYN cookie 无效或已过期。",
-        DropReason::Asking => "成员尚未接受该连接。客户端会重发此数据包。",
-        DropReason::NoRoom => "节点的流表已满。",
-        DropReason::Banned => "客户端已被封禁。",
-        DropReason::ServerName => {
-            "连接被重置：其名称在 server_names.deny 中，或不在 server_names.allow 中。"
-        }
-        DropReason::NoServerName => "连接被重置：未提供服务器名称。参见 server_names.on_missing。",
-        DropReason::Unscanned => {
-            "在识别出服务器名称之前，数据乱序到达、随 SYN 到达或被分片。客户端会重传。"
-        }
-    };
-    either(reason.meaning(), chinese).replace('`', "")
+    i18n::lookup("drops", code).unwrap_or(reason.meaning()).replace('`', "")
 }
 
 /// The input of the packet test form.
@@ -131,10 +104,7 @@ impl PacketForm {
         virtual_server: &str,
     ) -> Result<PacketQuestion, PacketFormErrors> {
         let wrong = || {
-            let text = either(
-                "Enter an IP address with an optional port, such as 203.0.113.9:4000",
-                "请输入 IP 地址，可带端口，例如 203.0.113.9:4000",
-            );
+            let text = tr!("Enter an IP address with an optional port, such as 203.0.113.9:4000");
             Some(text.to_owned())
         };
         let (source, destination) = (end(&self.source), end(&self.destination));
@@ -171,67 +141,40 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
     let name = |name: &Option<String>| name.clone().unwrap_or_default();
     match verdict.fate {
         PacketFate::Answered => vec![
-            either(
-                "The node replies with a SYN cookie and contacts a member only after the client completes the handshake.",
-                "节点以 SYN cookie 响应；客户端完成握手后才会连接成员。",
-            )
+            tr!("The node replies with a SYN cookie and contacts a member only after the client completes the handshake.")
             .to_owned(),
         ],
         PacketFate::Dropped if verdict.at_connection_limit => vec![
-            either("The packet would be dropped", "数据包将被丢弃").to_owned(),
-            either(
-                "The virtual server, or every available member of its pool, has reached its connection_limit.",
-                "虚拟服务器或其服务器池的所有可用成员已达到 connection_limit。",
-            )
+            tr!("The packet would be dropped").to_owned(),
+            tr!("The virtual server, or every available member of its pool, has reached its connection_limit.")
             .to_owned(),
         ],
-        PacketFate::Dropped => vec![either("The packet would be dropped", "数据包将被丢弃").to_owned(), meaning(&name(&verdict.drop))],
+        PacketFate::Dropped => vec![tr!("The packet would be dropped").to_owned(), meaning(&name(&verdict.drop))],
         PacketFate::Passed => vec![
-            either(
-                "The packet is passed to the host's network stack: either a worker handles the connection or nothing is listening.",
-                "数据包将交给主机的网络协议栈：该连接由工作线程处理，或者没有程序在监听。",
-            )
+            tr!("The packet is passed to the host's network stack: either a worker handles the connection or nothing is listening.")
             .to_owned(),
         ],
         PacketFate::Forwarded => {
             let (member, pool) = (name(&verdict.member), name(&verdict.pool));
-            let mut told = vec![say!(
-                "Would be sent to member {member} of pool {pool}",
-                "将转发到服务器池 {pool} 的成员 {member}"
-            )];
+            let mut told = vec![say!("Would be sent to member {member} of pool {pool}", member, pool)];
             told.extend(match (verdict.is_known_flow, verdict.slot) {
                 (true, _) => Some(
-                    either(
-                        "The packet belongs to an existing connection to this member.",
-                        "该数据包属于与此成员的现有连接。",
-                    )
+                    tr!("The packet belongs to an existing connection to this member.")
                     .to_owned(),
                 ),
                 _ if verdict.is_persistent => Some(
-                    either(
-                        "The client has a source persistence entry for this member.",
-                        "源地址会话保持表已将该客户端绑定到此成员。",
-                    )
+                    tr!("The client has a source persistence entry for this member.")
                     .to_owned(),
                 ),
-                (false, Some(slot)) => Some(say!(
-                    "The flow hashes to slot {slot} of the pool's lookup table, which is the same on every node.",
-                    "该流哈希到服务器池查找表的第 {slot} 个槽位，各节点的查找表相同。"
-                )),
+                (false, Some(slot)) => Some(say!("The flow hashes to slot {slot} of the pool's lookup table, which is the same on every node.", slot)),
                 (false, None) => None,
             });
             told.extend(verdict.region.as_ref().map(|region| {
-                say!(
-                    "Clients in region {region} use this pool.",
-                    "地区 {region} 的客户端使用此服务器池。"
-                )
+                say!("Clients in region {region} use this pool.", region)
             }));
             told.extend(verdict.becomes.map(|becomes| {
                 let (source, destination) = (becomes.source, becomes.destination);
-                say!(
-                    "The member sees source {source} and destination {destination}.",
-                    "成员看到的源地址为 {source}，目标地址为 {destination}。"
-                )
+                say!("The member sees source {source} and destination {destination}.", source, destination)
             }));
             told
         }

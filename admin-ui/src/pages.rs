@@ -37,7 +37,7 @@ use leptos_router::components::A;
 
 use crate::components::{BulkAction, Button, Look, Symbol};
 use crate::editor::Editor;
-use crate::i18n::texts;
+use crate::i18n::tr;
 use crate::kind;
 
 pub(crate) use account::{Account, Enrol, MustEnrol};
@@ -74,11 +74,10 @@ fn name_page(name: &str) {
 /// What stands where an address leads to nothing.
 #[component]
 pub(crate) fn NotFound() -> impl IntoView {
-    let t = texts();
     view! {
-        <h1>{t.page_not_found}</h1>
+        <h1>{tr!("Page not found")}</h1>
         <p>
-            <A href="/">{t.overview}</A>
+            <A href="/">{tr!("Overview")}</A>
         </p>
     }
 }
@@ -110,7 +109,7 @@ fn deletions(kind: Kind) -> Vec<BulkAction> {
     let editor = Editor::here();
     let run = Callback::new(move |names| editor.delete(kind, names));
     let allows = Some(Callback::new(move |name: String| editor.may_change(kind, &name)));
-    let (text, symbol) = (texts().delete, Symbol::Remove);
+    let (text, symbol) = (tr!("Delete"), Symbol::Remove);
     let delete = BulkAction { text, symbol, look: Look::Danger, run, allows };
     if kind::can_be_created(kind) && editor.may_write(kind) { vec![delete] } else { Vec::new() }
 }
@@ -118,17 +117,16 @@ fn deletions(kind: Kind) -> Vec<BulkAction> {
 /// The words for an algorithm.
 fn algorithm_text(algorithm: ballast_model::Algorithm) -> &'static str {
     use ballast_model::Algorithm;
-    let t = texts();
     match algorithm {
-        Algorithm::Adaptive => crate::i18n::either("Adaptive", "自适应"),
-        Algorithm::ConsistentHash => t.consistent_hash,
-        Algorithm::LeastConnections => t.least_connections,
-        Algorithm::LeastTime => t.least_time,
-        Algorithm::P2c => t.p2c,
-        Algorithm::PeakEwma => t.peak_ewma,
-        Algorithm::Random => t.random,
-        Algorithm::RoundRobin => t.round_robin,
-        Algorithm::SourceHash => t.source_hash,
+        Algorithm::Adaptive => tr!("Adaptive"),
+        Algorithm::ConsistentHash => tr!("Consistent hash"),
+        Algorithm::LeastConnections => tr!("Least connections"),
+        Algorithm::LeastTime => tr!("Least time"),
+        Algorithm::P2c => tr!("Power of two choices"),
+        Algorithm::PeakEwma => tr!("Peak EWMA"),
+        Algorithm::Random => tr!("Random"),
+        Algorithm::RoundRobin => tr!("Round robin"),
+        Algorithm::SourceHash => tr!("Source hash"),
     }
 }
 
@@ -136,7 +134,7 @@ fn algorithm_text(algorithm: ballast_model::Algorithm) -> &'static str {
 fn role_text(role: ballast_model::NodeRole) -> &'static str {
     use ballast_model::NodeRole;
     match role {
-        NodeRole::Traffic => texts().role_traffic,
-        NodeRole::Witness => texts().role_witness,
+        NodeRole::Traffic => tr!("traffic"),
+        NodeRole::Witness => tr!("witness"),
     }
 }

@@ -9,7 +9,7 @@ use ballast_model::status::ClusterStatus;
 use ballast_model::{Kind, MemberSpec, ResourceRef};
 
 use crate::declared::Declared;
-use crate::i18n::{either, sentence};
+use crate::i18n::{sentence, tr};
 use crate::index::{Index, reference};
 use crate::kind;
 use crate::site::hosts::{is_subdomain, searched, shown};
@@ -62,10 +62,10 @@ impl PaletteTarget {
     /// A short label for the kind of destination.
     pub(crate) fn what(&self) -> &'static str {
         match self {
-            Self::New(_) => either("new", "新建"),
-            Self::Page(_) => either("page", "页面"),
+            Self::New(_) => tr!("new"),
+            Self::Page(_) => tr!("page"),
             Self::Resource(resource) => kind::one(resource.kind),
-            Self::Site(_) => either("site", "站点"),
+            Self::Site(_) => tr!("site"),
         }
     }
 
@@ -141,61 +141,37 @@ impl Entry {
 /// The tasks that a page is for, one per line.
 fn tasks(path: &str) -> &'static str {
     match path {
-        "/account" => either(
-            "Change password\nSet up two-factor authentication (2FA, MFA)",
-            "修改密码\n设置双因素认证（2FA、MFA）",
-        ),
+        "/account" => tr!("Change password\nSet up two-factor authentication (2FA, MFA)"),
         "/certificates" => {
-            either("Renew or replace a TLS (SSL) certificate", "续期或更换 TLS（SSL）证书")
+            tr!("Renew or replace a TLS (SSL) certificate")
         }
-        "/changes" => either(
-            "History\nRoll back a change (rollback, undo)\nApply drafts",
-            "历史记录\n回滚或撤销更改\n应用草稿",
+        "/changes" => tr!("History\nRoll back a change (rollback, undo)\nApply drafts"),
+        "/ha" => tr!(
+            "Failover and switchover\nVirtual IP addresses (VIP, VRRP)\nBGP, BFD, ECMP and anycast"
         ),
-        "/ha" => either(
-            "Failover and switchover\nVirtual IP addresses (VIP, VRRP)\nBGP, BFD, ECMP and anycast",
-            "故障切换（故障转移、主备切换、双机热备）\n浮动地址（浮动 IP、虚拟 IP、VIP、VRRP）\nBGP、BFD、ECMP 和任播",
+        "/global-dns" => tr!("Global server load balancing (GSLB)\nDrain a data center"),
+        "/import" => tr!("Migrate from HAProxy, nginx, keepalived or F5 BIG-IP"),
+        "/mesh" => tr!(
+            "Sidecars, workloads and mutual TLS (mTLS)\nAllow a denied call\nCreate an enrollment token"
         ),
-        "/global-dns" => either(
-            "Global server load balancing (GSLB)\nDrain a data center",
-            "全局负载均衡（GSLB）\n排空数据中心",
+        "/new-site" => tr!("Add a domain\nSet up HTTPS with Let's Encrypt (ACME)"),
+        "/security" => tr!(
+            "Look up a WAF block ID\nBan or unban a client\nWAF exclusions and browser challenge"
         ),
-        "/import" => either(
-            "Migrate from HAProxy, nginx, keepalived or F5 BIG-IP",
-            "从 HAProxy、nginx、keepalived 或 F5 BIG-IP 迁移",
-        ),
-        "/mesh" => either(
-            "Sidecars, workloads and mutual TLS (mTLS)\nAllow a denied call\nCreate an enrollment token",
-            "Sidecar（边车）、工作负载和双向 TLS（mTLS）\n允许被拒绝的调用\n创建注册令牌",
-        ),
-        "/new-site" => either(
-            "Add a domain\nSet up HTTPS with Let's Encrypt (ACME)",
-            "添加域名\n使用 Let's Encrypt（ACME）启用 HTTPS",
-        ),
-        "/security" => either(
-            "Look up a WAF block ID\nBan or unban a client\nWAF exclusions and browser challenge",
-            "查找 WAF 拦截 ID\n封禁或解除封禁客户端\nWAF 排除项和浏览器验证",
-        ),
-        "/sites" => either("List domains\nDelete a site", "查看域名\n删除站点"),
-        "/nodes" => either(
-            "Join, replace or remove a node\nRestore quorum",
-            "加入、替换或移除节点\n恢复多数派（quorum、法定人数）",
-        ),
-        "/policies" => either(
-            "Redirects, rewrites and rate limits\nBlock clients (blocklist, allowlist, ACL)",
-            "转发规则、重定向（跳转）、改写（重写）和限速（限流）\n访问控制（黑名单、白名单、ACL）",
-        ),
-        "/pools" => either(
-            "Backends (upstreams, real servers)\nSession persistence (sticky sessions)",
-            "后端服务器（上游、真实服务器、upstream）\n会话保持（粘性会话）\n负载均衡算法和权重",
-        ),
+        "/sites" => tr!("List domains\nDelete a site"),
+        "/nodes" => tr!("Join, replace or remove a node\nRestore quorum"),
+        "/policies" => {
+            tr!("Redirects, rewrites and rate limits\nBlock clients (blocklist, allowlist, ACL)")
+        }
+        "/pools" => {
+            tr!("Backends (upstreams, real servers)\nSession persistence (sticky sessions)")
+        }
         "/regions" => {
-            either("IP lists (blocklist, allowlist, CIDR)", "IP 地址组（黑名单、白名单、网段）")
+            tr!("IP lists (blocklist, allowlist, CIDR)")
         }
-        "/virtual-servers" => either("Frontends and listeners", "监听器（前端、监听端口）"),
-        "/settings" => either(
-            "Back up the cluster (backup)\nRestore a backup\nImport or export the configuration\nDownload a support bundle",
-            "备份（backup）\n从备份恢复（restore）\n导入或导出配置\n下载支持包",
+        "/virtual-servers" => tr!("Frontends and listeners"),
+        "/settings" => tr!(
+            "Back up the cluster (backup)\nRestore a backup\nImport or export the configuration\nDownload a support bundle"
         ),
         _ => "",
     }

@@ -3,7 +3,6 @@
 //!
 //! `cargo xtask` splits the module at each function marked `wasm_split`. Code that only it needs goes into its chunk.
 
-use ballast_model::Diagnostic;
 use futures_util::FutureExt as _;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -11,22 +10,13 @@ use wasm_split_helpers::{SplitLoaderError, wasm_split};
 
 use crate::components::{Button, Icon, Loading, Look, Symbol};
 use crate::editor::{Form, FormRequest};
-use crate::i18n::{self, texts, words};
+use crate::i18n::{self, tr};
 use crate::live::Live;
 use crate::pages::{
     Account, Audit, Change, Changes, Enrol, GlobalDns, HighAvailability, Import, Map, Mesh,
     Metrics, NewSite, Nodes, Object, Objects, OfflineDomains, PaletteSearch, PaletteState, Pool,
     Pools, Security, Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
 };
-
-words! {
-    /// The texts that are shown when a chunk fails to load.
-    Words {
-        hint: "The node may be restarting. If the cluster was upgraded, reload the page.", "节点可能正在重启。如果集群已升级，请重新加载页面。";
-        reload: "Reload page", "重新加载页面";
-        title: "This part of the console could not be loaded", "无法加载控制台的这一部分";
-    }
-}
 
 /// A view that is rendered by a lazily loaded chunk.
 #[derive(Clone)]
@@ -139,16 +129,16 @@ fn traffic(page: TrafficPage) -> ChunkView {
     })
 }
 
-/// Problems and reasons in Chinese.
-#[wasm_split(chinese, fallible)]
-fn chinese() -> Result<fn(&Diagnostic) -> Option<String>, SplitLoaderError> {
+/// The code that translates problems and reasons. English does not need it.
+#[wasm_split(translation, fallible)]
+fn translation() -> Result<i18n::TranslateDiagnostic, SplitLoaderError> {
     Ok(i18n::chinese_diagnostic)
 }
 
-/// Fetches the Chinese translations of diagnostics. Until they are loaded, problems are shown in English.
-pub(crate) async fn load_chinese() {
-    if let Ok(sentences) = chinese().await {
-        i18n::learn_diagnostics(sentences);
+/// Fetches that code. Without it, problems are shown in English.
+pub(crate) async fn load_translation() {
+    if let Ok(translate) = translation().await {
+        i18n::load_diagnostics(translate);
     }
 }
 
@@ -206,7 +196,6 @@ pub(crate) fn Deferred(piece: LazyView) -> impl IntoView {
 
 /// The error notice for a chunk that failed to load, with buttons to retry and to reload.
 fn missing(retry: Callback<()>) -> AnyView {
-    let words = Words::chosen();
     let reload = || {
         // Fails only for pages that are no longer shown.
         let _ = window().location().reload();
@@ -215,11 +204,11 @@ fn missing(retry: Callback<()>) -> AnyView {
         <div class="notice bad" role="alert">
             <Icon symbol=Symbol::Warning />
             <div class="stack">
-                <strong>{words.title}</strong>
-                <p>{words.hint}</p>
+                <strong>{tr!("This part of the console could not be loaded")}</strong>
+                <p>{tr!("The node may be restarting. If the cluster was upgraded, reload the page.")}</p>
                 <div class="button-row">
-                    <Button look=Look::Primary text=texts().try_again press=retry />
-                    <Button text=words.reload press=reload />
+                    <Button look=Look::Primary text=tr!("Try again") press=retry />
+                    <Button text=tr!("Reload page") press=reload />
                 </div>
             </div>
         </div>

@@ -6,7 +6,7 @@ use ballast_model::history::{AuditEntry, HistoryEntry, Refusal};
 use ballast_model::measurements::Mark;
 use ballast_model::{AdminState, Diagnostic, Kind, ResourceRef};
 
-use crate::i18n::{self, Language, either, say, texts};
+use crate::i18n::{self, say, tr};
 use crate::kind;
 use crate::measured::marks::{self, TimelineEvent, timeline_events};
 use digest::Digest;
@@ -149,15 +149,10 @@ impl Line {
         let is_of_regions = self.resources.first().is_some_and(|it| it.kind == Kind::Region);
         match action.as_str() {
             _ if !is_node(&self.actor) || self.note.is_empty() => None,
-            "create_join_token" => Some(either(
-                "Rejoining after the cluster continued alone",
-                "集群以单节点运行后重新加入",
-            )),
-            "create_replacement_token" => {
-                Some(either("Rejoining after store corruption", "存储损坏后重新加入"))
-            }
-            "undo" => Some(either("Not confirmed in time", "未在时限内确认")),
-            "edit" if is_of_regions => Some(either("Temporary networks expired", "临时网段已到期")),
+            "create_join_token" => Some(tr!("Rejoining after the cluster continued alone")),
+            "create_replacement_token" => Some(tr!("Rejoining after store corruption")),
+            "undo" => Some(tr!("Not confirmed in time")),
+            "edit" if is_of_regions => Some(tr!("Temporary networks expired")),
             _ => None,
         }
     }
@@ -200,12 +195,12 @@ impl Line {
             What::Accessed { action, subject, count: 1 } => describe_action(action, subject),
             What::Accessed { action, subject, count } => {
                 let deed = describe_action(action, subject);
-                say!("{deed} ({count} times)", "{deed}（{count} 次）")
+                say!("{deed} ({count} times)", deed, count)
             }
             What::Refused { code, count: 1, .. } => refusal(code),
             What::Refused { code, count, .. } => {
                 let refusal = refusal(code);
-                say!("{refusal} ({count} times)", "{refusal}（{count} 次）")
+                say!("{refusal} ({count} times)", refusal, count)
             }
             What::Seen { text, .. } => text.clone(),
         }
@@ -281,7 +276,7 @@ pub(crate) fn who(actor: &str) -> String {
     match actor.split_once('/') {
         Some(("token", name)) => kind::title(Kind::Token, name),
         Some(("node", name)) => kind::title(Kind::Node, name),
-        _ if actor.is_empty() => either("unknown", "未知").to_owned(),
+        _ if actor.is_empty() => tr!("unknown").to_owned(),
         _ => actor.to_owned(),
     }
 }
@@ -333,64 +328,59 @@ fn is_declaration(entry: &HistoryEntry) -> bool {
 fn describe_action(action: &str, subject: &str) -> String {
     let text = match action {
         "ask_for_certificate" => {
-            return say!("Requested renewal of certificate {subject}", "请求续期证书 {subject}");
+            return say!("Requested renewal of certificate {subject}", subject);
         }
-        "change_keys" => either("Rotated the cluster keys", "轮换了集群密钥"),
-        "confirm" => return say!("Confirmed change {subject}", "确认了更改 {subject}"),
-        "create_join_token" => either("Created a join token", "创建了加入令牌"),
+        "change_keys" => tr!("Rotated the cluster keys"),
+        "confirm" => return say!("Confirmed change {subject}", subject),
+        "create_join_token" => tr!("Created a join token"),
         "create_replacement_token" => {
-            return say!("Created a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
+            return say!("Created a token to replace {subject}", subject);
         }
         "create_mesh_token" => {
-            return say!("Created enrollment token {subject}", "创建了注册令牌 {subject}");
+            return say!("Created enrollment token {subject}", subject);
         }
         "delete_mesh_token" => {
-            return say!("Deleted enrollment token {subject}", "删除了注册令牌 {subject}");
+            return say!("Deleted enrollment token {subject}", subject);
         }
-        "drain_workload" => return say!("Drained workload {subject}", "排空了工作负载 {subject}"),
-        "enable_workload" => return say!("Enabled workload {subject}", "启用了工作负载 {subject}"),
-        "revoke_workload" => return say!("Revoked workload {subject}", "吊销了工作负载 {subject}"),
-        "purge_cache" => return say!("Purged the cache: {subject}", "清除了缓存：{subject}"),
-        "ban" => return say!("Banned a client: {subject}", "封禁了客户端：{subject}"),
-        "unban" => return say!("Lifted a ban: {subject}", "解除了封禁：{subject}"),
+        "drain_workload" => return say!("Drained workload {subject}", subject),
+        "enable_workload" => return say!("Enabled workload {subject}", subject),
+        "revoke_workload" => return say!("Revoked workload {subject}", subject),
+        "purge_cache" => return say!("Purged the cache: {subject}", subject),
+        "ban" => return say!("Banned a client: {subject}", subject),
+        "unban" => return say!("Lifted a ban: {subject}", subject),
         "write_shared" => {
-            return say!("Wrote to a shared table: {subject}", "写入了共享表：{subject}");
+            return say!("Wrote to a shared table: {subject}", subject);
         }
-        "download_backup" => either("Downloaded a backup", "下载了备份"),
-        "download_support_bundle" => either("Downloaded a support bundle", "下载了支持包"),
-        "edit" => either("Changed", "更改了"),
-        "edit_until_confirmed" => either("Changed, with confirmation required", "更改了（需确认）"),
-        "end_session" => either("Ended a session", "结束了会话"),
+        "download_backup" => tr!("Downloaded a backup"),
+        "download_support_bundle" => tr!("Downloaded a support bundle"),
+        "edit" => tr!("Changed" @ "verb"),
+        "edit_until_confirmed" => tr!("Changed, with confirmation required"),
+        "end_session" => tr!("Ended a session"),
         "end_sessions" => {
-            return say!("Ended all sessions of {subject}", "结束了 {subject} 的所有会话");
+            return say!("Ended all sessions of {subject}", subject);
         }
         "fail_over" => {
-            return match i18n::language() {
-                Language::English => format!("Failed over {subject}"),
-                Language::Chinese => format!("切换了流量组 {}", moves(subject)),
-            };
+            let moves = if i18n::is_english() { subject.to_owned() } else { moves(subject) };
+            return say!("Failed over {moves}", moves);
         }
-        "go_on_alone" => either("Continued alone", "以单节点运行"),
-        "join" => either("Joined the cluster", "加入了集群"),
-        "make_cluster" => return say!("Created cluster {subject}", "创建了集群 {subject}"),
-        "move_node" => return say!("Moved to {subject}", "迁移到 {subject}"),
-        "remove_node" => either("Removed from the cluster", "已从集群移除"),
-        "renew_certificate" => either("Renewed", "完成了续期"),
+        "go_on_alone" => tr!("Continued alone"),
+        "join" => tr!("Joined the cluster"),
+        "make_cluster" => return say!("Created cluster {subject}", subject),
+        "move_node" => return say!("Moved to {subject}", subject),
+        "remove_node" => tr!("Removed from the cluster"),
+        "renew_certificate" => tr!("Renewed"),
         "require_second_factor" if matches!(subject, "" | "off") => {
-            either("Made 2FA optional", "不再强制使用双因素认证")
+            tr!("Made 2FA optional")
         }
         "require_second_factor" => {
-            return say!(
-                "Required 2FA for role {subject} and above",
-                "要求 {subject} 及以上角色使用双因素认证"
-            );
+            return say!("Required 2FA for role {subject} and above", subject);
         }
-        "seal_anew" => either("Re-encrypted with the new key", "用新密钥重新加密"),
+        "seal_anew" => tr!("Re-encrypted with the new key"),
         SET_MEMBER => return operation(subject),
-        "set_node_role" => return say!("Changed role to {subject}", "将角色设为 {subject}"),
-        "set_up" => either("Created the first administrator", "创建了首位管理员"),
-        "sign_in" => either("Signed in", "已登录"),
-        "undo" => return say!("Undid change {subject}", "撤销了更改 {subject}"),
+        "set_node_role" => return say!("Changed role to {subject}", subject),
+        "set_up" => tr!("Created the first administrator"),
+        "sign_in" => tr!("Signed in"),
+        "undo" => return say!("Undid change {subject}", subject),
         // Newer nodes may record actions that this console does not know.
         _ => return format!("{} {subject}", action.replace('_', " ")).trim().to_owned(),
     };
@@ -407,57 +397,56 @@ fn operation(subject: &str) -> String {
         AdminState::Enabled,
         AdminState::ForcedOffline,
     ];
-    let t = texts();
     let state = match states.into_iter().find(|known| known.as_str() == state) {
-        Some(AdminState::Disabled) => t.disabled,
-        Some(AdminState::Draining) => t.draining,
-        Some(AdminState::Enabled) => t.enabled,
-        Some(AdminState::ForcedOffline) => t.forced_offline,
+        Some(AdminState::Disabled) => tr!("Disabled"),
+        Some(AdminState::Draining) => tr!("Draining"),
+        Some(AdminState::Enabled) => tr!("Enabled"),
+        Some(AdminState::ForcedOffline) => tr!("Forced offline"),
         None => state,
     };
     let state = state.to_lowercase();
     let more = words.next().and_then(|rest| rest.split(' ').find_map(|it| it.parse::<u64>().ok()));
     match more {
-        None => say!("{member}: {state}", "{member}：{state}"),
+        None => say!("{member}: {state}", member, state),
         Some(more) => {
-            say!("{member} and {more} more: {state}", "{member} 及另外 {more} 个成员：{state}")
+            say!("{member} and {more} more: {state}", member, more, state)
         }
     }
 }
 
-/// Moved traffic groups in Chinese. Each is `GROUP [from NODE] to NODE`, the last maybe with ` and N more`.
+/// Translates a list of moved traffic groups. Each is `GROUP [from NODE] to NODE`, the last maybe with ` and N more`.
 fn moves(subject: &str) -> String {
     let one = |text: &str| {
         let words: Vec<_> = text.split(' ').collect();
         match words[..] {
-            [group, _, to] => format!("{group}（→ {to}）"),
-            [group, _, from, _, to] => format!("{group}（{from} → {to}）"),
-            [group, _, to, _, more, _] => format!("{group}（→ {to}）及另外 {more} 个"),
+            [group, _, to] => say!("{group} to {to}", group, to),
+            [group, _, from, _, to] => say!("{group} from {from} to {to}", group, from, to),
+            [group, _, to, _, more, _] => say!("{group} to {to} and {more} more", group, to, more),
             [group, _, from, _, to, _, more, _] => {
-                format!("{group}（{from} → {to}）及另外 {more} 个")
+                say!("{group} from {from} to {to} and {more} more", group, from, to, more)
             }
             _ => text.to_owned(),
         }
     };
-    subject.split(", ").map(one).collect::<Vec<_>>().join("、")
+    subject.split(", ").map(one).collect::<Vec<_>>().join(tr!(", "))
 }
 
 /// Describes why a request was denied, given the problem code.
 fn refusal(code: &str) -> String {
     let text = match code {
-        "code_invalid" => either("Denied: invalid code", "已拒绝：验证码错误"),
+        "code_invalid" => tr!("Denied: invalid code"),
         "credentials_invalid" | "password_wrong" => {
-            either("Denied: invalid username or password", "已拒绝：用户名或密码错误")
+            tr!("Denied: invalid username or password")
         }
-        "forbidden" => either("Denied: insufficient role", "已拒绝：角色权限不足"),
+        "forbidden" => tr!("Denied: insufficient role"),
         "outside_scope" => {
-            either("Denied: outside the account's scope", "已拒绝：超出账户的权限范围")
+            tr!("Denied: outside the account's scope")
         }
-        "second_factor_required" => either("Denied: 2FA not set up", "已拒绝：未启用双因素认证"),
-        "too_many_attempts" => either("Denied: too many attempts", "已拒绝：尝试次数过多"),
+        "second_factor_required" => tr!("Denied: 2FA not set up"),
+        "too_many_attempts" => tr!("Denied: too many attempts"),
         _ => {
             let why = i18n::code_title(code).unwrap_or(code);
-            return say!("Denied: {why}", "已拒绝：{why}");
+            return say!("Denied: {why}", why);
         }
     };
     text.to_owned()

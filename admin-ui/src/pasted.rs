@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use ballast_model::MemberProtocol;
 use serde_json::{Map, Value, json};
 
-use crate::i18n::either;
+use crate::i18n::tr;
 
 /// The pasted servers, as entries of a pool's document.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -50,18 +50,16 @@ pub(crate) enum Fault {
 impl Fault {
     pub(crate) fn text(self) -> &'static str {
         match self {
-            Self::Backup => either(
-                "this is a backup server; remove the “backup” keyword, then give the member a lower priority",
-                "这是备用服务器：请去掉“backup”关键字，添加后再为该成员设置较低的优先级",
+            Self::Backup => tr!(
+                "this is a backup server; remove the “backup” keyword, then give the member a lower priority"
             ),
             Self::BadPort => {
-                either("the port must be between 1 and 65535", "端口必须在 1 到 65535 之间")
+                tr!("the port must be between 1 and 65535")
             }
-            Self::NoAddress => either("no address found", "找不到地址"),
-            Self::NoPort => either("the port is missing", "缺少端口"),
-            Self::NoTls => either(
-                "this server does not use TLS, but others do; a pool uses TLS for all of its members or for none",
-                "该服务器未使用 TLS，而其他服务器使用；同一服务器池的成员必须一致",
+            Self::NoAddress => tr!("no address found"),
+            Self::NoPort => tr!("the port is missing"),
+            Self::NoTls => tr!(
+                "this server does not use TLS, but others do; a pool uses TLS for all of its members or for none"
             ),
         }
     }

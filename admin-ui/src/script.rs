@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use ballast_model::script::{HandlerStatus, ScriptStatus};
 use serde_json::Value;
 
+use crate::i18n::tr;
+
 /// The source that a new script starts with.
 pub(crate) const EXAMPLE: &str = r#"function on_request()
   if request.header("X-Canary") == "1" then
@@ -56,7 +58,7 @@ pub(crate) fn mean_time(handler: &HandlerStatus) -> String {
 
 /// The line that a translated compile error starts with.
 pub(crate) fn error_line(message: &str) -> Option<usize> {
-    let rest = message.strip_prefix("line ").or_else(|| message.strip_prefix("第 "))?;
+    let rest = message.strip_prefix("line ").or_else(|| message.strip_prefix(tr!("line ")))?;
     rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 

@@ -8,7 +8,7 @@ use leptos::task::spawn_local;
 
 use crate::channel::Channel;
 use crate::components::Toasts;
-use crate::i18n::{either, texts};
+use crate::i18n::tr;
 
 /// Where tabs tell each other that somebody signed in or out: they share the browser's cookies.
 const CHANNEL: &str = "ballast-session";
@@ -150,12 +150,12 @@ impl Session {
 
     /// Ends the session; where the server can't be told, it goes on, and that is said.
     pub(crate) fn sign_out(self, toasts: Toasts) {
-        let (client, t) = (self.client(), texts());
+        let client = self.client();
         spawn_local(async move {
             match client.log_out().await {
                 // The next person at this browser would be signed in.
                 Err(error) if error.status() != Some(401) => {
-                    toasts.bad(t.not_signed_out, &explain(&error));
+                    toasts.bad(tr!("You are still signed in"), &explain(&error));
                 }
                 _ => {
                     self.stage.set(Stage::SignedOut);
@@ -181,7 +181,7 @@ pub(crate) fn explain(error: &ClientError) -> Problem {
 
 /// The server says something that this console does not understand.
 pub(crate) fn unusable(why: &dyn std::fmt::Display) -> Problem {
-    let title = either("Invalid response from the server", "服务器返回了无效的响应");
+    let title = tr!("Invalid response from the server");
     Problem::new(0, "unexpected", title, why.to_string())
 }
 
@@ -192,7 +192,12 @@ const OUTCOME_UNKNOWN: &str = "outcome_unknown";
 pub(crate) fn explain_write(error: &ClientError) -> Problem {
     match error {
         ClientError::Transport { .. } => {
-            let (title, hint) = (texts().unreachable, texts().unreachable_hint);
+            let (title, hint) = (
+                tr!("Could not reach the cluster"),
+                tr!(
+                    "The node that served this page is not responding. It may be restarting, or the network may be down."
+                ),
+            );
             Problem::new(0, OUTCOME_UNKNOWN, title, hint)
         }
         _ => explain(error),
@@ -206,6 +211,12 @@ pub(crate) fn may_be_done(problem: &Problem) -> bool {
 
 /// Nobody answers.
 pub(crate) fn unreachable() -> Problem {
-    let t = texts();
-    Problem::new(0, "unreachable", t.unreachable, t.unreachable_hint)
+    Problem::new(
+        0,
+        "unreachable",
+        tr!("Could not reach the cluster"),
+        tr!(
+            "The node that served this page is not responding. It may be restarting, or the network may be down."
+        ),
+    )
 }

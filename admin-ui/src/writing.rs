@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::components::{Toasts, Undo};
 use crate::format::sentence;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::impact::Impact;
 use crate::index::reference;
 use crate::kind;
@@ -85,7 +85,7 @@ impl Writer {
         self.live.refresh();
         let written = written.map_err(|error| explain_write(&error))?;
         let title = sentence(&kind::title(kind, name));
-        let title = say!("{title} saved", "{title} 已保存");
+        let title = say!("{title} saved", title);
         let made = written.value.get("revision").and_then(Value::as_u64);
         // If nothing changed, there is nothing to undo.
         if kind.is_declarable() && made != revision {
@@ -106,7 +106,7 @@ impl Writer {
             self.live.refresh();
             let deleted = deleted.map_err(|error| explain_write(&error))?;
             let title = sentence(&kind::title(kind, name));
-            let title = say!("{title} deleted", "{title} 已删除");
+            let title = say!("{title} deleted", title);
             if kind.is_declarable() {
                 let undo = self.undo(reference(kind, name), None);
                 self.toasts.undoable(title, &deleted.not_applied, undo);
@@ -124,12 +124,12 @@ impl Writer {
         let title = sentence(&kind::title(Kind::Certificate, name));
         match ordered {
             Ok(ordered) => {
-                let title = say!("{title} ordered", "{title} 已申请");
+                let title = say!("{title} ordered", title);
                 self.toasts.taken(title, &ordered.not_applied);
             }
             Err(error) if error.status() == Some(401) => self.session.expired(),
             Err(error) => {
-                let title = say!("{title} could not be ordered", "{title} 未能申请");
+                let title = say!("{title} could not be ordered", title);
                 self.toasts.bad(title, &explain_write(&error));
             }
         }
@@ -143,16 +143,15 @@ impl Writer {
                 let title = sentence(&kind::title(resource.kind, &resource.name));
                 match self.revert(resource, made).await {
                     Ok(not_applied) => {
-                        let title = say!("{title} reverted", "{title} 已恢复原状");
+                        let title = say!("{title} reverted", title);
                         self.toasts.taken(title, &not_applied);
                     }
                     Err(problem) if may_be_done(&problem) => {
-                        let title =
-                            say!("{title} may have been reverted", "{title} 可能已恢复原状");
+                        let title = say!("{title} may have been reverted", title);
                         self.toasts.bad(title, &problem);
                     }
                     Err(problem) => {
-                        let title = say!("{title} could not be reverted", "{title} 未能恢复原状");
+                        let title = say!("{title} could not be reverted", title);
                         self.toasts.bad(title, &problem);
                     }
                 }
@@ -173,8 +172,8 @@ impl Writer {
         let last = client.history(&query).await.map_err(|error| explain(&error))?;
         let last = last.items.first().map(|entry| entry.index);
         let Some(last) = last.filter(|last| made.is_none_or(|made| made == *last)) else {
-            let title = either("The resource has changed since then", "该资源此后已被更改");
-            let detail = either("Roll it back from its history.", "请在该资源的更改记录中回滚。");
+            let title = tr!("The resource has changed since then");
+            let detail = tr!("Roll it back from its history.");
             return Err(Problem::new(0, "changed_since", title, detail));
         };
         let wanted = RollbackRequest { to: last - 1, resources: vec![resource], note: None };

@@ -252,6 +252,10 @@ fn assemble(bound: &Path, into: &Path) -> Result<String> {
     fs::write(into.join(&style_name), &style)?;
     fs::write(into.join("index.html"), &page)?;
     copy_folder(&source.join("assets"), &into.join("assets"))?;
+    fs::create_dir_all(into.join("locales"))?;
+    for catalog in workspace::files(&source.join("locales"), &["txt"]) {
+        fs::copy(&catalog, into.join(catalog.strip_prefix(&source)?))?;
+    }
     copy_folder(&bound.join("snippets"), &into.join("snippets"))?;
     sizes.push(format!("{script_name} {} KiB", script.len() / 1024));
     sizes.push(format!("{style_name} {} KiB", style.len() / 1024));

@@ -5,7 +5,7 @@
 use leptos::prelude::*;
 
 use crate::components::{Icon, Symbol};
-use crate::i18n::either;
+use crate::i18n::tr;
 
 const ATTRIBUTE: &str = "data-theme";
 const STORAGE_KEY: &str = "ballast.theme";
@@ -17,9 +17,9 @@ pub(super) fn ThemeSwitch() -> impl IntoView {
     let current = document().document_element().and_then(|root| root.get_attribute(ATTRIBUTE));
     let current = RwSignal::new(current.unwrap_or_else(|| SYSTEM.to_owned()));
     let themes = [
-        (SYSTEM, Symbol::ThemeSystem, either("System theme", "跟随系统主题")),
-        ("light", Symbol::ThemeLight, either("Light theme", "浅色主题")),
-        ("dark", Symbol::ThemeDark, either("Dark theme", "深色主题")),
+        (SYSTEM, Symbol::ThemeSystem, tr!("System theme")),
+        ("light", Symbol::ThemeLight, tr!("Light theme")),
+        ("dark", Symbol::ThemeDark, tr!("Dark theme")),
     ];
     let button = move |(theme, symbol, text): (&'static str, Symbol, &'static str)| {
         let is_pressed = move || if current.with(|it| it == theme) { "true" } else { "false" };

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::CertificateInfo;
 use crate::format::sentence;
-use crate::i18n::{self, either};
+use crate::i18n::{self, tr};
 use crate::list::{Cell, State};
 
 pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -54,24 +54,21 @@ impl Validity {
         });
         let Some(facts) = &self.facts else {
             return match failure {
-                Some(why) => cell(1, State::Bad, either("Order failed", "申请失败"), why),
-                None if self.is_acme => cell(
-                    VALID_RANK - 1,
-                    State::Waiting,
-                    either("Ordering", "申请中"),
-                    String::new(),
-                ),
-                None => cell(1, State::Warning, either("Unreadable", "无法解析"), String::new()),
+                Some(why) => cell(1, State::Bad, tr!("Order failed"), why),
+                None if self.is_acme => {
+                    cell(VALID_RANK - 1, State::Waiting, tr!("Ordering"), String::new())
+                }
+                None => cell(1, State::Warning, tr!("Unreadable"), String::new()),
             };
         };
         if now_ms >= facts.not_after_ms {
-            return cell(0, State::Bad, either("Expired", "已过期"), failure.unwrap_or_default());
+            return cell(0, State::Bad, tr!("Expired"), failure.unwrap_or_default());
         }
         if now_ms < facts.not_before_ms {
-            return cell(1, State::Bad, either("Not yet valid", "尚未生效"), String::new());
+            return cell(1, State::Bad, tr!("Not yet valid"), String::new());
         }
         if let Some(why) = failure {
-            return cell(2, State::Bad, either("Renewal failed", "续期失败"), why);
+            return cell(2, State::Bad, tr!("Renewal failed"), why);
         }
         let left_ms = facts.not_after_ms - now_ms;
         let days = left_ms / DAY_MS;
@@ -81,17 +78,17 @@ impl Validity {
         let other = problems.iter().find(is_other).map(|it| i18n::sentence(it));
         let warning = if self.is_acme {
             let is_due = now_ms >= renew_at_ms(facts.not_before_ms, facts.not_after_ms);
-            is_due.then(|| either("Renewal due", "待续期"))
+            is_due.then(|| tr!("Renewal due"))
         } else {
             let is_soon = left_ms < self.warning_days.saturating_mul(DAY_MS);
-            is_soon.then(|| either("Expiring soon", "即将过期"))
+            is_soon.then(|| tr!("Expiring soon"))
         };
         if warning.is_some() || other.is_some() {
-            let text = warning.unwrap_or(either("Needs attention", "需要处理"));
+            let text = warning.unwrap_or(tr!("Needs attention"));
             return cell(warning_rank, State::Warning, text, other.unwrap_or_default());
         }
         // A rank is one byte: beyond 120 days, it counts in steps of ten.
         let steps = days.min(120) + (days.saturating_sub(120) / 10).min(70);
-        cell(VALID_RANK + steps as u8, State::Good, either("Valid", "有效"), String::new())
+        cell(VALID_RANK + steps as u8, State::Good, tr!("Valid"), String::new())
     }
 }

@@ -5,7 +5,7 @@ use ballast_model::FieldError;
 use ballast_model::pem::{self, Content, PemFault};
 
 use super::{CERTIFICATE_MARK, DerElements};
-use crate::i18n::{self, either, say, texts};
+use crate::i18n::{self, say, tr};
 
 /// The content type of PKCS #7 signed data, in DER.
 const SIGNED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 0x02];
@@ -21,7 +21,7 @@ pub(crate) fn fault(text: &str, needs_key: bool) -> Option<String> {
             matches!(fault, PemFault::Lacks { .. }) && pem::read(text, Content::Pkcs7).is_ok();
         let pkcs7 = PemFault::Lacks { wanted: Content::Certificate, found: Content::Pkcs7 };
         let why = worded(if is_pkcs7 { pkcs7 } else { fault });
-        return Some(say!("The input {why}", "输入的内容{why}"));
+        return Some(say!("The input {why}", why));
     }
     match pem::read(text, Content::PrivateKey) {
         Ok(_) => None,
@@ -43,7 +43,7 @@ pub(crate) fn container_fault(name: &str, file: &[u8]) -> Option<String> {
     }) {
         return Some(say!(
             "{name} is PKCS #7 (.p7b), not PEM; extract its certificates with `openssl pkcs7 -inform der -print_certs -in FILE -out chain.pem`",
-            "{name} 是 PKCS #7（.p7b）而不是 PEM；请用 `openssl pkcs7 -inform der -print_certs -in FILE -out chain.pem` 提取证书"
+            name
         ));
     }
     let is_pkcs12 = matches!(pem::read(&text, Content::Certificate), Err(PemFault::Pkcs12));
@@ -52,31 +52,25 @@ pub(crate) fn container_fault(name: &str, file: &[u8]) -> Option<String> {
 
 /// An error of the API about the chain or the key, as a whole sentence.
 pub(crate) fn explained(error: &FieldError) -> Option<String> {
-    let why = (texts().fault)(error);
+    let why = i18n::fault(error);
     match (error.pointer.rsplit('/').next()?, error.message_key.as_ref().map(|key| key.id.as_str())) {
         (_, Some("api.key_mismatch")) => Some(
-            either(
-                "The private key does not belong to this certificate. Provide the key that the certificate was requested with.",
-                "私钥与该证书不匹配。请提供申请该证书时使用的私钥。",
-            )
+            tr!("The private key does not belong to this certificate. Provide the key that the certificate was requested with.")
             .to_owned(),
         ),
         (_, Some("certificate.key_required")) => Some(missing_key().to_owned()),
         ("private_key_pem", _) => Some(about_key(&why)),
-        ("chain_pem", _) => Some(say!("The certificate chain {why}", "证书链{why}")),
+        ("chain_pem", _) => Some(say!("The certificate chain {why}", why)),
         _ => None,
     }
 }
 
 fn missing_key() -> &'static str {
-    either(
-        "The private key is missing. Paste it below the certificate, or choose its file.",
-        "缺少私钥。请将其粘贴在证书之后，或选择私钥文件。",
-    )
+    tr!("The private key is missing. Paste it below the certificate, or choose its file.")
 }
 
 fn about_key(why: &str) -> String {
-    say!("The private key {why}", "私钥{why}")
+    say!("The private key {why}", why)
 }
 
 fn worded(fault: PemFault) -> String {

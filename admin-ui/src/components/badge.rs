@@ -4,7 +4,7 @@ use ballast_model::status::Health;
 use leptos::prelude::*;
 
 use super::{Icon, Symbol};
-use crate::i18n::{Language, language, texts};
+use crate::i18n::tr;
 use crate::summary::Condition;
 
 /// How good or bad it is.
@@ -47,19 +47,15 @@ pub(crate) fn Badge(
 impl Condition {
     /// Its shape, its colour, its word.
     pub(crate) fn look(self) -> (Symbol, Tone, &'static str) {
-        let t = texts();
         match self {
-            Self::Up => (Symbol::Up, Tone::Good, t.up),
-            Self::Standby => match language() {
-                Language::English => (Symbol::Waiting, Tone::Neutral, "Standby"),
-                Language::Chinese => (Symbol::Waiting, Tone::Neutral, "备用"),
-            },
-            Self::Partial => (Symbol::Partial, Tone::Warning, t.partial),
-            Self::Down => (Symbol::Down, Tone::Bad, t.down),
-            Self::Checking => (Symbol::Checking, Tone::Neutral, t.checking),
-            Self::Draining => (Symbol::Draining, Tone::Accent, t.draining),
-            Self::Disabled => (Symbol::Disabled, Tone::Neutral, t.disabled),
-            Self::Offline => (Symbol::Offline, Tone::Neutral, t.forced_offline),
+            Self::Up => (Symbol::Up, Tone::Good, tr!("Up")),
+            Self::Standby => (Symbol::Waiting, Tone::Neutral, tr!("Standby")),
+            Self::Partial => (Symbol::Partial, Tone::Warning, tr!("Partially up")),
+            Self::Down => (Symbol::Down, Tone::Bad, tr!("Down")),
+            Self::Checking => (Symbol::Checking, Tone::Neutral, tr!("Checking")),
+            Self::Draining => (Symbol::Draining, Tone::Accent, tr!("Draining")),
+            Self::Disabled => (Symbol::Disabled, Tone::Neutral, tr!("Disabled")),
+            Self::Offline => (Symbol::Offline, Tone::Neutral, tr!("Forced offline")),
         }
     }
 }
@@ -74,12 +70,11 @@ pub(crate) fn ConditionBadge(condition: Condition) -> impl IntoView {
 /// What monitors found.
 #[component]
 pub(crate) fn HealthBadge(health: Health) -> impl IntoView {
-    let t = texts();
     let (symbol, tone, text) = match health {
-        Health::Checking => (Symbol::Checking, Tone::Neutral, t.checking),
-        Health::Down => (Symbol::Down, Tone::Bad, t.down),
-        Health::Unmonitored => (Symbol::Up, Tone::Neutral, t.unmonitored),
-        Health::Up => (Symbol::Up, Tone::Good, t.up),
+        Health::Checking => (Symbol::Checking, Tone::Neutral, tr!("Checking")),
+        Health::Down => (Symbol::Down, Tone::Bad, tr!("Down")),
+        Health::Unmonitored => (Symbol::Up, Tone::Neutral, tr!("Not monitored")),
+        Health::Up => (Symbol::Up, Tone::Good, tr!("Up")),
     };
     view! { <Badge tone symbol text /> }
 }

@@ -11,7 +11,7 @@ mod plot;
 use leptos::prelude::*;
 
 use crate::format;
-use crate::i18n::texts;
+use crate::i18n::tr;
 use crate::summary::{BAR_WIDTH, Counts, bar};
 
 pub(crate) use event_list::EventList;
@@ -110,5 +110,5 @@ pub(crate) fn Sparkline(values: Vec<f64>, #[prop(into)] label: String) -> impl I
 fn describe(counts: &Counts) -> String {
     let words: Vec<_> =
         counts.iter().map(|(condition, count)| format!("{count} {}", condition.look().2)).collect();
-    if words.is_empty() { texts().no_members.to_owned() } else { words.join(", ") }
+    if words.is_empty() { tr!("No members").to_owned() } else { words.join(", ") }
 }

@@ -6,7 +6,7 @@ use leptos::html;
 use leptos::prelude::*;
 
 use super::{Button, Look, Symbol};
-use crate::i18n::texts;
+use crate::i18n::tr;
 
 /// Shows a dialog above all others while `open` is true.
 pub(crate) fn show_while(node: NodeRef<html::Dialog>, open: Signal<bool>) {
@@ -76,7 +76,7 @@ pub(crate) fn Dialog(
                                     look=Look::Quiet
                                     symbol=Symbol::Close
                                     icon_only=true
-                                    text=texts().close
+                                    text=tr!("Close")
                                     press
                                 />
                             }

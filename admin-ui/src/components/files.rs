@@ -9,17 +9,10 @@ use web_sys::{File, FileList, HtmlInputElement};
 
 use super::{Icon, Labelled, Symbol, fresh_id};
 use crate::certificate::{to_pem, upload::container_fault};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 
 /// Maximum file size, in bytes.
 const FILE_MAX_BYTES: f64 = 1_048_576.0;
-
-words! {
-    /// The button's label.
-    Words {
-        choose: "Choose files…", "选择文件…";
-    }
-}
 
 /// The name and contents of each file.
 pub(crate) type Texts = Vec<(String, String)>;
@@ -42,7 +35,7 @@ pub(crate) fn FileButton(
         // Clear the input, so that the same file can be chosen again after it has changed.
         input.set_value("");
     };
-    let choose = Words::chosen().choose;
+    let choose = tr!("Choose files…");
     view! {
         <div class="button-row start">
             <label class="button file">
@@ -157,10 +150,10 @@ async fn read(files: Vec<File>) -> Result<Texts, String> {
     for file in files {
         let name = file.name();
         if file.size() > FILE_MAX_BYTES {
-            return Err(say!("{name} is larger than 1 MiB", "{name} 大于 1 MiB"));
+            return Err(say!("{name} is larger than 1 MiB", name));
         }
         let Ok(content) = JsFuture::from(file.array_buffer()).await else {
-            return Err(say!("Could not read {name}", "无法读取 {name}"));
+            return Err(say!("Could not read {name}", name));
         };
         let content = Uint8Array::new(&content).to_vec();
         if let Some(why) = container_fault(&name, &content) {

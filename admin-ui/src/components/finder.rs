@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use web_sys::Element;
 
 use super::{Icon, Symbol};
-use crate::i18n::either;
+use crate::i18n::tr;
 
 /// The search input and the number of matches.
 #[component]
@@ -34,7 +34,7 @@ pub(crate) fn Finder(
             <input
                 node_ref=input
                 type="search"
-                aria-label=either("Search", "搜索")
+                aria-label=tr!("Search")
                 placeholder=hint
                 autocomplete="off"
                 spellcheck="false"

@@ -17,7 +17,7 @@ use super::state::{monitor_link, with_code};
 use super::{
     Badge, Button, ConditionBadge, Finder, HealthBar, Icon, Look, Sparkline, Symbol, Tone,
 };
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::list::{self, Cell, Row, Sort, State, WHOLE_MAX_COUNT};
 use crate::summary::Condition;
 
@@ -29,15 +29,6 @@ const WINDOW_HEIGHT: f64 = 1_200.0;
 const VIEW_SHARE: f64 = 0.75;
 /// Lists with up to this many rows have no search box.
 const FEW_COUNT: usize = 7;
-
-words! {
-    /// Labels of the list's controls.
-    Words {
-        clear: "Clear selection", "取消选择";
-        search_hint: "Search by name, address or label ( / )", "按名称、地址或标签搜索（ / ）";
-        select_all: "Select all", "全选";
-    }
-}
 
 /// The header of a column. The first column always has the names and needs none.
 #[derive(Clone, Copy)]
@@ -205,11 +196,11 @@ pub(crate) fn List(
     };
     let count = Signal::derive(move || {
         let (found, all) = (view.order.with(Vec::len), view.rows.with(|rows| rows.len()));
-        if found == all { all.to_string() } else { say!("{found} of {all}", "{found} / {all}") }
+        if found == all { all.to_string() } else { say!("{found} of {all}", found, all) }
     });
     view! {
         <Show when=is_worth_searching>
-            <Finder text=view.search hint=Words::chosen().search_hint count />
+            <Finder text=view.search hint=tr!("Search by name, address or label ( / )") count />
         </Show>
         <div
             class="table-frame list"
@@ -311,7 +302,7 @@ fn HeaderRow(
                             <td class="pick">
                                 <input
                                     type="checkbox"
-                                    aria-label=Words::chosen().select_all
+                                    aria-label=tr!("Select all")
                                     prop:checked=all
                                     hidden=is_all_locked
                                     on:change=toggle
@@ -319,7 +310,7 @@ fn HeaderRow(
                             </td>
                         }
                     })}
-                {head(None, texts().name, "")}
+                {head(None, tr!("Name"), "")}
                 {others}
                 {has_buttons.then(|| view! { <td class="actions"></td> })}
             </tr>
@@ -390,7 +381,7 @@ fn ListRow(
 
 #[component]
 fn RowCheckbox(view: View, name: String) -> impl IntoView {
-    let label = say!("Select {name}", "选择 {name}");
+    let label = say!("Select {name}", name);
     let name = StoredValue::new(name);
     let is_chosen = move || view.selected.with(|names| names.contains(&*name.read_value()));
     let toggle = move |event: leptos::ev::MouseEvent| {
@@ -450,7 +441,7 @@ fn draw(cell: &Cell, class: &'static str) -> AnyView {
         Cell::Rate(values, text) => view! {
             <td class=class>
                 <div class="with-chart">
-                    <Sparkline values=values.clone() label=texts().requests_per_second />
+                    <Sparkline values=values.clone() label=tr!("Requests per second") />
                     <span class="rate">{text.clone()}</span>
                 </div>
             </td>
@@ -502,7 +493,7 @@ fn Selection(view: View, actions: Vec<BulkAction>) -> impl IntoView {
     };
     let title = move || {
         let count = count.get();
-        say!("{count} selected", "已选择 {count} 项")
+        say!("{count} selected", count)
     };
     view! {
         <Show when=move || { count.get() > 0 }>
@@ -512,7 +503,7 @@ fn Selection(view: View, actions: Vec<BulkAction>) -> impl IntoView {
                 <span class="spacer"></span>
                 <Button
                     look=Look::Quiet
-                    text=Words::chosen().clear
+                    text=tr!("Clear selection")
                     press=move || view.selected.set(BTreeSet::new())
                 />
             </div>

@@ -8,23 +8,13 @@ use serde_json::Value;
 use wasm_bindgen_futures::JsFuture;
 
 use super::{Button, Icon, Symbol, symbol_of};
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::live::Live;
 use crate::snippets::{self, Form};
 
 /// Maximum number of links in one list.
 const LINK_MAX_COUNT: usize = 50;
-
-words! {
-    /// Labels for copyable text.
-    Words {
-        as_text: "View as code", "以代码查看";
-        copied: "Copied", "已复制";
-        copy: "Copy", "复制";
-        not_copied: "The browser blocked clipboard access", "浏览器禁止访问剪贴板";
-    }
-}
 
 /// A link to a resource's page.
 #[component]
@@ -60,12 +50,12 @@ pub(crate) fn Uses(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
 
 fn links(resources: Vec<ResourceRef>) -> AnyView {
     if resources.is_empty() {
-        return view! { <span class="quiet">{texts().none}</span> }.into_any();
+        return view! { <span class="quiet">{tr!("none")}</span> }.into_any();
     }
     let link = |resource: ResourceRef| view! { <li><ObjectLink resource /></li> };
     let more = resources.len().saturating_sub(LINK_MAX_COUNT);
     let more = (more > 0).then(|| {
-        let more = say!("and {more} more", "及另外 {more} 项");
+        let more = say!("and {more} more", more);
         view! { <li class="quiet">{more}</li> }
     });
     let links = resources.into_iter().take(LINK_MAX_COUNT).map(link).collect_view();
@@ -75,13 +65,16 @@ fn links(resources: Vec<ResourceRef>) -> AnyView {
 /// A block of text with a button that copies it to the clipboard.
 #[component]
 pub(crate) fn Copyable(#[prop(into)] text: Signal<String>) -> impl IntoView {
-    let words = Words::chosen();
     let said = RwSignal::new("");
     let press = move || {
         let copying = window().navigator().clipboard().write_text(&text.get_untracked());
         spawn_local(async move {
             let is_copied = JsFuture::from(copying).await.is_ok();
-            said.try_set(if is_copied { words.copied } else { words.not_copied });
+            said.try_set(if is_copied {
+                tr!("Copied")
+            } else {
+                tr!("The browser blocked clipboard access")
+            });
         });
     };
     // Clear the "Copied" status when the text changes.
@@ -96,7 +89,7 @@ pub(crate) fn Copyable(#[prop(into)] text: Signal<String>) -> impl IntoView {
                 <span class="quiet small" role="status">
                     {said}
                 </span>
-                <Button symbol=Symbol::Copy text=words.copy press />
+                <Button symbol=Symbol::Copy text=tr!("Copy") press />
             </div>
         </div>
     }
@@ -105,7 +98,6 @@ pub(crate) fn Copyable(#[prop(into)] text: Signal<String>) -> impl IntoView {
 /// Shows a resource as a configuration file, and as the commands that apply it.
 #[component]
 pub(crate) fn Snippets(kind: Kind, #[prop(into)] document: Signal<Value>) -> impl IntoView {
-    let words = Words::chosen();
     let chosen = RwSignal::new(Form::Yaml);
     let origin = window().location().origin().unwrap_or_default();
     let text =
@@ -124,9 +116,9 @@ pub(crate) fn Snippets(kind: Kind, #[prop(into)] document: Signal<Value>) -> imp
         }
     });
     view! {
-        <section class="card" aria-label=words.as_text>
+        <section class="card" aria-label=tr!("View as code")>
             <div class="card-head">
-                <h2>{words.as_text}</h2>
+                <h2>{tr!("View as code")}</h2>
                 <div class="tabs">{tabs.collect_view()}</div>
             </div>
             <Copyable text />

@@ -8,7 +8,7 @@ use leptos_router::components::A;
 
 use super::{Icon, Symbol};
 use crate::format;
-use crate::i18n::{self, Language, Told, either, say, texts};
+use crate::i18n::{self, Told, say, tr};
 use crate::impact::{Impact, reworded};
 use crate::kind;
 use crate::live::Live;
@@ -20,7 +20,7 @@ pub(crate) fn Loading() -> impl IntoView {
     view! {
         <div class="loading" role="status">
             <span class="spinner" aria-hidden="true"></span>
-            {texts().loading}
+            {tr!("Loading…")}
         </div>
     }
 }
@@ -48,7 +48,7 @@ pub(crate) fn Empty(
 pub(crate) fn Failure(#[prop(into)] title: String, problem: Problem) -> impl IntoView {
     let told = i18n::told(&problem);
     let request = (!problem.request_id.is_empty())
-        .then(|| view! { <p class="quiet small">{texts().request_id} " " <code>{problem.request_id}</code></p> });
+        .then(|| view! { <p class="quiet small">{tr!("Request ID")} " " <code>{problem.request_id}</code></p> });
     view! {
         <div class="notice bad" role="alert">
             <Icon symbol=Symbol::Warning />
@@ -95,20 +95,18 @@ pub(super) fn with_code(text: &str) -> AnyView {
 #[component]
 pub(crate) fn EnglishDetail(text: String) -> impl IntoView {
     let text = view! { <p class="small"><Foreign text=format::sentence(&text) /></p> };
-    match i18n::language() {
-        Language::English => text.into_any(),
-        Language::Chinese => {
-            view! { <details><summary class="small">"详细说明（英文）"</summary>{text}</details> }
-                .into_any()
-        }
+    if i18n::is_english() {
+        return text.into_any();
     }
+    let summary = tr!("Details (in English)");
+    view! { <details><summary class="small">{summary}</summary>{text}</details> }.into_any()
 }
 
 /// A status problem or a reason, translated if its code is known. A failed health check links to its monitor.
 #[component]
 pub(crate) fn Said(diagnostic: Diagnostic) -> impl IntoView {
     let link = monitor_of(&diagnostic).map(monitor_link);
-    let text = match (texts().diagnostic)(&diagnostic) {
+    let text = match i18n::diagnostic(&diagnostic) {
         Some(text) => view! { <span>{with_code(&format::sentence(&text))}</span> }.into_any(),
         None => view! { <Foreign text=format::sentence(&diagnostic.message) /> }.into_any(),
     };
@@ -121,14 +119,14 @@ pub(super) fn monitor_link(name: &str) -> AnyView {
     let is_visible =
         Memo::new(move |_| live.index.with(|index| index.find(Kind::Monitor, &monitor).is_some()));
     let href = kind::path(Kind::Monitor, name);
-    let label = say!("View monitor {name}", "查看健康检查 {name}");
+    let label = say!("View monitor {name}", name);
     let link = move || {
         let (href, label) = (href.clone(), label.clone());
         is_visible.get().then(|| {
             view! {
                 " "
                 <A href attr:class="monitor-link" attr:aria-label=label>
-                    {either("View monitor", "查看健康检查")}
+                    {tr!("View monitor")}
                 </A>
             }
         })
@@ -155,7 +153,7 @@ pub(crate) fn Concerns(#[prop(into)] impact: Signal<Impact>) -> impl IntoView {
                 <div class=class role="status">
                     <Icon symbol=Symbol::Warning />
                     <div>
-                        <strong>{either("Impact of this change", "此更改的影响")}</strong>
+                        <strong>{tr!("Impact of this change")}</strong>
                         <ul class="outlook">{concerns.into_iter().map(line).collect_view()}</ul>
                     </div>
                 </div>

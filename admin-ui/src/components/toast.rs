@@ -8,7 +8,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use super::{Button, Icon, Look, Symbol, Why};
-use crate::i18n::{self, Told, say, texts, words};
+use crate::i18n::{self, Told, say, tr};
 
 /// How long good news stays, in ms.
 const GOOD_NEWS_MS: u32 = 6_000;
@@ -16,13 +16,6 @@ const GOOD_NEWS_MS: u32 = 6_000;
 const UNDOABLE_MS: u32 = 30_000;
 /// Most messages at once; the oldest goes first.
 const TOAST_MAX_COUNT: usize = 5;
-
-words! {
-    /// What stands on messages.
-    Words {
-        undo: "Undo", "撤销";
-    }
-}
 
 /// Takes a change back.
 pub(crate) type Undo = Arc<dyn Fn() + Send + Sync>;
@@ -116,17 +109,20 @@ fn has_failed(entry: &str) -> bool {
 /// Says which nodes don't carry a change out yet.
 fn not_yet_on(nodes: &[String]) -> Told {
     let named = |entry: &String| match entry.split_once('=') {
-        Some((node, "unreachable")) => say!("{node} (unreachable)", "{node}（无法访问）"),
-        Some((node, "disk_full")) => say!("{node} (disk full)", "{node}（磁盘已满）"),
+        Some((node, "unreachable")) => say!("{node} (unreachable)", node),
+        Some((node, "disk_full")) => say!("{node} (disk full)", node),
         Some((node, "error")) => {
-            say!("{node} (failed; see Overview)", "{node}（应用失败，原因见概览）")
+            say!("{node} (failed; see Overview)", node)
         }
         Some((node, _)) => node.to_owned(),
         None => entry.clone(),
     };
     let names: Vec<_> = nodes.iter().map(named).collect();
-    let text =
-        if names.is_empty() { String::new() } else { (texts().not_yet_on)(&names.join(", ")) };
+    let text = if names.is_empty() {
+        String::new()
+    } else {
+        say!("not yet applied on {nodes}", nodes = names.join(", "))
+    };
     Told { text, foreign: String::new() }
 }
 
@@ -144,7 +140,7 @@ pub(crate) fn Toaster() -> impl IntoView {
                 toasts.dismiss(toast.key);
                 undo();
             };
-            view! { <Button symbol=Symbol::Undo text=Words::chosen().undo press /> }
+            view! { <Button symbol=Symbol::Undo text=tr!("Undo") press /> }
         });
         view! {
             <div class=class>
@@ -158,7 +154,7 @@ pub(crate) fn Toaster() -> impl IntoView {
                     look=Look::Quiet
                     symbol=Symbol::Close
                     icon_only=true
-                    text=texts().dismiss
+                    text=tr!("Dismiss")
                     press=move || toasts.dismiss(toast.key)
                 />
             </div>

@@ -6,25 +6,11 @@ use serde_json::Value;
 use super::fields::Place;
 use crate::components::{Button, Fault, Look, Symbol, focus_first, fresh_id};
 use crate::forms::claims::{self, Claim};
-use crate::i18n::{say, words};
-
-words! {
-    /// Labels of the claim rows.
-    Words {
-        add: "Add claim", "添加声明";
-        comparison: "Comparison", "比较方式";
-        contains: "contains", "包含";
-        equals: "equals", "等于";
-        hint: "Use “contains” for lists. Nested claims take a JSON pointer, such as /realm_access/roles. Quote a number or true/false to compare it as a string.", "列表请使用“包含”。嵌套的声明请使用 JSON 指针，例如 /realm_access/roles。数字或 true/false 加上引号后按字符串比较。";
-        incomplete: "Each claim needs a unique name and a value", "每个声明都需要唯一的名称和一个值";
-        name: "Claim name", "声明名称";
-        value: "Value", "值";
-    }
-}
+use crate::i18n::{say, tr};
 
 pub(super) fn claims(place: Place) -> AnyView {
     let Place { state, at, field, .. } = place;
-    let (words, id) = (Words::chosen(), StoredValue::new(fresh_id()));
+    let id = StoredValue::new(fresh_id());
     let rows = RwSignal::new(Vec::<Claim>::new());
     Effect::new(move |_| {
         let stored = state.read(at, |value| value.cloned());
@@ -38,7 +24,10 @@ pub(super) fn claims(place: Place) -> AnyView {
     let reported = state.error(at, true);
     let error = Signal::derive(move || {
         if state.read(at, |value| value.is_some_and(Value::is_string)) {
-            return state.is_tried.get().then(|| words.incomplete.to_owned());
+            return state
+                .is_tried
+                .get()
+                .then(|| tr!("Each claim needs a unique name and a value").to_owned());
         }
         reported.get()
     });
@@ -66,10 +55,10 @@ pub(super) fn claims(place: Place) -> AnyView {
                 />
             </ol>
             <Show when=move || rows.with(|rows| !rows.is_empty())>
-                <p class="hint">{words.hint}</p>
+                <p class="hint">{tr!("Use “contains” for lists. Nested claims take a JSON pointer, such as /realm_access/roles. Quote a number or true/false to compare it as a string.")}</p>
             </Show>
             <Fault id=fresh_id() error takes_focus=true />
-            <Button symbol=Symbol::Add text=words.add press=add />
+            <Button symbol=Symbol::Add text=tr!("Add claim") press=add />
         </fieldset>
     }
     .into_any()
@@ -81,7 +70,7 @@ fn row(
     store: Callback<()>,
     remove: Callback<usize>,
 ) -> AnyView {
-    let (words, number) = (Words::chosen(), index + 1);
+    let number = index + 1;
     let read = move |column: usize| {
         rows.with(|rows| rows.get(index).map(|row| row[column].clone()).unwrap_or_default())
     };
@@ -116,17 +105,17 @@ fn row(
     let id = fresh_id();
     view! {
         <li>
-            <div class="row-fields" role="group" aria-label=say!("Claim {number}", "声明 {number}")>
+            <div class="row-fields" role="group" aria-label=say!("Claim {number}", number)>
                 <div class="fields">
-                    {input(0, words.name)}
+                    {input(0, tr!("Claim name"))}
                     <div class="field">
-                        <label for=id.clone()>{words.comparison}</label>
+                        <label for=id.clone()>{tr!("Comparison")}</label>
                         <select id=id on:change=move |event| write(1, event)>
-                            {option("equals", words.equals)}
-                            {option("contains", words.contains)}
+                            {option("equals", tr!("equals"))}
+                            {option("contains", tr!("contains"))}
                         </select>
                     </div>
-                    {input(2, words.value)}
+                    {input(2, tr!("Value"))}
                 </div>
             </div>
             <div class="row-buttons">
@@ -134,7 +123,7 @@ fn row(
                     look=Look::Quiet
                     symbol=Symbol::Remove
                     icon_only=true
-                    text=say!("Remove claim {number}", "移除声明 {number}")
+                    text=say!("Remove claim {number}", number)
                     press=move || remove.run(index)
                 />
             </div>

@@ -37,10 +37,7 @@ pub(super) fn code(place: Place) -> AnyView {
             event.prevent_default();
         }
     };
-    let hint = say!(
-        "Tab indents. Press Esc, then Tab, to move on.",
-        "Tab 键缩进。先按 Esc 再按 Tab 可移到下一项。"
-    );
+    let hint = say!("Tab indents. Press Esc, then Tab, to move on.");
     let input = view! {
         <div class="lua-frame">
             <div class="lua-editor">

@@ -8,26 +8,12 @@ use super::state::{FormState, Newest};
 use crate::components::{Button, Dialog, Look, focus_first, fresh_id};
 use crate::forms::rules;
 use crate::forms::rules::merge::{Choices, Conflict, Side};
-use crate::i18n::{say, texts, words};
-
-words! {
-    /// Labels of the dialog.
-    Words {
-        deleted: "No rule with this name (deleted or replaced)", "没有此名称的规则（已删除或被替换）";
-        hint: "Choose which version to keep. Changes that do not conflict are kept from both sides. Nothing is saved until you click Save again.", "请选择要保留的版本。双方互不冲突的更改都会保留。再次点击“保存”之前，不会保存任何内容。";
-        merge: "Merge", "合并";
-        mine: "Keep my version", "保留我的版本";
-        not_set: "not set", "未设置";
-        order: "Rule order", "规则顺序";
-        theirs: "Keep their version", "保留对方的版本";
-        title: "Resolve conflicts", "解决冲突";
-    }
-}
+use crate::i18n::{say, tr};
 
 /// Open while the form has conflicts.
 pub(super) fn conflict_dialog(state: FormState) -> AnyView {
     let open = Memo::new(move |_| state.conflicting.with(Option::is_some));
-    let title = Signal::derive(|| Words::chosen().title.to_owned());
+    let title = Signal::derive(|| tr!("Resolve conflicts").to_owned());
     let dismiss = Callback::new(move |()| state.conflicting.set(None));
     let content = move || state.conflicting.get().map(|newest| choose(state, newest, dismiss));
     view! { <Dialog title open dismiss wide=true>{content}</Dialog> }.into_any()
@@ -38,17 +24,14 @@ pub(super) fn changed_by(author: Option<&str>) -> String {
     match author {
         Some(author) => say!(
             "Someone else changed this resource while you were editing (last change by {author}).",
-            "在您编辑期间，该资源已被他人更改（最近一次更改来自 {author}）。"
+            author
         ),
-        None => say!(
-            "Someone else changed this resource while you were editing.",
-            "在您编辑期间，该资源已被他人更改。"
-        ),
+        None => say!("Someone else changed this resource while you were editing."),
     }
 }
 
 fn choose(state: FormState, newest: Newest, dismiss: Callback<()>) -> AnyView {
-    let (words, changed) = (Words::chosen(), changed_by(newest.author.as_deref()));
+    let changed = changed_by(newest.author.as_deref());
     let (newest, choices) = (StoredValue::new(newest), RwSignal::new(Choices::new()));
     let merge = Memo::new(move |_| state.preview(&newest.read_value(), &choices.read()));
     let disabled = Signal::derive(move || !merge.read().is_resolved(&choices.read()));
@@ -60,15 +43,15 @@ fn choose(state: FormState, newest: Newest, dismiss: Callback<()>) -> AnyView {
     // Keeping or dropping a rule changes the orders to choose from, so the content is the key.
     view! {
         <div class="stack conflicts">
-            <p>{changed} " " {words.hint}</p>
+            <p>{changed} " " {tr!("Choose which version to keep. Changes that do not conflict are kept from both sides. Nothing is saved until you click Save again.")}</p>
             <For
                 each=move || merge.with(|merge| merge.conflicts.clone())
                 key=|conflict| format!("{conflict:?}")
                 children=move |conflict| options(state, &conflict, choices)
             />
             <div class="dialog-foot">
-                <Button text=texts().cancel press=dismiss />
-                <Button look=Look::Primary text=words.merge disabled press />
+                <Button text=tr!("Cancel") press=dismiss />
+                <Button look=Look::Primary text=tr!("Merge") disabled press />
             </div>
         </div>
     }
@@ -76,18 +59,14 @@ fn choose(state: FormState, newest: Newest, dismiss: Callback<()>) -> AnyView {
 }
 
 fn options(state: FormState, conflict: &Conflict, choices: RwSignal<Choices>) -> AnyView {
-    let (words, topic, group) = (Words::chosen(), conflict.topic(), fresh_id());
+    let (topic, group) = (conflict.topic(), fresh_id());
     let (legend, mine, theirs) = match conflict {
         Conflict::Rule { name, mine, theirs, .. } => {
             let (mine, theirs) = (mine.as_ref(), theirs.as_ref());
-            (
-                say!("Rule {name}", "规则 {name}"),
-                rule(state, mine, theirs),
-                rule(state, theirs, mine),
-            )
+            (say!("Rule {name}", name), rule(state, mine, theirs), rule(state, theirs, mine))
         }
         Conflict::Order { mine, theirs } => {
-            (words.order.to_owned(), order(mine, theirs), order(theirs, mine))
+            (tr!("Rule order").to_owned(), order(mine, theirs), order(theirs, mine))
         }
     };
     let option = |side: Side, label: &'static str, version: AnyView| {
@@ -105,19 +84,21 @@ fn options(state: FormState, conflict: &Conflict, choices: RwSignal<Choices>) ->
             </label>
         }
     };
-    let mine = option(Side::Mine, words.mine, mine);
-    let theirs = option(Side::Theirs, words.theirs, theirs);
+    let mine = option(Side::Mine, tr!("Keep my version"), mine);
+    let theirs = option(Side::Theirs, tr!("Keep their version"), theirs);
     view! { <fieldset><legend>{legend}</legend> {mine} {theirs}</fieldset> }.into_any()
 }
 
 /// One version of a rule: its summary, and each field that differs in full, since summaries leave out details.
 fn rule(state: FormState, own: Option<&Value>, other: Option<&Value>) -> AnyView {
-    let words = Words::chosen();
-    let Some(own) = own else { return view! { <span>{words.deleted}</span> }.into_any() };
+    let Some(own) = own else {
+        return view! { <span>{tr!("No rule with this name (deleted or replaced)")}</span> }
+            .into_any();
+    };
     let fields = state.forms.fields("PolicyRule").iter();
     let differing = fields.filter(|it| other.is_some_and(|other| other[&it.name] != own[&it.name]));
     let details = differing.map(|field| {
-        let text = own.get(&field.name).map_or_else(|| words.not_set.to_owned(), Value::to_string);
+        let text = own.get(&field.name).map_or_else(|| tr!("not set").to_owned(), Value::to_string);
         view! { <span class="small">{field.label.chosen()} ": " <code>{text}</code></span> }
     });
     let details = details.collect_view();

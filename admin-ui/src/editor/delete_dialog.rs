@@ -7,7 +7,7 @@ use leptos_router::hooks::{use_location, use_navigate};
 
 use super::Editor;
 use crate::components::{Button, Dialog, Failure, Icon, Look, ObjectLink, Symbol};
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::kind;
 use crate::parts::{Deferred, LazyView, Tool};
@@ -16,14 +16,6 @@ use crate::writing::Writer;
 
 /// Maximum number of names to list.
 const NAMED_MAX_COUNT: usize = 20;
-
-words! {
-    /// The dialog's texts.
-    Words {
-        in_use: "In use. Remove these references first", "正在使用中，请先移除以下引用";
-        maybe_deleted: "The resource may have been deleted", "无法确认是否已删除";
-    }
-}
 
 /// The dialog, which is open while a deletion awaits confirmation.
 #[component]
@@ -67,7 +59,11 @@ pub(super) fn DeleteDialog(editor: Editor) -> impl IntoView {
     let failure = move || {
         let problem = problem.get()?;
         let is_open = may_be_done(&problem);
-        let title = if is_open { Words::chosen().maybe_deleted } else { texts().not_deleted };
+        let title = if is_open {
+            tr!("The resource may have been deleted")
+        } else {
+            tr!("Could not delete")
+        };
         Some(view! { <Failure title problem /> })
     };
     view! {
@@ -76,11 +72,11 @@ pub(super) fn DeleteDialog(editor: Editor) -> impl IntoView {
                 {content}
                 {failure}
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button
                         look=Look::Danger
                         symbol=Symbol::Remove
-                        text=texts().delete
+                        text=tr!("Delete")
                         busy
                         press=confirm
                     />
@@ -94,11 +90,11 @@ fn question(editor: Editor) -> String {
     match editor.deleting.get() {
         Some((kind, names)) if names.len() == 1 => {
             let title = kind::title(kind, &names[0]);
-            crate::format::spaced(&say!("Delete {title}?", "删除{title}？"))
+            crate::format::spaced(&say!("Delete {title}?", title))
         }
         Some((_, names)) => {
             let count = names.len();
-            say!("Delete {count} resources?", "删除这 {count} 项？")
+            say!("Delete {count} resources?", count)
         }
         None => String::new(),
     }
@@ -117,7 +113,7 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
     let listed = (names.len() > 1).then(|| {
         let shown = names.iter().take(NAMED_MAX_COUNT).cloned().collect::<Vec<_>>().join(", ");
         let more = names.len().saturating_sub(NAMED_MAX_COUNT);
-        let more = (more > 0).then(|| say!(" and {more} more", " 及另外 {more} 项"));
+        let more = (more > 0).then(|| say!(" and {more} more", more));
         view! { <p>{shown} {more}</p> }
     });
     let in_use = (!users.is_empty()).then(|| {
@@ -129,7 +125,7 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
             <div class="notice warning">
                 <Icon symbol=Symbol::Warning />
                 <div>
-                    <strong>{Words::chosen().in_use}</strong>
+                    <strong>{tr!("In use. Remove these references first")}</strong>
                     <ul class="objects" on:click=followed>
                         {links}
                     </ul>
@@ -157,31 +153,25 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
 fn loss(kind: Kind) -> &'static str {
     match kind {
         Kind::IdentityProvider => {
-            either("Its users will no longer be able to sign in.", "其用户将无法再登录。")
+            tr!("Its users will no longer be able to sign in.")
         }
-        Kind::Mesh => either(
-            "Its CA is deleted, so every sidecar needs a new token. Delete its services first.",
-            "其 CA 将被删除，所有 Sidecar 都需要新的令牌。请先删除其服务。",
+        Kind::Mesh => {
+            tr!("Its CA is deleted, so every sidecar needs a new token. Delete its services first.")
+        }
+        Kind::MeshService => tr!(
+            "Calls to it will fail, and its stopped workloads are revoked. Stop its running workloads first."
         ),
-        Kind::MeshService => either(
-            "Calls to it will fail, and its stopped workloads are revoked. Stop its running workloads first.",
-            "对它的调用将会失败，其已停止的工作负载将被吊销。请先停止仍在运行的工作负载。",
-        ),
-        Kind::Node => either("The node will leave the cluster.", "该节点将退出集群。"),
-        Kind::Token => either(
-            "API clients that use this token will lose access.",
-            "使用此令牌的 API 客户端将无法再访问。",
-        ),
-        Kind::TrafficGroup => either(
-            "Its floating addresses will be removed from the network, and clients that use them will be disconnected.",
-            "其浮动地址将从网络中移除，使用这些地址的客户端会断开连接。",
+        Kind::Node => tr!("The node will leave the cluster."),
+        Kind::Token => tr!("API clients that use this token will lose access."),
+        Kind::TrafficGroup => tr!(
+            "Its floating addresses will be removed from the network, and clients that use them will be disconnected."
         ),
         Kind::User => {
-            either("This user will no longer be able to sign in.", "该用户将无法再登录。")
+            tr!("This user will no longer be able to sign in.")
         }
         Kind::VirtualServer => {
-            either("Clients will no longer be able to connect.", "客户端将无法再连接。")
+            tr!("Clients will no longer be able to connect.")
         }
-        _ => either("Not in use, so traffic is not affected.", "未被使用，删除不会影响流量。"),
+        _ => tr!("Not in use, so traffic is not affected."),
     }
 }

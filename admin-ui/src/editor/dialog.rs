@@ -14,26 +14,9 @@ use super::state::{FormState, Merged};
 use super::{Content, Editor, FormRequest, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
 use crate::forms::ENVELOPE;
-use crate::i18n::{say, texts, words};
+use crate::i18n::{self, say, tr};
 use crate::parts::{Deferred, LazyView, Tool};
 use crate::session::may_be_done;
-
-words! {
-    /// The dialogs' texts.
-    Words {
-        discard: "Discard", "放弃";
-        discard_hint: "You have unsaved changes.", "您有未保存的更改。";
-        discard_title: "Discard your changes?", "放弃更改？";
-        draft: "Keep as draft", "存为草稿";
-        gone: "Someone else deleted this resource while you were editing. Saving will create it again.", "在您编辑期间，该资源已被他人删除。保存后将重新创建。";
-        keep: "Keep editing", "继续编辑";
-        maybe_saved: "Your changes may have been saved", "无法确认是否已保存";
-        merged: "Your changes are merged with theirs, but not saved yet. Review the result, then click Save.", "双方的更改已合并，但尚未保存。请检查结果，然后点击“保存”。";
-        not_opened: "Could not open the editor", "无法打开编辑器";
-        save_anyway: "Save anyway", "仍然保存";
-        secret_hint: "Copy the secret now. It will not be shown again.", "请立即复制密钥，它不会再次显示。";
-    }
-}
 
 /// Renders all of the editor's dialogs. Every page has exactly one instance.
 #[component]
@@ -80,7 +63,7 @@ pub(crate) fn Form(opened: FormRequest) -> impl IntoView {
     move || match content.get() {
         Content::Loading => view! { <Loading /> }.into_any(),
         Content::Failed(problem) => {
-            view! { <Failure title=Words::chosen().not_opened problem /> }.into_any()
+            view! { <Failure title=tr!("Could not open the editor") problem /> }.into_any()
         }
         Content::Ready(subject) if editor.is_inline => {
             view! { <InlineRules editor subject /> }.into_any()
@@ -107,7 +90,7 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
     view! {
         <form class="editor" novalidate=true on:submit=save on:keydown=on_key>
             {if kind == Kind::Script { script_test::beside(state, fields) } else { fields }}
-            {foot(state, view! { <Button text=texts().cancel press=move || editor.leave() /> }.into_any())}
+            {foot(state, view! { <Button text=tr!("Cancel") press=move || editor.leave() /> }.into_any())}
         </form>
         {(kind == Kind::Policy).then(|| conflict_dialog(state))}
     }
@@ -137,8 +120,8 @@ pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
     let is_warned = Memo::new(move |_| state.is_warned());
     let button = move || {
         let (look, text) = match is_warned.get() {
-            true => (Look::Danger, Words::chosen().save_anyway),
-            false => (Look::Primary, texts().save),
+            true => (Look::Danger, tr!("Save anyway")),
+            false => (Look::Primary, tr!("Save")),
         };
         // On a page there is no form to submit, so Enter in an input applies nothing.
         if state.editor.is_inline {
@@ -150,7 +133,7 @@ pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
     // The form below a related resource can't be saved until that resource exists.
     let is_related = state.editor.related.with_value(Option::is_none);
     let draft = (state.kind.is_declarable() && !is_related).then(|| {
-        view! { <Button text=Words::chosen().draft press=move || state.keep_as_draft() /> }
+        view! { <Button text=tr!("Keep as draft") press=move || state.keep_as_draft() /> }
     });
     view! {
         <div class="editor-foot">
@@ -167,18 +150,15 @@ pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
 /// The notice about the result of merging with someone else's changes.
 fn merged(state: FormState) -> Option<AnyView> {
     let Merged::Over { author, both, rule_changes, renamed } = state.merged.get()? else {
-        return Some(notice("notice warning", view! { <p>{Words::chosen().gone}</p> }.into_any()));
+        return Some(notice("notice warning", view! { <p>{tr!("Someone else deleted this resource while you were editing. Saving will create it again.")}</p> }.into_any()));
     };
     let mut lines = Vec::new();
     if !rule_changes.is_empty() {
         let changes = rule_changes.join(" · ");
-        lines.push(say!("Their changes to rules: {changes}", "对方对规则的更改：{changes}"));
+        lines.push(say!("Their changes to rules: {changes}", changes));
     }
     lines.extend(renamed.iter().map(|(old, new)| {
-        say!(
-            "The name {old} is now taken, so your rule was renamed to {new}.",
-            "名称 {old} 已被占用，您的规则已重命名为 {new}。"
-        )
+        say!("The name {old} is now taken, so your rule was renamed to {new}.", old, new)
     }));
     let names: Vec<_> =
         both.iter().filter_map(|pointer| state.forms.name_of(state.kind, pointer)).collect();
@@ -186,12 +166,12 @@ fn merged(state: FormState) -> Option<AnyView> {
         let names = names.join("; ");
         lines.push(say!(
             "You both changed these fields. Saving overwrites their values with yours: {names}",
-            "以下字段双方都做了更改，保存后您的值将覆盖对方的值：{names}"
+            names
         ));
     }
     let lines = lines.into_iter().map(|line| view! { <p>{line}</p> }).collect_view();
     let text = view! {
-        <p class="merged" tabindex="-1">{changed_by(author.as_deref())} " " {Words::chosen().merged}</p>
+        <p class="merged" tabindex="-1">{changed_by(author.as_deref())} " " {tr!("Your changes are merged with theirs, but not saved yet. Review the result, then click Save.")}</p>
         {lines}
     };
     Some(notice("notice warning", text.into_any()))
@@ -203,7 +183,7 @@ fn elsewhere(state: FormState) -> Option<AnyView> {
     let unplaced =
         faults.iter().filter(|it| state.forms.name_of(state.kind, &it.pointer).is_none());
     let line = |fault: &FieldError| {
-        let text = (texts().fault)(fault);
+        let text = i18n::fault(fault);
         view! { <li><code>{fault.pointer.clone()}</code> " " {text}</li> }
     };
     let lines: Vec<_> = unplaced.map(line).collect();
@@ -215,7 +195,8 @@ fn elsewhere(state: FormState) -> Option<AnyView> {
 fn refusal(state: FormState) -> Option<AnyView> {
     let problem = state.problem.get()?;
     let is_open = may_be_done(&problem);
-    let title = if is_open { Words::chosen().maybe_saved } else { texts().not_saved };
+    let title =
+        if is_open { tr!("Your changes may have been saved") } else { tr!("Could not save") };
     Some(view! { <Failure title problem /> }.into_any())
 }
 
@@ -232,20 +213,19 @@ fn notice(class: &'static str, text: AnyView) -> AnyView {
 /// Asks for confirmation before discarding unsaved changes.
 #[component]
 fn DiscardDialog(editor: Editor) -> impl IntoView {
-    let words = Words::chosen();
     let keep = Callback::new(move |()| editor.is_leaving.set(false));
     let discard = move || {
         editor.is_leaving.set(false);
         editor.opened.set(None);
     };
-    let title = Signal::derive(move || words.discard_title.to_owned());
+    let title = Signal::derive(move || tr!("Discard your changes?").to_owned());
     view! {
         <Dialog title open=editor.is_leaving dismiss=keep>
             <div class="stack">
-                <p>{words.discard_hint}</p>
+                <p>{tr!("You have unsaved changes.")}</p>
                 <div class="dialog-foot">
-                    <Button look=Look::Danger text=words.discard press=discard />
-                    <Button look=Look::Primary text=words.keep press=keep />
+                    <Button look=Look::Danger text=tr!("Discard") press=discard />
+                    <Button look=Look::Primary text=tr!("Keep editing") press=keep />
                 </div>
             </div>
         </Dialog>
@@ -262,18 +242,18 @@ fn SecretDialog(editor: Editor) -> impl IntoView {
     let (name, secret) = (part(|it| it.0), part(|it| it.1));
     let title = Signal::derive(move || {
         let name = name.get();
-        say!("Secret for token {name}", "令牌 {name} 的密钥")
+        say!("Secret for token {name}", name)
     });
     // Escape does not dismiss this dialog, because the secret would be lost.
     view! {
         <Dialog title open>
             <div class="stack">
-                <p>{Words::chosen().secret_hint}</p>
+                <p>{tr!("Copy the secret now. It will not be shown again.")}</p>
                 <Copyable text=secret />
                 <div class="dialog-foot">
                     <Button
                         look=Look::Primary
-                        text=texts().close
+                        text=tr!("Close")
                         press=move || editor.secret.set(None)
                     />
                 </div>

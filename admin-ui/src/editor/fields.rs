@@ -19,15 +19,8 @@ use crate::components::{Fault, fresh_id};
 use crate::document::escaped;
 use crate::forms::rules::conditions;
 use crate::forms::{Field, Form, Shape, Variant, split_help};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::typed::InputFormat;
-
-words! {
-    /// The title of the collapsed section.
-    Words {
-        more: "Advanced settings", "高级设置";
-    }
-}
 
 /// A field of the document that is being edited.
 #[derive(Clone, Copy)]
@@ -59,7 +52,7 @@ pub(super) fn fields(state: FormState, objects: &[(&'static [Field], Signal<Stri
             let fields = others.iter().map(|(place, parent)| one(*place, *parent));
             view! { <div class="fields">{fields.collect_view()}</div> }.into_any()
         };
-        fold(state, Words::chosen().more, places, Arc::new(draw))
+        fold(state, tr!("Advanced settings"), places, Arc::new(draw))
     });
     let is_whole = objects.iter().any(|(_, at)| at.with_untracked(String::is_empty));
     let filters = (is_whole && state.kind == Kind::VirtualServer).then(|| server_filters(state));
@@ -278,7 +271,7 @@ fn fold(state: FormState, title: &'static str, places: Vec<Place>, draw: Draw) -
         };
         match places.read_value().iter().filter(is_set).count() {
             0 => String::new(),
-            count => say!("{count} set", "已设置 {count} 项"),
+            count => say!("{count} set", count),
         }
     });
     let press = move |event: leptos::ev::MouseEvent| {

@@ -15,7 +15,7 @@ use crate::components::{Button, Fault, FileButton, Labelled, Symbol, fresh_id};
 use crate::drafts::Drafts;
 use crate::format::f64_of;
 use crate::forms::{Word, split_help};
-use crate::i18n::words;
+use crate::i18n::{Localized, tr};
 use crate::kind;
 use crate::live::Live;
 use crate::typed::{Entry, InputFormat, split_prefix};
@@ -26,20 +26,6 @@ const SUGGESTION_MAX_COUNT: usize = 50;
 const KEY_BYTES: u32 = 32;
 /// The choices that require a sibling settings object of the same name.
 const WORDS_WITH_SETTINGS: [&str; 4] = ["external", "fastcgi", "mysql", "postgresql"];
-
-words! {
-    /// Placeholders, hints and button labels.
-    Words {
-        copy_key: "Copy the key now. It cannot be read after saving.", "请立即复制密钥，保存后将无法读取。";
-        escapes: r"Type \r, \n, \t or \x00 for a control character, and \\ for a backslash.", r"控制字符请写作 \r、\n、\t 或 \x00，反斜杠请写作 \\。";
-        generate: "Generate", "生成";
-        keeps_password: "Leave empty to keep it", "留空则保留现有密码";
-        not_set: "not set", "未设置";
-        per_line: "One value per line.", "每行一个值。";
-        separators: "Separate values with commas, spaces or line breaks.", "可用逗号、空格或换行分隔。";
-        show: "Show", "显示";
-    }
-}
 
 /// An input for anything that can be typed.
 pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
@@ -79,8 +65,10 @@ pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
             view! { <FileButton label=field.label.chosen() taken /> }
         });
         let format = match manner {
-            InputFormat::Lines(Entry::Host | Entry::Word) => Some(Words::chosen().separators),
-            InputFormat::Lines(Entry::Text) => Some(Words::chosen().per_line),
+            InputFormat::Lines(Entry::Host | Entry::Word) => {
+                Some(tr!("Separate values with commas, spaces or line breaks."))
+            }
+            InputFormat::Lines(Entry::Text) => Some(tr!("One value per line.")),
             _ => None,
         };
         view! {
@@ -112,7 +100,7 @@ pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
             let is_kept = field.is_secret()
                 && error.with(Option::is_none)
                 && state.document.with(|it| it["spec"]["use_password"] == true);
-            if is_kept { Words::chosen().keeps_password.to_owned() } else { placeholder.clone() }
+            if is_kept { tr!("Leave empty to keep it").to_owned() } else { placeholder.clone() }
         };
         let names = field.refers.map(|kind| suggestions(kind, place));
         let list = names.as_ref().map(|(id, _)| id.clone());
@@ -136,7 +124,7 @@ pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
             {names.map(|(_, list)| list)}
             {create_button(place)}
             {is_key.then(|| key_buttons(place, is_masked))}
-            {(manner == InputFormat::Escaped).then(|| view! { <p class="hint">{Words::chosen().escapes}</p> })}
+            {(manner == InputFormat::Escaped).then(|| view! { <p class="hint">{tr!("Type \\r, \\n, \\t or \\x00 for a control character, and \\\\ for a backslash.")}</p> })}
         }
         .into_any()
     };
@@ -145,7 +133,6 @@ pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
 
 /// Generates an API key, or shows the one that was typed.
 fn key_buttons(Place { state, at, .. }: Place, is_masked: RwSignal<bool>) -> AnyView {
-    let words = Words::chosen();
     let generate = move || {
         state.write(at, random_key().map(Value::from));
         is_masked.set(false);
@@ -153,14 +140,14 @@ fn key_buttons(Place { state, at, .. }: Place, is_masked: RwSignal<bool>) -> Any
     let show = move || {
         state.read(at, |value| value.is_some()).then(|| match is_masked.get() {
             true => {
-                view! { <Button text=words.show press=move || is_masked.set(false) /> }.into_any()
+                view! { <Button text=tr!("Show") press=move || is_masked.set(false) /> }.into_any()
             }
-            false => view! { <p class="quiet small">{words.copy_key}</p> }.into_any(),
+            false => view! { <p class="quiet small">{tr!("Copy the key now. It cannot be read after saving.")}</p> }.into_any(),
         })
     };
     view! {
         <div class="rule-adders">
-            <Button text=words.generate press=generate />
+            <Button text=tr!("Generate") press=generate />
             {show}
         </div>
     }
@@ -258,7 +245,7 @@ pub(super) fn select(
             </option>
         }
     };
-    let none = may_be_empty.then(|| option("", Words::chosen().not_set));
+    let none = may_be_empty.then(|| option("", tr!("not set")));
     let options: Vec<_> =
         words.map(|word| option(word.value.as_str(), word.label.chosen())).collect();
     let input = view! {
@@ -388,10 +375,8 @@ fn focus_once(input: NodeRef<html::Input>) {
 /// On, off or not set, for a value that overrides another one only if it is set.
 pub(super) fn optional_toggle(place: Place) -> AnyView {
     static CHOICES: std::sync::LazyLock<[Word; 2]> = std::sync::LazyLock::new(|| {
-        [(true, "On", "开启"), (false, "Off", "关闭")].map(|(value, english, chinese)| Word {
-            value: value.to_string(),
-            label: crate::forms::Bilingual::new(english, chinese),
-        })
+        [(true, Localized::console("On")), (false, Localized::console("Off"))]
+            .map(|(value, label)| Word { value: value.to_string(), label })
     });
     let Place { state, at, .. } = place;
     let chosen = Memo::new(move |_| {

@@ -11,7 +11,7 @@ use super::fields::{Place, fields, group, one_of};
 use crate::components::{Button, Fault, Look, Symbol, fresh_id};
 use crate::drafts::Drafts;
 use crate::forms::{Field, Forms, Shape, Word};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::live::Live;
 use crate::typed::InputFormat;
@@ -20,16 +20,6 @@ use crate::typed::InputFormat;
 const ROW_MAX_COUNT: usize = 100;
 /// Maximum number of fields that are laid out on one line.
 const FLAT_MAX_COUNT: usize = 5;
-
-words! {
-    /// Labels of the list buttons.
-    Words {
-        add: "Add", "添加";
-        down: "Move down", "下移";
-        remove: "Remove", "移除";
-        up: "Move up", "上移";
-    }
-}
 
 /// Moves or removes a list entry.
 #[derive(Clone, Copy)]
@@ -51,11 +41,10 @@ impl Change {
 
     /// The button for this change, for the entry called `name`.
     fn button(self, name: &str, press: Callback<Self>) -> AnyView {
-        let words = Words::chosen();
         let (symbol, text) = match self {
-            Self::Down => (Symbol::ArrowDown, words.down),
-            Self::Remove => (Symbol::Remove, words.remove),
-            Self::Up => (Symbol::ArrowUp, words.up),
+            Self::Down => (Symbol::ArrowDown, tr!("Move down")),
+            Self::Remove => (Symbol::Remove, tr!("Remove")),
+            Self::Up => (Symbol::ArrowUp, tr!("Move up")),
         };
         let label = format!("{text}: {name}");
         let press = move || press.run(self);
@@ -107,7 +96,7 @@ pub(super) fn names(place: Place, kind: Kind) -> AnyView {
         state.edit_list(at, |list| list.push(Value::from(name)));
     };
     let one = kind::one(kind);
-    let title = crate::format::spaced(&say!("Add {one}…", "添加{one}…"));
+    let title = crate::format::spaced(&say!("Add {one}…", one));
     let label = format!("{}: {title}", field.label.chosen());
     let content = view! {
         <ol class="names">{items}</ol>
@@ -189,7 +178,7 @@ pub(super) fn rows(place: Place, entry: &'static Shape) -> AnyView {
     let hidden = move || rows.keys.with(Vec::len).saturating_sub(rows.shown.get());
     let more = move || {
         let count = hidden();
-        let text = say!("Show {count} more", "再显示 {count} 项");
+        let text = say!("Show {count} more", count);
         view! { <Button text press=move || rows.shown.set(usize::MAX) /> }
     };
     let label = field.label.chosen();
@@ -200,8 +189,8 @@ pub(super) fn rows(place: Place, entry: &'static Shape) -> AnyView {
         <Show when=move || { hidden() > 0 }>{more}</Show>
         <Button
             symbol=Symbol::Add
-            text=Words::chosen().add
-            label=format!("{}: {label}", Words::chosen().add)
+            text=tr!("Add")
+            label=format!("{}: {label}", tr!("Add"))
             press=move || rows.add()
         />
     };

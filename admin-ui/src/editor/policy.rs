@@ -16,22 +16,10 @@ use crate::components::{Button, focus_first, is_focus_lost};
 use crate::facts::listed;
 use crate::forms::rules;
 use crate::forms::rules::changes::{Changes, origins};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::parts::{Deferred, LazyView, Tool};
 use crate::subscribe::subscribe;
-
-words! {
-    /// Labels around the table.
-    Words {
-        discard: "Discard", "放弃";
-        draft: "Draft, not applied yet", "草稿，尚未应用";
-        outdated: "Someone else has changed this policy. Close the rule to see their changes.", "该策略已被他人更改。关闭此规则即可看到对方的更改。";
-        rules: "Rules", "规则";
-        undo: "Undo edit", "撤销上一步";
-        unsaved: "Unsaved changes", "有未保存的更改";
-    }
-}
 
 /// A card with the rules of a policy.
 #[component]
@@ -48,7 +36,7 @@ pub(crate) fn PolicyRules(#[prop(into)] name: String) -> impl IntoView {
     view! {
         <Show when=move || is_shown.get()>
             <section class="card policy-rules" aria-labelledby="policy-rules">
-                <h2 id="policy-rules" tabindex="-1">{Words::chosen().rules}</h2>
+                <h2 id="policy-rules" tabindex="-1">{tr!("Rules")}</h2>
                 <Deferred piece=LazyView::Tool(Tool::Form(opened.get_value())) />
             </section>
         </Show>
@@ -58,7 +46,6 @@ pub(crate) fn PolicyRules(#[prop(into)] name: String) -> impl IntoView {
 /// The table, and a bar to save it while it has changes.
 #[component]
 pub(super) fn InlineRules(editor: Editor, subject: Subject) -> impl IntoView {
-    let words = Words::chosen();
     let name = subject.document["name"].as_str().unwrap_or_default().to_owned();
     let state = FormState::new(editor, Kind::Policy, subject);
     follow(state, name.clone());
@@ -113,7 +100,7 @@ pub(super) fn InlineRules(editor: Editor, subject: Subject) -> impl IntoView {
     let deleted = move || {
         let names = Some(changes.get().deleted).filter(|names| !names.is_empty())?;
         let names = listed(names.into_iter());
-        Some(view! { <span class="small">{say!("Deleted: {names}", "已删除：{names}")}</span> })
+        Some(view! { <span class="small">{say!("Deleted: {names}", names)}</span> })
     };
     let cancel = move || {
         let cannot_undo = Signal::derive(move || state.busy.get() || !state.can_undo());
@@ -121,15 +108,15 @@ pub(super) fn InlineRules(editor: Editor, subject: Subject) -> impl IntoView {
             state.undo();
         };
         view! {
-            <strong>{move || if state.is_changed() { words.unsaved } else { words.draft }} {deleted}</strong>
-            <Button text=words.undo disabled=cannot_undo press=undo />
-            <Button text=words.discard disabled=state.busy press=move || state.discard(resource.get_value()) />
+            <strong>{move || if state.is_changed() { tr!("Unsaved changes") } else { tr!("Draft, not applied yet") }} {deleted}</strong>
+            <Button text=tr!("Undo edit") disabled=cannot_undo press=undo />
+            <Button text=tr!("Discard") disabled=state.busy press=move || state.discard(resource.get_value()) />
         }
         .into_any()
     };
     view! {
         {rule_table(state)}
-        <p class="hint" role="status">{move || is_outdated.get().then_some(words.outdated)}</p>
+        <p class="hint" role="status">{move || is_outdated.get().then_some(tr!("Someone else has changed this policy. Close the rule to see their changes."))}</p>
         <Show when=move || is_unsaved.get()>{foot(state, cancel())}</Show>
         {conflict_dialog(state)}
     }

@@ -11,7 +11,7 @@ use web_sys::{File, HtmlInputElement};
 
 use super::fields::Place;
 use crate::components::{Button, Icon, Look, Symbol};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 
 /// The files that the user has picked.
 #[derive(Default)]
@@ -45,7 +45,7 @@ pub(super) fn rule_files(place: Place) -> AnyView {
     let paths = Memo::new(move |_| files().into_iter().map(|(path, _)| path).collect::<Vec<_>>());
     let rows = move || {
         let has_archive = state.read(archive, |it| it.is_some());
-        let name = say!("Archive (unpacked when you save)", "压缩包（保存时解压）");
+        let name = say!("Archive (unpacked when you save)");
         let first =
             has_archive.then(|| row(name, Callback::new(move |()| state.write(archive, None))));
         let file = |path: String| {
@@ -64,16 +64,15 @@ pub(super) fn rule_files(place: Place) -> AnyView {
             view! { <p class="fault" role="alert" tabindex="-1"><Icon symbol=Symbol::Warning />{text}</p> },
         )
     };
-    let hint = either(
-        "Add a CRS release from coreruleset.org as a .tar.gz archive or a folder, and your own .conf and .data files. A new release replaces the old one and keeps your own files.",
-        "以 .tar.gz 压缩包或文件夹的形式添加 CRS 发行版（来自 coreruleset.org），也可添加自己的 .conf 和 .data 文件。新发行版会替换旧版本，并保留您自己的文件。",
+    let hint = tr!(
+        "Add a CRS release from coreruleset.org as a .tar.gz archive or a folder, and your own .conf and .data files. A new release replaces the old one and keeps your own files."
     );
     view! {
         <div class="stack rule-files">
             <p class="hint">{hint}</p>
             <div class="button-row start">
-                {picker(either("Add an archive or files", "添加压缩包或文件"), false, take)}
-                {picker(either("Add a folder", "添加文件夹"), true, take)}
+                {picker(tr!("Add an archive or files"), false, take)}
+                {picker(tr!("Add a folder"), true, take)}
             </div>
             {error}
             <ul>{rows}</ul>
@@ -83,7 +82,7 @@ pub(super) fn rule_files(place: Place) -> AnyView {
 }
 
 fn row(name: String, press: Callback<()>) -> AnyView {
-    let (text, label) = (texts().delete, say!("Delete {name}", "删除 {name}"));
+    let (text, label) = (tr!("Delete"), say!("Delete {name}", name));
     view! {
         <li>
             <span class="script-text">{name}</span>
@@ -119,13 +118,11 @@ async fn read(files: Vec<File>) -> Result<Picked, String> {
         let name = inner.map_or_else(|| file.name(), str::to_owned);
         size_bytes += file.size();
         if size_bytes > WAF_RULE_SET_MAX_BYTES as f64 {
-            return Err(say!("The files are larger than 4 MiB", "文件总大小超过 4 MiB"));
+            return Err(say!("The files are larger than 4 MiB"));
         }
         let content = JsFuture::from(file.array_buffer()).await;
-        let content = Uint8Array::new(
-            &content.map_err(|_| say!("Could not read {name}", "无法读取 {name}"))?,
-        )
-        .to_vec();
+        let content =
+            Uint8Array::new(&content.map_err(|_| say!("Could not read {name}", name))?).to_vec();
         if content.starts_with(b"\x1f\x8b") {
             picked.archive =
                 window().btoa(&content.into_iter().map(char::from).collect::<String>()).ok();
@@ -135,7 +132,7 @@ async fn read(files: Vec<File>) -> Result<Picked, String> {
         } else {
             return Err(say!(
                 "{name} is neither UTF-8 text nor a .tar.gz archive. Extract other archives, and add the folder.",
-                "{name} 既不是 UTF-8 文本，也不是 .tar.gz 压缩包。其他压缩包请先解压，再添加文件夹。"
+                name
             ));
         }
     }

@@ -9,25 +9,12 @@ use super::state::FormState;
 use crate::components::{Button, Fault, Look, Symbol, focus_first, fresh_id};
 use crate::forms::rules::{self, RULES};
 use crate::forms::{Field, Shape};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 
 /// The fields that every rule shows.
 const MAIN: [&str; 3] = ["when", "action", "name"];
 /// The field whose entries are added one by one, like settings of the rule.
 pub(super) const FILTERS: &str = "filters";
-
-words! {
-    /// Labels of the form.
-    Words {
-        add_condition: "Add condition", "添加条件";
-        add_filter: "Add filter", "添加过滤器";
-        add_setting: "Add setting", "添加设置";
-        done: "Done", "完成";
-        invalid_position: "must be a whole number, 1 or greater", "必须是大于或等于 1 的整数";
-        move_rule: "Move", "移动";
-        position: "Position", "位置";
-    }
-}
 
 /// The form for the rule at `index`. `apply` moves it to the typed position.
 pub(super) fn rule_form(
@@ -36,7 +23,7 @@ pub(super) fn rule_form(
     apply: Callback<()>,
     done: Callback<()>,
 ) -> AnyView {
-    let (words, number) = (Words::chosen(), index + 1);
+    let number = index + 1;
     let rule = Signal::stored(format!("{RULES}/{index}"));
     let fields = state.forms.fields("PolicyRule");
     let place =
@@ -55,7 +42,7 @@ pub(super) fn rule_form(
         let is_list = move || state.read(at, |when| when.is_some_and(|it| it.get("all").is_some()));
         view! {
             <Show when=move || !is_list()>
-                <Button symbol=Symbol::Add text=words.add_condition press />
+                <Button symbol=Symbol::Add text=tr!("Add condition") press />
             </Show>
         }
     });
@@ -63,13 +50,13 @@ pub(super) fn rule_form(
         fields.iter().filter(|it| it.name != FILTERS && !MAIN.contains(&it.name.as_str()));
     let (settings, buttons): (Vec<_>, Vec<_>) = optional.map(|it| setting(place(it))).unzip();
     view! {
-        <div class="rule-form" role="group" aria-label=say!("Rule {number}", "规则 {number}")>
+        <div class="rule-form" role="group" aria-label=say!("Rule {number}", number)>
             <Fault id=fresh_id() error=state.error(rule, false) takes_focus=true />
             <div class="rule-part rule-match" id=id.get_value()>{when.map(control)} {add_condition}</div>
             <div class="rule-part">{action.map(control)}</div>
             {settings}
-            <div class="rule-adders" role="group" aria-label=words.add_setting>
-                <span class="quiet small">{words.add_setting}</span>
+            <div class="rule-adders" role="group" aria-label=tr!("Add setting")>
+                <span class="quiet small">{tr!("Add setting")}</span>
                 {buttons}
             </div>
             {fields.iter().find(|it| it.name == FILTERS).map(place).map(|place| view! {
@@ -79,7 +66,7 @@ pub(super) fn rule_form(
             <div class="rule-end">
                 {name.map(control)}
                 {position(state, index, apply)}
-                <Button look=Look::Primary text=words.done press=done />
+                <Button look=Look::Primary text=tr!("Done") press=done />
             </div>
         </div>
     }
@@ -104,7 +91,7 @@ pub(super) fn server_filters(state: FormState) -> Option<AnyView> {
 
 /// The filters that are configured, and a button for each of the others.
 fn filters(Place { state, at, .. }: Place) -> AnyView {
-    let add = Words::chosen().add_filter;
+    let add = tr!("Add filter");
     let one = |field: &'static Field| {
         setting(Place { state, at: below(at, field), field, is_bare: false })
     };
@@ -163,7 +150,7 @@ fn setting(place: Place) -> (AnyView, AnyView) {
 
 /// Moves the rule without dragging: on a touch screen, or over a long distance.
 fn position(state: FormState, index: usize, apply: Callback<()>) -> AnyView {
-    let (words, id) = (Words::chosen(), fresh_id());
+    let id = fresh_id();
     let current = move || (index + 1).to_string();
     let on_input = move |event: leptos::ev::Event| {
         state.typed_position.set(Some(event_target_value(&event)).filter(|it| *it != current()));
@@ -176,12 +163,13 @@ fn position(state: FormState, index: usize, apply: Callback<()>) -> AnyView {
     };
     let disabled = Signal::derive(move || state.typed_move().is_none());
     let error = Signal::derive(move || {
-        (state.has_typed_position() && disabled.get()).then(|| words.invalid_position.to_owned())
+        (state.has_typed_position() && disabled.get())
+            .then(|| tr!("must be a whole number, 1 or greater").to_owned())
     });
     let error_id = StoredValue::new(format!("{id}-error"));
     view! {
         <div class="field rule-position">
-            <label for=id.clone()>{words.position}</label>
+            <label for=id.clone()>{tr!("Position")}</label>
             <input
                 id=id
                 type="text"
@@ -192,7 +180,7 @@ fn position(state: FormState, index: usize, apply: Callback<()>) -> AnyView {
                 on:input=on_input
                 on:keydown=on_key
             />
-            <Button text=words.move_rule disabled press=apply />
+            <Button text=tr!("Move") disabled press=apply />
             <Fault id=error_id.get_value() error />
         </div>
     }

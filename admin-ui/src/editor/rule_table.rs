@@ -20,37 +20,12 @@ use crate::forms::rules::changes::{Change, Changes};
 use crate::forms::rules::hits::Hits;
 use crate::forms::rules::shadows::Shadows;
 use crate::forms::rules::{self, Preset, RULES, Span};
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 
 /// Rules per page of the table. A policy can have 20,000.
 const PAGE_RULE_COUNT: usize = 200;
 /// Unlike the key's name, its code is not reported while an input method is composing.
 const ESCAPE_KEY_CODE: u32 = 27;
-
-words! {
-    /// Labels of the table.
-    Words {
-        action: "Action", "动作";
-        add: "Add rule", "添加规则";
-        condition: "Match", "匹配条件";
-        controls: "Controls", "操作";
-        duplicate: "Duplicate", "复制";
-        empty: "No rules. All requests go to the virtual server's pool.", "没有规则。所有请求都转发到虚拟服务器的服务器池。";
-        hits: "Hits", "命中次数";
-        hits_hint: "Requests that matched the rule since the nodes started", "自节点启动以来匹配该规则的请求数";
-        hits_reset: "A node's hit counts return to zero when it restarts, so 0 does not prove that a rule is unused.", "节点重启后，其命中次数会清零，因此 0 并不表示规则未被使用。";
-        hits_scoped: "Hit counts include only the virtual servers that you can see.", "命中次数仅包含你可以查看的虚拟服务器。";
-        insert: "Insert above", "在上方插入";
-        invalid: "Invalid", "有错误";
-        move_hint: "Drag to reorder, or press the up and down arrow keys, Home or End.", "拖动以调整顺序，或按上下方向键、Home 或 End。";
-        name: "Name", "名称";
-        next: "Next", "下一页";
-        order: "Rules are evaluated from top to bottom. Evaluation stops at the first matching rule that forwards, redirects or responds.", "规则自上而下求值，遇到第一条匹配且执行转发、重定向或响应的规则即停止。";
-        previous: "Previous", "上一页";
-        rules: "Rules", "规则";
-        undone: "Last edit undone", "已撤销上一步";
-    }
-}
 
 #[derive(Clone, Copy)]
 struct Table {
@@ -88,7 +63,7 @@ pub(super) fn rule_table(state: FormState) -> AnyView {
 }
 
 fn draw(state: FormState, name: &str, may_write: bool) -> AnyView {
-    let (words, document) = (Words::chosen(), state.document);
+    let document = state.document;
     let is_page = state.editor.is_inline;
     let table = Table {
         state,
@@ -116,23 +91,23 @@ fn draw(state: FormState, name: &str, may_write: bool) -> AnyView {
     let is_empty = move || table.count.get() == 0;
     let is_paged = move || table.count.get() > PAGE_RULE_COUNT;
     let controls = table.may_write.then(|| {
-        view! { <th scope="col" class="rule-controls"><span class="visually-hidden">{words.controls}</span></th> }
+        view! { <th scope="col" class="rule-controls"><span class="visually-hidden">{tr!("Controls")}</span></th> }
     });
     let hits = is_page.then(|| {
-        view! { <th scope="col" class="rule-hits" title=words.hits_hint>{words.hits}</th> }
+        view! { <th scope="col" class="rule-hits" title=tr!("Requests that matched the rule since the nodes started")>{tr!("Hits")}</th> }
     });
     view! {
         <div class="rule-list" class:editable=table.may_write id=table.id.get_value() on:keydown=move |event| table.on_key(&event)>
-            <p class="hint">{move || if is_empty() { words.empty } else { words.order }}</p>
+            <p class="hint">{move || if is_empty() { tr!("No rules. All requests go to the virtual server's pool.") } else { tr!("Rules are evaluated from top to bottom. Evaluation stops at the first matching rule that forwards, redirects or responds.") }}</p>
             <Fault id=fresh_id() error=state.error(table.at, false) takes_focus=true />
             <Show when=is_paged>{table.pager()}</Show>
-            <table class="rule-table" aria-label=words.rules hidden=is_empty>
+            <table class="rule-table" aria-label=tr!("Rules") hidden=is_empty>
                 <thead>
                     <tr>
                         <th scope="col" class="rule-number">"#"</th>
-                        <th scope="col" class="rule-name">{words.name}</th>
-                        <th scope="col" class="rule-when">{words.condition}</th>
-                        <th scope="col">{words.action}</th>
+                        <th scope="col" class="rule-name">{tr!("Name")}</th>
+                        <th scope="col" class="rule-when">{tr!("Match")}</th>
+                        <th scope="col">{tr!("Action" @ "rule")}</th>
                         {hits}
                         {controls}
                     </tr>
@@ -158,19 +133,18 @@ impl Table {
     }
 
     fn pager(self) -> AnyView {
-        let words = Words::chosen();
         let range = move || {
             let (shown, count) = (self.shown(), self.count.get());
             let (first, last) = (shown.start + 1, shown.end);
-            say!("Rules {first}–{last} of {count}", "第 {first}–{last} 条，共 {count} 条")
+            say!("Rules {first}–{last} of {count}", first, last, count)
         };
         let page = move || untrack(|| self.shown()).start / PAGE_RULE_COUNT;
         let is_first = Signal::derive(move || self.shown().start == 0);
         let is_last = Signal::derive(move || self.shown().end == self.count.get());
         view! {
             <div class="rule-adders">
-                <Button text=words.previous disabled=is_first press=move || self.page.set(page().saturating_sub(1)) />
-                <Button text=words.next disabled=is_last press=move || self.page.set(page() + 1) />
+                <Button text=tr!("Previous") disabled=is_first press=move || self.page.set(page().saturating_sub(1)) />
+                <Button text=tr!("Next") disabled=is_last press=move || self.page.set(page() + 1) />
                 <span class="quiet small">{range}</span>
             </div>
         }
@@ -178,7 +152,7 @@ impl Table {
     }
 
     fn presets(self) -> AnyView {
-        let add = Words::chosen().add;
+        let add = tr!("Add rule");
         let button = move |preset: Preset| {
             let press = move || self.insert(self.count.get_untracked(), preset);
             view! { <Button symbol=Symbol::Add text=preset.label() press /> }
@@ -195,9 +169,11 @@ impl Table {
     /// Says which hits the counts leave out.
     fn hit_notes(self) -> Option<AnyView> {
         let mut notes = self.hits?.with(|hits| hits.as_ref().map(Hits::notes))?;
-        notes.push(Words::chosen().hits_reset.to_owned());
+        notes.push(tr!("A node's hit counts return to zero when it restarts, so 0 does not prove that a rule is unused.").to_owned());
         if !self.state.editor.live.scope.with(Scope::is_unlimited) {
-            notes.push(Words::chosen().hits_scoped.to_owned());
+            notes.push(
+                tr!("Hit counts include only the virtual servers that you can see.").to_owned(),
+            );
         }
         let note = |text: String| view! { <p class="hint">{text}</p> };
         (self.count.get() > 0).then(|| notes.into_iter().map(note).collect_view().into_any())
@@ -215,7 +191,7 @@ impl Table {
         let title = if self.may_write {
             let label = move || {
                 let name = name.get();
-                say!("Edit rule {number}: {name}", "编辑规则 {number}：{name}")
+                say!("Edit rule {number}: {name}", number, name)
             };
             let expanded = move || is_open.get().to_string();
             view! { <button type="button" aria-label=label aria-expanded=expanded>{name}</button> }
@@ -237,7 +213,7 @@ impl Table {
         };
         let hits = self.hits.map(|hits| {
             let text = move || hits.with(|hits| hits.as_ref().map(|it| it.text(&name.read())));
-            view! { <td class="rule-hits" data-label=Words::chosen().hits>{text}</td> }
+            view! { <td class="rule-hits" data-label=tr!("Hits")>{text}</td> }
         });
         let column_count = 5 + usize::from(hits.is_some());
         view! {
@@ -289,7 +265,7 @@ impl Table {
     ) -> AnyView {
         let unreachable = move || {
             let by = shadowed_by.get()? + 1;
-            let text = say!("Unreachable: shadowed by rule {by}", "不可达：被规则 {by} 覆盖");
+            let text = say!("Unreachable: shadowed by rule {by}", by);
             Some(view! { " " <Badge tone=Tone::Warning symbol=Symbol::Warning text /> })
         };
         let shadowed = move || {
@@ -302,12 +278,12 @@ impl Table {
         };
         let invalid = move || {
             (!is_open.get() && self.faulty.with(|it| it.contains(&index))).then(|| {
-                view! { " " <Badge tone=Tone::Bad symbol=Symbol::Warning text=Words::chosen().invalid /> }
+                view! { " " <Badge tone=Tone::Bad symbol=Symbol::Warning text=tr!("Invalid") /> }
             })
         };
         let bypassed = move || {
             let by = self.bypassed.with(|it| it.get(&name.get()).cloned())?;
-            let text = say!("Bypassed by rule {by}", "被规则 {by} 绕过");
+            let text = say!("Bypassed by rule {by}", by);
             Some(view! { " " <Badge tone=Tone::Warning symbol=Symbol::Warning text /> })
         };
         let marks = Memo::new(move |_| self.changes.with(|it| it.marks.get(&index).cloned()));
@@ -355,7 +331,7 @@ impl Table {
         } else if is_shortcut(event, "z") && !is_in_text() {
             event.prevent_default();
             if let Some(at) = self.state.undo() {
-                self.announced.set(Words::chosen().undone.to_owned());
+                self.announced.set(tr!("Last edit undone").to_owned());
                 self.focus_near(at);
             }
         }
@@ -383,8 +359,8 @@ impl Table {
             <button
                 type="button"
                 class="rule-handle"
-                aria-label=say!("Move rule {number}", "移动规则 {number}")
-                title=Words::chosen().move_hint
+                aria-label=say!("Move rule {number}", number)
+                title=tr!("Drag to reorder, or press the up and down arrow keys, Home or End.")
                 on:keydown=on_key
             >
                 <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
@@ -397,16 +373,16 @@ impl Table {
     }
 
     fn controls(self, index: usize) -> AnyView {
-        let (words, number) = (Words::chosen(), index + 1);
+        let number = index + 1;
         let button = move |symbol: Symbol, text: &'static str, press: Callback<()>| {
-            let label = say!("{text}: rule {number}", "{text}：规则 {number}");
+            let label = say!("{text}: rule {number}", text, number);
             view! { <Button look=Look::Quiet symbol icon_only=true text label press /> }
         };
         view! {
             <td class="rule-controls">
-                {button(Symbol::Add, words.insert, Callback::new(move |()| self.insert(index, Preset::Forward)))}
-                {button(Symbol::Copy, words.duplicate, Callback::new(move |()| self.duplicate(index)))}
-                {button(Symbol::Remove, texts().delete, Callback::new(move |()| self.delete(index)))}
+                {button(Symbol::Add, tr!("Insert above"), Callback::new(move |()| self.insert(index, Preset::Forward)))}
+                {button(Symbol::Copy, tr!("Duplicate"), Callback::new(move |()| self.duplicate(index)))}
+                {button(Symbol::Remove, tr!("Delete"), Callback::new(move |()| self.delete(index)))}
             </td>
         }
         .into_any()
@@ -449,8 +425,7 @@ impl Table {
         }
         self.edit(None, |list| rules::reorder(list, from, to));
         let number = to + 1;
-        let text =
-            say!("Moved to position {number} of {count}", "已移到第 {number} 位，共 {count} 条");
+        let text = say!("Moved to position {number} of {count}", number, count);
         self.announced.set(text);
         self.focus(to, ".rule-handle");
     }
@@ -474,7 +449,7 @@ impl Table {
         let [index] = self.settle([index]);
         self.edit(None, |list| drop(list.remove(index)));
         let number = index + 1;
-        self.announced.set(say!("Rule {number} deleted", "已删除规则 {number}"));
+        self.announced.set(say!("Rule {number} deleted", number));
         self.focus_near(index);
     }
 

@@ -13,7 +13,7 @@ use super::state::FormState;
 use crate::components::{
     Button, Failure, Icon, Labelled, Symbol, Table, TextField, fresh_id, highlighted,
 };
-use crate::i18n::{say, texts, words};
+use crate::i18n::{self, say, tr};
 use crate::script::{message_text, parse_headers};
 use crate::session::explain;
 use crate::{document, format};
@@ -21,46 +21,6 @@ use crate::{document, format};
 /// The name that a script runs under until it has one.
 const UNNAMED: &str = "draft";
 const DEFINITIONS: &str = include_str!("../../../node/features/scripts/engine/ballast.d.luau");
-
-words! {
-    /// The labels of the panel.
-    Words {
-        actions: "Actions", "操作";
-        address: "Client address", "客户端地址";
-        body: "Request body", "请求体";
-        claims: "JWT claims (JSON)", "JWT 声明（JSON）";
-        claims_fault: "The claims must be a JSON object.", "JWT 声明必须是 JSON 对象。";
-        closed: "The connection is closed without a response.", "连接被关闭，不返回响应。";
-        failed: "Could not run the test", "无法运行测试";
-        forwarded: "Forwarded request", "转发的请求";
-        handler: "Handler", "处理函数";
-        handlers: "Handlers", "处理函数";
-        headers: "Request headers", "请求头";
-        headers_fault: "Enter one header per line, as Name: value.", "标头须每行一个，格式为“名称: 值”。";
-        hint: "Runs the script in the editor, without saving it or sending any traffic. The run uses the word test in place of a stored signing key, which is not changed.", "运行编辑器中的脚本，不会保存，也不会发送任何流量。本次运行以 test 代替已保存的签名密钥，密钥本身不会改变。";
-        host: "Host", "主机";
-        member_body: "Member's response body", "成员的响应正文";
-        member_headers: "Member's response headers", "成员的响应头";
-        member_status: "Member's status code", "成员的状态码";
-        method: "Method", "方法";
-        more: "More inputs", "更多输入";
-        no_handlers: "No handler ran.", "没有处理函数运行。";
-        not_forwarded: "The request is not forwarded.", "请求未被转发。";
-        outdated: "The script has changed since this test.", "此次测试之后脚本已更改。";
-        over_limit: "Every call to limit() is over the limit", "每次调用 limit() 都视为超出限制";
-        path: "Path", "路径";
-        reference: "API reference", "API 参考（英文）";
-        response: "Response to the client", "返回给客户端的响应";
-        run: "Run test", "运行测试";
-        shared: "Shared values (JSON)", "共享值（JSON）";
-        shared_fault: "The shared values must be a JSON object.", "共享值必须是 JSON 对象。";
-        status_fault: "The member's status code must be a number.", "成员的状态码必须是数字。";
-        subrequests: "Subrequest responses by pool (JSON)", "各服务器池的子请求响应（JSON）";
-        subrequests_fault: "The subrequest responses must be a JSON object.", "子请求响应必须是 JSON 对象。";
-        time: "Time", "耗时";
-        title: "Test", "测试";
-    }
-}
 
 /// The inputs of the panel.
 #[derive(Clone, Copy)]
@@ -102,17 +62,20 @@ impl Sample {
 
     /// A `ScriptTest` as JSON, so that the server reports invalid settings of the draft with their pointers.
     fn test(self, spec: &Value) -> Result<Value, &'static str> {
-        let words = Words::chosen();
         let trimmed = |text: RwSignal<String>| text.get_untracked().trim().to_owned();
-        let headers = parse_headers(&self.headers.get_untracked()).ok_or(words.headers_fault)?;
-        let status: u16 = trimmed(self.member_status).parse().map_err(|_| words.status_fault)?;
-        let member_headers =
-            parse_headers(&self.member_headers.get_untracked()).ok_or(words.headers_fault)?;
+        let headers = parse_headers(&self.headers.get_untracked())
+            .ok_or(tr!("Enter one header per line, as Name: value."))?;
+        let status: u16 = trimmed(self.member_status)
+            .parse()
+            .map_err(|_| tr!("The member's status code must be a number."))?;
+        let member_headers = parse_headers(&self.member_headers.get_untracked())
+            .ok_or(tr!("Enter one header per line, as Name: value."))?;
         let object = |text, fault| match trimmed(text).as_str() {
             "" => Ok(Map::new()),
             text => serde_json::from_str::<Map<String, Value>>(text).map_err(|_| fault),
         };
-        let claims = Some(object(self.claims, words.claims_fault)?).filter(|it| !it.is_empty());
+        let claims = Some(object(self.claims, tr!("The claims must be a JSON object."))?)
+            .filter(|it| !it.is_empty());
         Ok(json!({
             "spec": spec,
             "client": { "address": trimmed(self.address), "claims": claims },
@@ -128,8 +91,8 @@ impl Sample {
                 "headers": member_headers,
                 "body": self.member_body.get_untracked(),
             },
-            "shared": object(self.shared, words.shared_fault)?,
-            "subrequests": object(self.subrequests, words.subrequests_fault)?,
+            "shared": object(self.shared, tr!("The shared values must be a JSON object."))?,
+            "subrequests": object(self.subrequests, tr!("The subrequest responses must be a JSON object."))?,
             "is_over_limit": self.is_over_limit.get_untracked(),
         }))
     }
@@ -137,7 +100,7 @@ impl Sample {
 
 /// The script's `fields` and the API reference, with the panel beside them.
 pub(super) fn beside(state: FormState, fields: AnyView) -> AnyView {
-    let (title, is_opened) = (Words::chosen().reference, RwSignal::new(false));
+    let (title, is_opened) = (tr!("API reference"), RwSignal::new(false));
     let reference = move || is_opened.get().then(|| highlighted(DEFINITIONS, None));
     view! {
         <div class="script-workbench">
@@ -157,7 +120,7 @@ pub(super) fn beside(state: FormState, fields: AnyView) -> AnyView {
 }
 
 fn panel(state: FormState) -> AnyView {
-    let (words, sample, session) = (Words::chosen(), Sample::new(), state.editor.session);
+    let (sample, session) = (Sample::new(), state.editor.session);
     let (busy, tested) = (RwSignal::new(false), RwSignal::new(Value::Null));
     let outcome = RwSignal::new(None::<Result<ScriptTestReport, Problem>>);
     let run = move || {
@@ -194,7 +157,8 @@ fn panel(state: FormState) -> AnyView {
     };
     let outdated = move || {
         let is_changed = tested.with(|spec| state.document.with(|it| it["spec"] != *spec));
-        (is_changed && outcome.with(Option::is_some)).then_some(words.outdated)
+        (is_changed && outcome.with(Option::is_some))
+            .then_some(tr!("The script has changed since this test."))
     };
     let result = move || {
         outcome.get().map(|outcome| match outcome {
@@ -203,12 +167,12 @@ fn panel(state: FormState) -> AnyView {
         })
     };
     view! {
-        <section class="stack script-test" aria-label=words.title on:keydown=on_key>
-            <h2>{words.title}</h2>
-            <p class="hint">{words.hint}</p>
+        <section class="stack script-test" aria-label=tr!("Test") on:keydown=on_key>
+            <h2>{tr!("Test")}</h2>
+            <p class="hint">{tr!("Runs the script in the editor, without saving it or sending any traffic. The run uses the word test in place of a stored signing key, which is not changed.")}</p>
             {inputs(sample)}
             <div class="button-row start">
-                <Button text=words.run busy press=run />
+                <Button text=tr!("Run test") busy press=run />
                 <span class="quiet small">{outdated}</span>
             </div>
             <div class="stack" aria-live="polite">{result}</div>
@@ -223,31 +187,38 @@ async fn send(client: &Client, name: &str, test: &Value) -> Result<ScriptTestRep
 }
 
 fn inputs(sample: Sample) -> AnyView {
-    let words = Words::chosen();
     let request = vec![
-        line(words.method, sample.method),
-        line(words.host, sample.host),
-        line(words.path, sample.path),
-        line(words.address, sample.address),
+        line(tr!("Method"), sample.method),
+        line(tr!("Host"), sample.host),
+        line(tr!("Path"), sample.path),
+        line(tr!("Client address"), sample.address),
     ];
     let more = vec![
-        area(words.body, sample.body, ""),
-        area(words.shared, sample.shared, r#"{"stock": 5}"#),
-        area(words.claims, sample.claims, r#"{"sub": "ann"}"#),
-        area(words.subrequests, sample.subrequests, r#"{"auth": {"status": 200, "body": "ok"}}"#),
-        line(words.member_status, sample.member_status),
-        area(words.member_headers, sample.member_headers, "Content-Type: application/json"),
-        area(words.member_body, sample.member_body, ""),
+        area(tr!("Request body"), sample.body, ""),
+        area(tr!("Shared values (JSON)"), sample.shared, r#"{"stock": 5}"#),
+        area(tr!("JWT claims (JSON)"), sample.claims, r#"{"sub": "ann"}"#),
+        area(
+            tr!("Subrequest responses by pool (JSON)"),
+            sample.subrequests,
+            r#"{"auth": {"status": 200, "body": "ok"}}"#,
+        ),
+        line(tr!("Member's status code"), sample.member_status),
+        area(
+            tr!("Member's response headers"),
+            sample.member_headers,
+            "Content-Type: application/json",
+        ),
+        area(tr!("Member's response body"), sample.member_body, ""),
     ];
     view! {
         <div class="script-sample">{request}</div>
-        {area(words.headers, sample.headers, "X-Canary: 1")}
+        {area(tr!("Request headers"), sample.headers, "X-Canary: 1")}
         <details class="fold">
-            <summary>{words.more}</summary>
+            <summary>{tr!("More inputs")}</summary>
             <div class="script-sample wide">{more}</div>
             <label class="check">
                 <input type="checkbox" bind:checked=sample.is_over_limit />
-                <span>{words.over_limit}</span>
+                <span>{tr!("Every call to limit() is over the limit")}</span>
             </label>
         </details>
     }
@@ -276,21 +247,20 @@ fn area(label: &'static str, value: RwSignal<String>, placeholder: &'static str)
 }
 
 fn failure(problem: Problem) -> AnyView {
-    let title = Words::chosen().failed;
+    let title = tr!("Could not run the test" @ "script");
     if problem.errors.is_empty() {
         return view! { <Failure title problem /> }.into_any();
     }
     let item = |error: &FieldError| {
         let pointer = Some(error.pointer.clone()).filter(|it| it != "/spec/source");
         let pointer = pointer.map(|pointer| view! { <code>{pointer}</code> " " });
-        view! { <li>{pointer}{(texts().fault)(error)}</li> }
+        view! { <li>{pointer}{i18n::fault(error)}</li> }
     };
     let items: Vec<_> = problem.errors.iter().map(item).collect();
     notice(title.to_owned(), view! { <ul>{items}</ul> }.into_any())
 }
 
 fn report(report: ScriptTestReport, source: &str) -> AnyView {
-    let words = Words::chosen();
     let error = report.error.map(|error| script_error(error, source));
     let request = report.request.map(|it| {
         let start = format!("{} {}\nhost: {}", it.method, it.path, it.host);
@@ -304,8 +274,8 @@ fn report(report: ScriptTestReport, source: &str) -> AnyView {
         {error}
         {handlers(report.handlers)}
         <div class="script-sample wide">
-            {message(words.forwarded, request, words.not_forwarded)}
-            {message(words.response, response, words.closed)}
+            {message(tr!("Forwarded request"), request, tr!("The request is not forwarded."))}
+            {message(tr!("Response to the client"), response, tr!("The connection is closed without a response."))}
         </div>
     }
     .into_any()
@@ -313,8 +283,8 @@ fn report(report: ScriptTestReport, source: &str) -> AnyView {
 
 fn script_error(error: ScriptError, source: &str) -> AnyView {
     let title = match error.line {
-        Some(line) => say!("The script failed on line {line}", "脚本在第 {line} 行出错"),
-        None => say!("The script failed", "脚本出错"),
+        Some(line) => say!("The script failed on line {line}", line),
+        None => say!("The script failed"),
     };
     let code = error.line.and_then(|line| source.lines().nth(line.checked_sub(1)? as usize));
     let code = code.map(|code| code.trim().to_owned());
@@ -336,11 +306,11 @@ fn notice(title: String, text: AnyView) -> AnyView {
 }
 
 fn handlers(runs: Vec<HandlerRun>) -> AnyView {
-    let words = Words::chosen();
     if runs.is_empty() {
-        return view! { <p class="quiet">{words.no_handlers}</p> }.into_any();
+        return view! { <p class="quiet">{tr!("No handler ran.")}</p> }.into_any();
     }
-    let heads = vec![(words.handler, ""), (words.time, "number"), (words.actions, "")];
+    let heads =
+        vec![(tr!("Handler"), ""), (tr!("Time" @ "duration"), "number"), (tr!("Actions"), "")];
     let row = |run: HandlerRun| {
         let time = format!("{} µs", format::count(run.time_us));
         let actions =
@@ -354,7 +324,7 @@ fn handlers(runs: Vec<HandlerRun>) -> AnyView {
         }
     };
     let rows = runs.into_iter().map(row).collect_view();
-    view! { <Table caption=words.handlers heads>{rows}</Table> }.into_any()
+    view! { <Table caption=tr!("Handlers") heads>{rows}</Table> }.into_any()
 }
 
 fn message(title: &'static str, text: Option<String>, absent: &'static str) -> AnyView {

@@ -23,7 +23,7 @@ use crate::drafts::ResourceDraft;
 use crate::format::sentence;
 use crate::forms::rules::history::History;
 use crate::forms::{Forms, rules};
-use crate::i18n::{self, either, say};
+use crate::i18n::{self, say, tr};
 use crate::impact::Impact;
 use crate::index::reference;
 use crate::kind;
@@ -169,7 +169,7 @@ impl FormState {
         }
         self.reset_to(self.base.get_untracked());
         let undo = move || drafts.put(resource.clone(), None, drafted.clone());
-        self.toasts.undoable(either("Changes discarded", "已放弃更改"), &[], Arc::new(undo));
+        self.toasts.undoable(tr!("Changes discarded"), &[], Arc::new(undo));
     }
 
     /// Whether the document differs from the stored version, by edits or as a draft.
@@ -348,10 +348,7 @@ impl FormState {
     /// Stores the document as the draft of `resource`, valid or not, and says so.
     pub(super) fn store_draft(self, resource: ResourceRef) {
         let title = sentence(&kind::title(self.kind, &resource.name));
-        self.toasts.good(say!(
-            "{title} kept as a draft until you reload or close this tab",
-            "{title} 已存为草稿，刷新或关闭此标签页后将丢失"
-        ));
+        self.toasts.good(say!("{title} kept as a draft until you reload or close this tab", title));
         self.hand_over(resource);
     }
 
@@ -471,11 +468,8 @@ impl FormState {
         };
         let Some(first) = warnings.first() else { return };
         let title = match warnings.len() {
-            1 => say!("Saved with a warning", "已保存，但有 1 条警告"),
-            count => say!(
-                "Saved with {count} warnings. The first:",
-                "已保存，但有 {count} 条警告。第一条："
-            ),
+            1 => say!("Saved with a warning"),
+            count => say!("Saved with {count} warnings. The first:", count),
         };
         self.toasts.bad(title, &Problem::new(0, "warning", "", first.as_str()));
     }
@@ -486,7 +480,7 @@ fn name_taken(document: &Value) -> FieldError {
     FieldError {
         pointer: "/name".to_owned(),
         code: "already_exists".to_owned(),
-        message: say!("{name} already exists", "{name} 已存在"),
+        message: say!("{name} already exists", name),
         message_key: None,
         resource: None,
     }
@@ -501,12 +495,12 @@ fn all_within(faults: &[FieldError], at: &str) -> Option<String> {
     let within = faults.iter().filter(|fault| is_within(&fault.pointer, at));
     let messages: Vec<String> = within
         .map(|fault| {
-            let message = (i18n::texts().fault)(fault);
+            let message = i18n::fault(fault);
             let entry = fault.pointer[at.len()..].split('/').nth(1);
             match entry.and_then(|entry| entry.parse::<usize>().ok()) {
                 Some(index) => {
                     let number = index + 1;
-                    say!("Entry {number}: {message}", "第 {number} 项：{message}")
+                    say!("Entry {number}: {message}", number, message)
                 }
                 None => message,
             }

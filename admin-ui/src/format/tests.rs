@@ -1,5 +1,5 @@
 use super::*;
-use crate::i18n::Language;
+use crate::i18n::tests::choose_chinese;
 
 #[test]
 fn digits_are_grouped() {
@@ -36,15 +36,15 @@ fn durations_lose_their_fraction_as_they_grow() {
 
 #[test]
 fn spans_name_their_two_largest_units() {
-    let en = Language::English.texts();
-    let span = |t, ms| span(t, ms).replace('\u{a0}', " ");
-    assert_eq!(span(en, 999), "0 s");
-    assert_eq!(span(en, 42_000), "42 s");
-    assert_eq!(span(en, 125_000), "2 min 5 s");
-    assert_eq!(span(en, 1_205_000), "20 min");
-    assert_eq!(span(en, 7_200_000), "2 h");
-    assert_eq!(span(en, 93_600_000), "1 d 2 h");
-    assert_eq!(span(Language::Chinese.texts(), 125_000), "2 分钟 5 秒");
+    let span = |ms| span(ms).replace('\u{a0}', " ");
+    assert_eq!(span(999), "0 s");
+    assert_eq!(span(42_000), "42 s");
+    assert_eq!(span(125_000), "2 min 5 s");
+    assert_eq!(span(1_205_000), "20 min");
+    assert_eq!(span(7_200_000), "2 h");
+    assert_eq!(span(93_600_000), "1 d 2 h");
+    choose_chinese();
+    assert_eq!(span(125_000), "2 分钟 5 秒");
 }
 
 #[test]

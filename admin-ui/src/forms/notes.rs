@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use ballast_model::Kind;
 
-use super::Bilingual;
+use crate::i18n::Localized;
 
 /// Field metadata, keyed by `Type.field`, or by `field` if it applies to every type. Enum values use `Type=word`.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
-    texts: BTreeMap<String, Text>,
+    /// `field | label`. An empty label is derived from the field name.
+    labels: BTreeMap<String, String>,
     /// `order Type: field …`: the primary fields, in display order.
     order: BTreeMap<String, Vec<String>>,
     /// `hide Type: field …`: fields that are never edited by hand.
@@ -22,14 +23,6 @@ pub(super) struct Notes {
     alternatives: BTreeMap<String, Vec<String>>,
     /// `example Type.field: text`.
     examples: BTreeMap<String, String>,
-}
-
-/// `field | label | 中文 | 中文说明`. An empty label is derived from the field name.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Text {
-    pub(super) english: String,
-    pub(super) chinese: String,
-    pub(super) chinese_help: String,
 }
 
 impl Notes {
@@ -45,12 +38,8 @@ impl Notes {
     }
 
     fn note(&mut self, line: &str) {
-        if line.contains('|') {
-            let mut parts = line.split('|').map(|part| part.trim().to_owned());
-            let key = parts.next().unwrap_or_default();
-            let mut next = || parts.next().unwrap_or_default();
-            let text = Text { english: next(), chinese: next(), chinese_help: next() };
-            self.texts.insert(key, text);
+        if let Some((key, label)) = line.split_once('|') {
+            self.labels.insert(key.trim().to_owned(), label.trim().to_owned());
             return;
         }
         let Some((head, rest)) = line.split_once(':') else { return };
@@ -79,22 +68,22 @@ impl Notes {
         }
     }
 
-    /// The texts of a field.
-    pub(super) fn text(&self, owner: &str, field: &str) -> Option<&Text> {
-        self.texts.get(&format!("{owner}.{field}")).or_else(|| self.texts.get(field))
+    /// The English label of a field, unless it is derived from the field's name.
+    pub(super) fn label(&self, owner: &str, field: &str) -> Option<String> {
+        let own = self.labels.get(&format!("{owner}.{field}"));
+        own.or_else(|| self.labels.get(field)).filter(|label| !label.is_empty()).cloned()
     }
 
     /// The label of an enum value.
-    pub(super) fn word(&self, owner: &str, word: &str) -> Bilingual {
-        match self.texts.get(&format!("{owner}={word}")) {
-            Some(text) if !text.english.is_empty() => Bilingual::new(&text.english, &text.chinese),
-            Some(text) => Bilingual::new(readable(word), &text.chinese),
-            // Names such as `TLS_AES_128_GCM_SHA256` and `1.3` are the same in every language.
-            None if word.contains(|c: char| c.is_ascii_uppercase() || c == '.') => {
-                Bilingual::new(word, word)
-            }
-            None => Bilingual::new(readable(word), readable(word)),
-        }
+    pub(super) fn word(&self, owner: &str, word: &str) -> Localized {
+        let key = format!("{owner}={word}");
+        let label = match self.labels.get(&key) {
+            Some(label) if !label.is_empty() => label.clone(),
+            // Names such as `TLS_AES_128_GCM_SHA256` and `1.3` are shown as they are.
+            None if word.contains(|c: char| c.is_ascii_uppercase() || c == '.') => word.to_owned(),
+            _ => readable(word),
+        };
+        Localized::new(label, "fields", &[key], 0)
     }
 
     /// The position of a field among the primary fields, or `None` for an advanced field.

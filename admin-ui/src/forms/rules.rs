@@ -10,7 +10,7 @@ use ballast_model::spec::policy::reach::{Analysis, Outline};
 use ballast_model::{Condition, Diagnostic, Plan};
 use serde_json::{Value, json};
 
-use crate::i18n::either;
+use crate::i18n::tr;
 
 pub(crate) mod changes;
 pub(crate) mod conditions;
@@ -45,12 +45,12 @@ impl Preset {
 
     pub(crate) fn label(self) -> &'static str {
         match self {
-            Self::Forward => either("Forward", "转发"),
-            Self::Split => either("Split traffic", "分流"),
-            Self::Redirect => either("Redirect", "重定向"),
-            Self::Respond => either("Direct response", "直接响应"),
-            Self::RateLimit => either("Rate limit", "限速"),
-            Self::Jwt => either("Require JWT", "要求 JWT"),
+            Self::Forward => tr!("Forward"),
+            Self::Split => tr!("Split traffic"),
+            Self::Redirect => tr!("Redirect"),
+            Self::Respond => tr!("Direct response"),
+            Self::RateLimit => tr!("Rate limit"),
+            Self::Jwt => tr!("Require JWT"),
         }
     }
 

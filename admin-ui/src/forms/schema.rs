@@ -5,22 +5,11 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use serde_json::{Map, Value};
 
 use super::notes::{Notes, readable};
-use super::{Bilingual, ENVELOPE, Field, Form, Shape, Variant, Word};
+use super::{ENVELOPE, Field, Form, Shape, Variant, Word};
+use crate::i18n::Localized;
 
 /// The name prefix of request body schemas, as in `Draft_PoolSpec`.
 const DRAFT: &str = "Draft_";
-
-/// Field name suffixes that indicate a unit.
-const UNITS: [(&str, &str, &str); 8] = [
-    ("_bytes_per_s", "bytes/s", "字节/秒"),
-    ("_per_s", "/s", "/秒"),
-    ("_ms", "ms", "毫秒"),
-    ("_s", "s", "秒"),
-    ("_bytes", "bytes", "字节"),
-    ("_percent", "%", "%"),
-    ("_days", "days", "天"),
-    ("_bits", "bits", "位"),
-];
 
 /// Every type that a resource can hold, by name.
 pub(super) fn read(openapi: &Value, notes: &Notes) -> BTreeMap<String, Shape> {
@@ -120,15 +109,14 @@ impl Reader<'_> {
         let help = schema["description"].as_str().or(inner).unwrap_or_default();
         let help = help.replace('\n', " ");
         let (stem, unit) = unit_of(name);
-        let text = self.notes.text(owner, name).cloned().unwrap_or_default();
-        let or = |text: String, other: &str| if text.is_empty() { other.to_owned() } else { text };
-        let english = or(text.english, &readable(stem));
+        let label = self.notes.label(owner, name).unwrap_or_else(|| readable(stem));
+        let keys = [format!("{owner}.{name}"), name.to_owned()];
         let alternatives = self.notes.alternatives(owner, name);
         let is_required = is_required || !alternatives.is_empty();
         Field {
             name: name.to_owned(),
-            label: Bilingual::new(&english, or(text.chinese, &english)),
-            help: Bilingual::new(&help, or(text.chinese_help, &help)),
+            label: Localized::new(label, "fields", &keys, 0),
+            help: Localized::new(help, "fields", &keys, 1),
             unit,
             shape: self.shape(schema, owner),
             is_required,
@@ -197,9 +185,17 @@ fn only_word(schema: &Value) -> Option<&str> {
 }
 
 /// Splits a field name into its stem and the unit that its suffix indicates.
-fn unit_of(name: &str) -> (&str, Bilingual) {
-    let found = UNITS.iter().find_map(|(end, english, chinese)| {
-        Some((name.strip_suffix(end)?, Bilingual::new(*english, *chinese)))
-    });
-    found.unwrap_or((name, Bilingual::default()))
+fn unit_of(name: &str) -> (&str, Localized) {
+    let units = [
+        ("_bytes_per_s", Localized::console("bytes/s")),
+        ("_per_s", Localized::console("/s")),
+        ("_ms", Localized::console("ms")),
+        ("_s", Localized::console("s")),
+        ("_bytes", Localized::console("bytes")),
+        ("_percent", Localized::console("%")),
+        ("_days", Localized::console("days")),
+        ("_bits", Localized::console("bits")),
+    ];
+    let found = units.into_iter().find_map(|(end, unit)| Some((name.strip_suffix(end)?, unit)));
+    found.unwrap_or((name, Localized::default()))
 }

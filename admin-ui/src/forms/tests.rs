@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::i18n::tests::each_catalog;
 
 const NOTES: &str = include_str!("../../assets/fields.txt");
 
@@ -60,30 +61,31 @@ fn is_translatable(text: &str) -> bool {
     text.split(|c: char| !c.is_ascii_lowercase()).any(|run| run.len() > 2)
 }
 
-/// A new model field appears in forms automatically. This test ensures that it also gets a label and Chinese texts.
+/// A new model field appears in forms automatically. This test ensures that it is also translated.
 #[test]
-fn every_field_and_enum_value_has_a_line_in_fields_txt() {
-    let mut missing = BTreeSet::new();
-    walk(&forms(), &mut |owner, field, word| {
-        if let Some(Field { name, help, .. }) = field
-            && is_translatable(&help.0[0])
-            && help.0[0] == help.0[1]
-        {
-            missing.insert(format!("{owner}.{name} | | … | …"));
-        }
-        if let Some(Word { value, label }) = word
-            && is_translatable(&label.0[0])
-            && label.0[0] == label.0[1]
-            && !value.starts_with("secp")
-        {
-            missing.insert(format!("{owner}={value} | | …"));
-        }
-    });
-    assert!(missing.is_empty(), "add to admin-ui/assets/fields.txt:\n{missing:#?}");
+fn every_field_and_enum_value_is_translated() {
+    let is_missing = |it: &Localized| is_translatable(&it.english) && it.chosen() == it.english;
+    for (tag, _) in each_catalog() {
+        let mut missing = BTreeSet::new();
+        walk(&forms(), &mut |owner, field, word| {
+            if let Some(Field { name, help, .. }) = field
+                && is_missing(help)
+            {
+                missing.insert(format!("{owner}.{name} | … | …"));
+            }
+            if let Some(Word { value, label }) = word
+                && is_missing(label)
+                && !value.starts_with("secp")
+            {
+                missing.insert(format!("{owner}={value} | …"));
+            }
+        });
+        assert!(missing.is_empty(), "add to [fields] in locales/{tag}.txt:\n{missing:#?}");
+    }
 }
 
 #[test]
-fn fields_txt_has_no_unused_lines() {
+fn fields_txt_and_the_catalogs_have_no_unused_lines() {
     let mut known = BTreeSet::new();
     walk(&forms(), &mut |owner, field, word| {
         if let Some(field) = field {
@@ -99,6 +101,11 @@ fn fields_txt_has_no_unused_lines() {
         };
         assert!(known.contains(key), "{line}");
     }
+    for (tag, catalog) in each_catalog() {
+        for (key, texts) in catalog.entries("fields") {
+            assert!(known.contains(key) && texts.split('|').count() <= 2, "{tag}: {key}");
+        }
+    }
 }
 
 #[test]
@@ -113,10 +120,7 @@ fn fields_match_the_openapi_schema() {
     };
     assert!(algorithms.iter().any(|word| word.value == "round_robin"));
     let timeout = field(pool, "connect_timeout_ms");
-    assert_eq!(
-        (&timeout.shape, timeout.unit.0[0].as_str()),
-        (&Shape::Number { is_whole: true }, "ms")
-    );
+    assert_eq!((&timeout.shape, timeout.unit.chosen()), (&Shape::Number { is_whole: true }, "ms"));
     assert!(!timeout.is_primary && !timeout.is_nullable);
     assert!(field(pool, "tls").is_nullable);
 

@@ -1,13 +1,10 @@
 use super::*;
-use crate::i18n::Language;
+use crate::i18n::tests::each_language;
 
 #[test]
-fn every_kind_has_unique_texts_in_both_languages() {
-    for language in Language::ALL {
-        let of = |kind: &Kind| {
-            let (one, many, purpose) = texts(*kind);
-            [one, many, purpose].map(|both| both[language as usize])
-        };
+fn every_kind_has_unique_texts_in_every_language() {
+    for _ in each_language() {
+        let of = |kind: &Kind| [one, many, purpose].map(|text| text(*kind));
         let mut seen = std::collections::BTreeSet::new();
         for kind in Kind::ALL {
             let [one, many, purpose] = of(kind);

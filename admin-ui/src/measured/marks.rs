@@ -5,7 +5,7 @@ use ballast_model::status::Health;
 use ballast_model::{Diagnostic, Kind, ResourceRef};
 
 use crate::format::{f64_of, spaced};
-use crate::i18n::{Language, language, say};
+use crate::i18n::{self, say};
 use crate::index::reference;
 use crate::kind;
 use crate::past::{ChangeSelector, is_node};
@@ -69,7 +69,7 @@ impl Tick {
     pub(crate) fn title(&self) -> String {
         let mut lines: Vec<_> = self.texts.iter().take(TOOLTIP_MAX_COUNT).cloned().collect();
         let more = self.texts.len() - lines.len();
-        lines.extend((more > 0).then(|| say!("and {more} more", "及另外 {more} 项")));
+        lines.extend((more > 0).then(|| say!("and {more} more", more)));
         lines.join("\n")
     }
 }
@@ -129,36 +129,26 @@ fn timeline_event(mark: &Mark) -> TimelineEvent {
             let names: Vec<_> = names.map(|it| kind::title(it.kind, &it.name)).collect();
             let names = names.join(", ");
             let text = match changed.len().saturating_sub(NAMED_MAX_COUNT) {
-                0 => say!("{actor} changed {names}", "{actor} 更改了{names}"),
-                more if changed.len() >= LISTED_MAX_COUNT => say!(
-                    "{actor} changed {names} and at least {more} more",
-                    "{actor} 更改了{names} 及另外至少 {more} 项"
-                ),
-                more => say!(
-                    "{actor} changed {names} and {more} more",
-                    "{actor} 更改了{names} 及另外 {more} 项"
-                ),
+                0 => say!("{actor} changed {names}", actor, names),
+                more if changed.len() >= LISTED_MAX_COUNT => {
+                    say!("{actor} changed {names} and at least {more} more", actor, names, more)
+                }
+                more => say!("{actor} changed {names} and {more} more", actor, names, more),
             };
             // A node's own comment is in English; the change's page has it translated.
-            let is_readable = !is_node(actor) || language() == Language::English;
+            let is_readable = !is_node(actor) || i18n::is_english();
             let note = note.clone().filter(|_| is_readable).unwrap_or_default();
             (What::Changed, spaced(&text), note, None, ChangeSelector::Change(*index).path())
         }
         MarkBody::Ha { node, group, .. } => {
-            let text = say!("{node} took over {group}", "{node} 接管了 {group}");
+            let text = say!("{node} took over {group}", node, group);
             let seen = (node, reference(Kind::TrafficGroup, group));
             (What::Moved, text, String::new(), Some(seen), kind::list_path(Kind::TrafficGroup))
         }
         MarkBody::Health { node, pool, member, health, .. } => {
             let (what, text) = match health {
-                Health::Down => (
-                    What::Down,
-                    say!("{member} of {pool} went down", "{pool} 的成员 {member} 发生故障"),
-                ),
-                _ => (
-                    What::Up,
-                    say!("{member} of {pool} recovered", "{pool} 的成员 {member} 已恢复"),
-                ),
+                Health::Down => (What::Down, say!("{member} of {pool} went down", member, pool)),
+                _ => (What::Up, say!("{member} of {pool} recovered", member, pool)),
             };
             let seen = (node, reference(Kind::Pool, pool));
             (what, text, String::new(), Some(seen), kind::path(Kind::Pool, pool))
@@ -177,7 +167,7 @@ fn cause(mark: &Mark) -> Option<Diagnostic> {
     };
     // The details of a passed check exist in English only, and add little to "recovered".
     let is_recovery = matches!(mark.body, MarkBody::Health { health: Health::Up, .. });
-    let is_shown = !reason.is_empty() && (!is_recovery || language() == Language::English);
+    let is_shown = !reason.is_empty() && (!is_recovery || i18n::is_english());
     let of_text = || is_shown.then(|| Diagnostic::text_only(reason));
     mark.diagnostic.as_deref().cloned().or_else(of_text)
 }

@@ -11,7 +11,7 @@ use ballast_model::measurements::{
 };
 
 use crate::format;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::plot::Scale;
 use crate::rates::Subject;
 use crate::virtual_server::answers::{NO_RESPONSE, percent};
@@ -115,7 +115,7 @@ impl Panel {
             let most = line.values.iter().flatten().copied().fold(0.0, f64::max);
             let (last, most) = (self.unit.show(line.last()?), self.unit.show(most));
             let name = &line.name;
-            Some(say!("{name} {last}, peak {most}", "{name} {last}，最高 {most}"))
+            Some(say!("{name} {last}, peak {most}", name, last, most))
         });
         let told = told.collect::<Vec<_>>().join("; ");
         format!("{}: {told}", self.title)
@@ -151,9 +151,9 @@ pub(crate) fn panels(
     panels.extend(drawing.errors());
     panels.extend(drawing.failures(reason));
     panels.extend(drawing.response_times());
-    let connect = either("Member connect time", "连接成员耗时");
+    let connect = tr!("Member connect time");
     panels.extend(drawing.times(connect, |point| point.connect));
-    let queue = either("Queue time", "排队时间");
+    let queue = tr!("Queue time");
     panels.extend(drawing.times(queue, |point| point.queue));
     panels.push(drawing.connections(is_client_side));
     if is_client_side {
@@ -190,8 +190,8 @@ impl PanelBuilder<'_> {
     }
 
     fn requests(&self) -> Panel {
-        let title = texts().requests_per_second;
-        let line = self.line(texts().requests, "line accent", &|it| Some(rate(it.requests, it)));
+        let title = tr!("Requests per second");
+        let line = self.line(tr!("Requests"), "line accent", &|it| Some(rate(it.requests, it)));
         Panel { title, unit: Unit::PerS, lines: vec![line], has_area: true }
     }
 
@@ -203,7 +203,7 @@ impl PanelBuilder<'_> {
             self.line(class, look, &|it| Some(rate(count(it), it)))
         };
         let lines = vec![line("5xx", LINE_STYLES[0]), line("4xx", LINE_STYLES[1])];
-        let title = either("Errors per second", "每秒错误响应数");
+        let title = tr!("Errors per second");
         Some(Panel { title, unit: Unit::PerS, lines, has_area: true })
     }
 
@@ -226,15 +226,15 @@ impl PanelBuilder<'_> {
             lines.map(|(code, look)| self.line(&reason(code), look, &|it| sum(it, &[*code])));
         let mut lines: Vec<_> = lines.collect();
         if !others.is_empty() {
-            let name = either("other reasons", "其他原因");
+            let name = tr!("other reasons");
             lines.push(self.line(name, LINE_STYLES[REASON_MAX_COUNT], &|it| sum(it, others)));
         }
-        let title = either("Failures per second, by reason", "每秒失败数（按原因）");
+        let title = tr!("Failures per second, by reason");
         (!lines.is_empty()).then_some(Panel { title, unit: Unit::PerS, lines, has_area: true })
     }
 
     fn response_times(&self) -> Option<Panel> {
-        self.times(either("Response time", "响应时间"), |point| point.latency)
+        self.times(tr!("Response time"), |point| point.latency)
     }
 
     /// The percentiles of a duration. `None` if it was never measured.
@@ -257,10 +257,10 @@ impl PanelBuilder<'_> {
 
     fn connections(&self, is_client_side: bool) -> Panel {
         let title = match is_client_side {
-            true => either("Open connections", "当前连接数"),
-            false => either("Active requests and connections", "活动请求和连接"),
+            true => tr!("Open connections"),
+            false => tr!("Active requests and connections"),
         };
-        let line = self.line(texts().connections, "line accent", &|it| Some(it.connections));
+        let line = self.line(tr!("Connections"), "line accent", &|it| Some(it.connections));
         Panel { title, unit: Unit::Number, lines: vec![line], has_area: true }
     }
 
@@ -269,20 +269,18 @@ impl PanelBuilder<'_> {
             self.line(name, class, &|it| Some(8.0 * rate(bytes(it), it)))
         };
         let lines = vec![
-            line(either("to clients", "发往客户端"), "line accent", |it| it.sent_bytes),
-            line(either("from clients", "来自客户端"), "line neutral dashed", |it| {
-                it.received_bytes
-            }),
+            line(tr!("to clients"), "line accent", |it| it.sent_bytes),
+            line(tr!("from clients"), "line neutral dashed", |it| it.received_bytes),
         ];
-        Panel { title: texts().throughput, unit: Unit::BitsPerS, lines, has_area: true }
+        Panel { title: tr!("Throughput"), unit: Unit::BitsPerS, lines, has_area: true }
     }
 
     /// None if the cache was not used.
     fn cache(&self) -> Option<Panel> {
         let percent = |it: &MeasuredPoint| hit_ratio(&it.cache).map(|ratio| ratio * 100.0);
-        let line = self.line(either("hit ratio", "命中率"), "line good", &percent);
+        let line = self.line(tr!("hit ratio"), "line good", &percent);
         line.last()?;
-        let title = either("Cache hit ratio (%)", "缓存命中率（%）");
+        let title = tr!("Cache hit ratio (%)");
         Some(Panel { title, unit: Unit::Number, lines: vec![line], has_area: true })
     }
 
@@ -292,10 +290,10 @@ impl PanelBuilder<'_> {
             self.line(name, class, &|it| it.members.map(part))
         };
         let lines = vec![
-            line(texts().up, "line good", |it| it.up),
-            line(either("all", "全部"), "line neutral dashed", |it| it.count),
+            line(tr!("Up"), "line good", |it| it.up),
+            line(tr!("all"), "line neutral dashed", |it| it.count),
         ];
-        Some(Panel { title: texts().members_up, unit: Unit::Number, lines, has_area: true })
+        Some(Panel { title: tr!("Members up"), unit: Unit::Number, lines, has_area: true })
     }
 }
 
@@ -309,13 +307,13 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
     let share = percent(errors, requests);
     let mut facts = vec![
         Fact {
-            name: texts().requests,
+            name: tr!("Requests"),
             value: format::count(requests),
             note: format!("{} /s", format::rate(rate(requests, total))),
             is_bad: false,
         },
         Fact {
-            name: if has_status(total) { "5xx" } else { texts().failures },
+            name: if has_status(total) { "5xx" } else { tr!("Failures") },
             value: share,
             note: format::count(errors),
             is_bad: errors > 0 && errors * 100 >= requests * BAD_MIN_PERCENT,
@@ -323,8 +321,8 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
     ];
     // For pools and members, only the connect time is measured.
     let (times, of_what) = match (total.latency, total.connect) {
-        (Some(times), _) => (times, either("total response time", "总响应时间")),
-        (None, Some(times)) => (times, either("member connect time", "连接成员耗时")),
+        (Some(times), _) => (times, tr!("total response time")),
+        (None, Some(times)) => (times, tr!("member connect time")),
         (None, None) => return facts,
     };
     for (name, us) in [("p99", times.p99_us), ("p95", times.p95_us), ("p50", times.p50_us)] {

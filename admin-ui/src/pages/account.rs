@@ -14,7 +14,7 @@ use super::accounts::role_text;
 use super::name_page;
 use super::object::pair;
 use crate::components::{Button, Failure, Loading, Symbol, Toasts};
-use crate::i18n::{texts, words};
+use crate::i18n::tr;
 use crate::kind;
 use crate::session::{Session, explain};
 use factor::FactorCard;
@@ -22,23 +22,6 @@ use password::PasswordCard;
 
 pub(crate) use factor::Enrol;
 pub(crate) use must_enrol::MustEnrol;
-
-words! {
-    /// UI strings of the page.
-    Words {
-        all: "all", "全部";
-        end: "Sign out everywhere", "退出所有会话";
-        end_hint: "This ends all your sessions, including this one.", "这将结束您的所有会话，包括当前会话。";
-        foreign: "Your password and 2FA are managed by your identity provider.", "您的密码和双因素认证由身份提供方管理。";
-        labels: "Resources", "资源";
-        not_ended: "Your sessions may still be active", "您的会话可能仍有效";
-        programs: "Use a token for API access", "使用令牌访问 API";
-        role: "Role", "角色";
-        sessions: "Sessions", "会话";
-        title: "My account", "我的账户";
-        user: "User", "用户";
-    }
-}
 
 /// The signed-in user's account, or the error from loading it. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -70,17 +53,18 @@ impl OwnAccount {
 /// The My account page.
 #[component]
 pub(crate) fn Account() -> impl IntoView {
-    let words = Words::chosen();
-    name_page(words.title);
+    name_page(tr!("My account"));
     let own = OwnAccount::new();
     let content = move || match own.read.get() {
         None => view! { <Loading /> }.into_any(),
-        Some(Err(problem)) => view! { <Failure title=texts().not_reached problem /> }.into_any(),
+        Some(Err(problem)) => {
+            view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any()
+        }
         Some(Ok(info)) => view! { <Cards own info /> }.into_any(),
     };
     view! {
         <header class="page-head">
-            <h1>{words.title}</h1>
+            <h1>{tr!("My account")}</h1>
         </header>
         {content}
     }
@@ -88,9 +72,8 @@ pub(crate) fn Account() -> impl IntoView {
 
 #[component]
 fn Cards(own: OwnAccount, info: AccountInfo) -> impl IntoView {
-    let words = Words::chosen();
     let labels = match info.scope.is_empty() {
-        true => words.all.to_owned(),
+        true => tr!("all").to_owned(),
         false => info.scope.join(", "),
     };
     let guards = match info.is_local {
@@ -99,21 +82,21 @@ fn Cards(own: OwnAccount, info: AccountInfo) -> impl IntoView {
             <PasswordCard session=own.session />
         }
         .into_any(),
-        false => view! { <p class="card">{words.foreign}</p> }.into_any(),
+        false => view! { <p class="card">{tr!("Your password and 2FA are managed by your identity provider.")}</p> }.into_any(),
     };
     let tokens = (info.role == Role::Admin).then(|| {
         view! {
             <p class="small">
-                <A href=kind::list_path(Kind::Token)>{words.programs}</A>
+                <A href=kind::list_path(Kind::Token)>{tr!("Use a token for API access")}</A>
             </p>
         }
     });
     view! {
-        <section class="card" aria-label=words.title>
+        <section class="card" aria-label=tr!("My account")>
             <dl class="facts-list">
-                {pair(words.user, info.user.clone().into_any())}
-                {pair(words.role, role_text(info.role).into_any())}
-                {pair(words.labels, labels.into_any())}
+                {pair(tr!("User"), info.user.clone().into_any())}
+                {pair(tr!("Role"), role_text(info.role).into_any())}
+                {pair(tr!("Resources"), labels.into_any())}
             </dl>
             {tokens}
         </section>
@@ -124,7 +107,7 @@ fn Cards(own: OwnAccount, info: AccountInfo) -> impl IntoView {
 
 #[component]
 fn SessionsCard(session: Session) -> impl IntoView {
-    let (words, toasts) = (Words::chosen(), Toasts::here());
+    let toasts = Toasts::here();
     let busy = RwSignal::new(false);
     let end = move || {
         busy.set(true);
@@ -133,7 +116,7 @@ fn SessionsCard(session: Session) -> impl IntoView {
             busy.try_set(false);
             match ended {
                 Err(error) if error.status() != Some(401) => {
-                    toasts.bad(words.not_ended, &explain(&error));
+                    toasts.bad(tr!("Your sessions may still be active"), &explain(&error));
                 }
                 // Resuming the session detects that the user is now signed out.
                 _ => session.resume(),
@@ -143,12 +126,12 @@ fn SessionsCard(session: Session) -> impl IntoView {
     view! {
         <section class="card" aria-labelledby="sessions-head">
             <div class="card-head">
-                <h2 id="sessions-head">{words.sessions}</h2>
+                <h2 id="sessions-head">{tr!("Sessions")}</h2>
             </div>
             <div class="stack narrow">
-                <p class="quiet">{words.end_hint}</p>
+                <p class="quiet">{tr!("This ends all your sessions, including this one.")}</p>
                 <div class="button-row start">
-                    <Button symbol=Symbol::SignOut text=words.end busy press=end />
+                    <Button symbol=Symbol::SignOut text=tr!("Sign out everywhere") busy press=end />
                 </div>
             </div>
         </section>

@@ -16,7 +16,7 @@ use crate::accounts::{SignInSecurity, expiration, last_use, role_of, scope_of};
 use crate::components::{
     BulkAction, Column, Empty, Failure, List, Loading, Look, Symbol, symbol_of,
 };
-use crate::i18n::{either, texts, words};
+use crate::i18n::tr;
 use crate::kind;
 use crate::list::{Cell, Row};
 use crate::live::Live;
@@ -26,17 +26,6 @@ use rules::RulesCard;
 use user::{Reset, ResetDialog};
 
 pub(crate) use user::User;
-
-words! {
-    /// Column headings.
-    Words {
-        guard: "Sign-in method", "登录方式";
-        labels: "Scope", "权限范围";
-        last_use: "Last used", "最近使用";
-        expiration: "Expiration", "有效期";
-        role: "Role", "角色";
-    }
-}
 
 /// All resources of a kind, or the error from loading them. `None` until the first response.
 type Read = Option<Result<Arc<Vec<Value>>, Problem>>;
@@ -83,17 +72,16 @@ fn required_from() -> RwSignal<Option<Role>> {
 /// The display name of a role.
 pub(super) fn role_text(role: Role) -> &'static str {
     match role {
-        Role::Viewer => either("Viewer", "查看者"),
-        Role::Operator => either("Operator", "操作员"),
-        Role::Editor => either("Editor", "编辑者"),
-        Role::Admin => either("Administrator", "管理员"),
+        Role::Viewer => tr!("Viewer"),
+        Role::Operator => tr!("Operator"),
+        Role::Editor => tr!("Editor"),
+        Role::Admin => tr!("Administrator"),
     }
 }
 
 /// The Users page.
 #[component]
 pub(crate) fn Users() -> impl IntoView {
-    let words = Words::chosen();
     let (read, required_from) = (read_all(Kind::User, false), required_from());
     let asking = RwSignal::new(None::<Reset>);
     let row = move |user: &Value| {
@@ -105,9 +93,9 @@ pub(crate) fn Users() -> impl IntoView {
         ]
     };
     let columns = vec![
-        Column { title: words.guard, class: "" },
-        Column { title: words.role, class: "" },
-        Column { title: words.labels, class: "spare" },
+        Column { title: tr!("Sign-in method"), class: "" },
+        Column { title: tr!("Role"), class: "" },
+        Column { title: tr!("Scope"), class: "spare" },
     ];
     let writer = Writer::here();
     let end = Callback::new(move |users: Vec<String>| {
@@ -117,14 +105,14 @@ pub(crate) fn Users() -> impl IntoView {
     let mut actions = deletions(Kind::User);
     if !actions.is_empty() {
         actions.push(BulkAction {
-            text: either("End sessions", "结束会话"),
+            text: tr!("End sessions"),
             symbol: Symbol::SignOut,
             look: Look::Plain,
             run: end,
             allows: None,
         });
         actions.push(BulkAction {
-            text: either("Reset 2FA…", "重置双因素认证…"),
+            text: tr!("Reset 2FA…"),
             symbol: Symbol::Remove,
             look: Look::Plain,
             run: reset,
@@ -141,7 +129,7 @@ pub(crate) fn Users() -> impl IntoView {
 /// The Tokens page.
 #[component]
 pub(crate) fn Tokens() -> impl IntoView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let read = read_all(Kind::Token, true);
     let row = move |token: Value| {
         // Untracked: these times are mostly in days, so the rows need not re-render on every clock tick.
@@ -154,10 +142,10 @@ pub(crate) fn Tokens() -> impl IntoView {
         ]
     };
     let columns = vec![
-        Column { title: words.expiration, class: "" },
-        Column { title: words.role, class: "" },
-        Column { title: words.last_use, class: "" },
-        Column { title: words.labels, class: "spare" },
+        Column { title: tr!("Expiration"), class: "" },
+        Column { title: tr!("Role"), class: "" },
+        Column { title: tr!("Last used"), class: "" },
+        Column { title: tr!("Scope"), class: "spare" },
     ];
     let actions = deletions(Kind::Token);
     view! { <Page kind=Kind::Token read columns row=Callback::new(row) actions /> }
@@ -197,10 +185,10 @@ fn Page(
     let content = move || match state.get() {
         State::Loading => view! { <Loading /> }.into_any(),
         State::Failed(problem) => {
-            view! { <Failure title=texts().not_reached problem /> }.into_any()
+            view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any()
         }
         State::Empty => {
-            let title = either("None yet", "尚无");
+            let title = tr!("None yet");
             view! { <Empty symbol=symbol_of(kind) title hint=kind::purpose(kind) /> }.into_any()
         }
         State::Loaded => {

@@ -9,31 +9,14 @@ use super::changes::{HistoryList, HistoryReader, Source};
 use super::name_page;
 use crate::components::{Badge, Button, Failure, Foreign, Symbol, Table, Tone};
 use crate::format;
-use crate::i18n::{texts, words};
+use crate::i18n::tr;
 use crate::session::{Session, explain};
-
-words! {
-    /// UI strings of the page.
-    Words {
-        change: "Latest change", "最新更改";
-        check: "Verify integrity", "校验完整性";
-        download: "Download latest 500 (JSON)", "下载最新 500 条（JSON）";
-        hashes: "Store these hashes outside the cluster. They let you prove later that no earlier entry was altered.", "请将这些哈希值保存在集群之外，日后可用来证明此前的记录未被篡改。";
-        not_checked: "Could not verify the audit trail", "未能校验审计日志";
-        not_whole: "Integrity check failed", "完整性校验失败";
-        accesses: "Sign-ins and downloads", "登录和下载";
-        refusals: "Latest denial", "最新拒绝记录";
-        title: "Audit trail", "审计日志";
-        trail: "All actions and denied attempts", "所有操作与被拒绝的尝试";
-        whole: "Intact and identical on every node that responded", "日志完整，且在所有响应的节点上一致";
-    }
-}
 
 /// The Audit trail page.
 #[component]
 pub(crate) fn Audit() -> impl IntoView {
-    let (words, session) = (Words::chosen(), Session::here());
-    name_page(words.title);
+    let session = Session::here();
+    name_page(tr!("Audit trail"));
     let reader = HistoryReader::new(Source::Trail);
     let busy = RwSignal::new(false);
     let found = RwSignal::new(None::<Result<AuditReport, Problem>>);
@@ -52,24 +35,27 @@ pub(crate) fn Audit() -> impl IntoView {
     let result = move || {
         Some(match found.get()? {
             Ok(report) => view! { <Report report /> }.into_any(),
-            Err(problem) => view! { <Failure title=words.not_checked problem /> }.into_any(),
+            Err(problem) => {
+                view! { <Failure title=tr!("Could not verify the audit trail") problem /> }
+                    .into_any()
+            }
         })
     };
     view! {
         <header class="page-head">
-            <h1>{words.title}</h1>
+            <h1>{tr!("Audit trail")}</h1>
             <div class="button-row">
                 // The `download` attribute makes the router ignore the click, so the browser saves the file.
                 <a class="button" href=move || reader.file() download="audit.json">
-                    {words.download}
+                    {tr!("Download latest 500 (JSON)")}
                 </a>
-                <Button symbol=Symbol::Search text=words.check busy press=check />
+                <Button symbol=Symbol::Search text=tr!("Verify integrity") busy press=check />
             </div>
         </header>
         <div role="status">{result}</div>
         <section class="card" aria-labelledby="trail-head">
             <div class="card-head">
-                <h2 id="trail-head">{words.trail}</h2>
+                <h2 id="trail-head">{tr!("All actions and denied attempts")}</h2>
             </div>
             <HistoryList reader undo=None />
         </section>
@@ -78,24 +64,27 @@ pub(crate) fn Audit() -> impl IntoView {
 
 #[component]
 fn Report(report: AuditReport) -> impl IntoView {
-    let words = Words::chosen();
     let (tone, symbol, text) = match report.is_intact {
-        true => (Tone::Good, Symbol::Up, words.whole),
-        false => (Tone::Bad, Symbol::Warning, words.not_whole),
+        true => (Tone::Good, Symbol::Up, tr!("Intact and identical on every node that responded")),
+        false => (Tone::Bad, Symbol::Warning, tr!("Integrity check failed")),
     };
     let fault = |fault: &String| {
         view! { <li class="reason"><Foreign text=format::sentence(fault) /></li> }
     };
     let faults = report.faults.iter().map(fault).collect_view();
-    let heads =
-        vec![(texts().name, ""), (words.change, ""), (words.refusals, ""), (words.accesses, "")];
+    let heads = vec![
+        (tr!("Name"), ""),
+        (tr!("Latest change"), ""),
+        (tr!("Latest denial"), ""),
+        (tr!("Sign-ins and downloads"), ""),
+    ];
     let rows = report.nodes.iter().map(row).collect_view();
     view! {
         <section class="card stack">
             <p><Badge tone symbol text /></p>
             <ul>{faults}</ul>
-            <p class="quiet small">{words.hashes}</p>
-            <Table caption=words.title heads>
+            <p class="quiet small">{tr!("Store these hashes outside the cluster. They let you prove later that no earlier entry was altered.")}</p>
+            <Table caption=tr!("Audit trail") heads>
                 {rows}
             </Table>
         </section>

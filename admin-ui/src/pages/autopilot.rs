@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::components::{Button, Failure, Icon, Look, Said, Symbol, Toasts};
 use crate::declared::PoolView;
 use crate::format;
-use crate::i18n::{either, translated};
+use crate::i18n::{tr, translated};
 use crate::live::Live;
 use crate::session::{Session, explain};
 use crate::writing::Writer;
@@ -62,8 +62,7 @@ pub(crate) fn drain_preview(pool: String, members: Vec<String>) -> Option<AnyVie
     let (client, name) = (page.session.client(), page.name.get_value());
     asked.start(page, async move { client.simulate(&name, &request).await });
     let line = move || match asked.result.get() {
-        None => view! { <p class="quiet">{either("Simulating the drain…", "正在模拟排空…")}</p> }
-            .into_any(),
+        None => view! { <p class="quiet">{tr!("Simulating the drain…")}</p> }.into_any(),
         Some(Ok(report)) => {
             let notes =
                 report.notes.iter().map(|note| view! { <li>{said(note)}</li> }).collect_view();
@@ -92,16 +91,13 @@ pub(crate) fn problems(live: Live, pool: String) -> AnyView {
 }
 
 fn recording_card(page: Page) -> AnyView {
-    let title = either("What if", "假设分析");
+    let title = tr!("What if");
     let record = move || page.change(|spec| spec["record_timings"] = true.into());
-    let text = either("Record timings", "记录耗时");
+    let text = tr!("Record timings");
     view! {
         <section class="card stack" aria-label=title>
             <h2>{title}</h2>
-            <p>{either(
-                "Simulate drains, failures, more traffic and other settings before they happen. This needs a recording of the pool's HTTP request timings, which holds no URL, header, address or content.",
-                "在排空、故障、流量增长或更改设置之前先模拟其影响。这需要记录服务器池的 HTTP 请求耗时；记录中不含 URL、请求头、地址或正文。",
-            )}</p>
+            <p>{tr!("Simulate drains, failures, more traffic and other settings before they happen. This needs a recording of the pool's HTTP request timings, which holds no URL, header, address or content.")}</p>
             {move || page.may(Role::Editor).then(|| view! { <div class="button-row"><Button look=Look::Primary text press=record /></div> })}
         </section>
     }
@@ -164,8 +160,7 @@ impl Page {
             if let Err(error) =
                 client.set_frozen(&name, frozen, &WriteOptions::new().wait_applied()).await
             {
-                self.toasts
-                    .bad(either("The pool was not changed", "服务器池未更改"), &explain(&error));
+                self.toasts.bad(tr!("The pool was not changed"), &explain(&error));
             }
             self.live.refresh();
         });
@@ -182,7 +177,7 @@ impl Page {
                 self.writer.put(Kind::Pool, &document, document["revision"].as_u64()).await
             };
             if let Err(problem) = written.await {
-                self.toasts.bad(either("The pool was not changed", "服务器池未更改"), &problem);
+                self.toasts.bad(tr!("The pool was not changed"), &problem);
             }
         });
     }

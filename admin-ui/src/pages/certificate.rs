@@ -16,44 +16,26 @@ use crate::certificate::{self, chain, joined, upload};
 use crate::components::{Button, Icon, Said, Symbol, TextOrFiles};
 use crate::editor::Editor;
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::site::hosts::shown_all;
 pub(super) use issuance::{Issuance, RenewButton};
 pub(super) use list::{CertificateTable, expiry};
 
-words! {
-    /// UI strings of the certificate card and dialog.
-    Words {
-        chain: "CA certificates in the chain", "证书链中的 CA 证书";
-        confirm: "Replace it anyway", "仍然更换";
-        current: "Current certificate", "当前证书";
-        hosts: "Domains", "域名";
-        issuer: "Issuer", "颁发者";
-        kept: "The current intermediate certificates issued this certificate, so they are kept.", "该证书由现有的中间证书签发，因此将保留这些中间证书。";
-        new: "New certificate", "新证书";
-        replace: "Replace…", "更换…";
-        text: "Certificate and key", "证书和私钥";
-        text_hint: "Paste PEM, or choose PEM or DER files. Omit the key to keep the current one.", "粘贴 PEM，或选择 PEM、DER 文件。不提供私钥则保留现有私钥。";
-        title: "Certificate details", "证书详情";
-        valid: "Validity", "有效期";
-    }
-}
-
 /// The details of the first certificate in `pem`. Renders nothing if there is none.
 #[component]
 pub(crate) fn PemFacts(#[prop(into)] pem: Signal<String>) -> impl IntoView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let facts = Memo::new(move |_| pem.with(|pem| certificate::read(pem)));
     let left = Memo::new(move |_| {
         let now_ms = live.now_ms.get();
         let until_ms = facts.with(|facts| facts.as_ref().map_or(0, |facts| facts.not_after_ms));
         match until_ms.checked_sub(now_ms) {
             Some(left_ms) => {
-                let left = format::span(texts(), left_ms);
-                say!("{left} left", "剩余 {left}")
+                let left = format::span(left_ms);
+                say!("{left} left", left)
             }
-            None => either("expired", "已过期").to_owned(),
+            None => tr!("expired").to_owned(),
         }
     });
     move || {
@@ -67,13 +49,13 @@ pub(crate) fn PemFacts(#[prop(into)] pem: Signal<String>) -> impl IntoView {
             <span class="unbroken">{left}</span>
         };
         let issuers = pem.with(|pem| chain::issuers(pem)).join(", ");
-        let issuers = if issuers.is_empty() { texts().none.to_owned() } else { issuers };
+        let issuers = if issuers.is_empty() { tr!("none").to_owned() } else { issuers };
         Some(view! {
             <dl class="facts-list">
-                {pair(words.hosts, shown_all(&facts.names).into_any())}
-                {pair(words.issuer, facts.issuer.into_any())}
-                {pair(words.valid, valid.into_any())}
-                {pair(words.chain, issuers.into_any())}
+                {pair(tr!("Domains"), shown_all(&facts.names).into_any())}
+                {pair(tr!("Issuer"), facts.issuer.into_any())}
+                {pair(tr!("Validity"), valid.into_any())}
+                {pair(tr!("CA certificates in the chain"), issuers.into_any())}
             </dl>
         })
     }
@@ -81,9 +63,8 @@ pub(crate) fn PemFacts(#[prop(into)] pem: Signal<String>) -> impl IntoView {
 
 /// The warning about a certificate that comes without its issuer.
 pub(crate) fn incomplete_chain() -> &'static str {
-    either(
-        "The chain has no intermediate certificate. Unless a root CA issued this certificate directly, many clients will reject it. Add the CA's bundle (chain) file.",
-        "证书链中没有中间证书。除非该证书由根 CA 直接签发，否则许多客户端会拒绝它。请添加 CA 提供的证书链文件。",
+    tr!(
+        "The chain has no intermediate certificate. Unless a root CA issued this certificate directly, many clients will reject it. Add the CA's bundle (chain) file."
     )
 }
 
@@ -97,7 +78,7 @@ fn day(at_ms: u64) -> String {
 /// The certificate-specific card on a certificate's page.
 #[component]
 pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoView {
-    let (words, live, editor) = (Words::chosen(), Live::here(), Editor::here());
+    let (live, editor) = (Live::here(), Editor::here());
     let replacing = RwSignal::new(false);
     let chain = Signal::derive(move || {
         let text = |document: &Value| {
@@ -115,7 +96,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
             <Show when=move || editor.may_write(Kind::Certificate)>
                 <Button
                     symbol=Symbol::Edit
-                    text=words.replace
+                    text=tr!("Replace…" @ "certificate")
                     press=move || replacing.set(true)
                 />
             </Show>
@@ -133,7 +114,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
         })
     });
     let problems = move || {
-        let subject = say!("Certificate {subject}: ", "证书 {subject}：");
+        let subject = say!("Certificate {subject}: ", subject);
         let line =
             |diagnostic| view! { <li class="reason">{subject.clone()}<Said diagnostic /></li> };
         let lines: Vec<_> = problems.get().into_iter().map(line).collect();
@@ -142,7 +123,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
     view! {
         <section class="card" aria-labelledby="certificate-head">
             <div class="card-head">
-                <h2 id="certificate-head">{words.title}</h2>
+                <h2 id="certificate-head">{tr!("Certificate details")}</h2>
                 <Show when=move || is_obtained.get() fallback=replace>
                     {move || view! { <RenewButton name=obtained.get_value() is_first=is_awaited.get() /> }}
                 </Show>
@@ -160,7 +141,6 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
 /// Replaces a certificate in place, for all resources that use it.
 #[component]
 fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) -> impl IntoView {
-    let words = Words::chosen();
     let pem = RwSignal::new(String::new());
     let completed = Memo::new(move |_| chain::completed(&pem.read(), &current.read()));
     let whole = Memo::new(move |_| completed.get().unwrap_or_else(|| chain::in_order(&pem.read())));
@@ -173,7 +153,7 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
         }
         is_there
     });
-    let title = say!("Replace certificate {name}", "更换证书 {name}");
+    let title = say!("Replace certificate {name}", name);
     let saved = Callback::new(move |()| pem.set(String::new()));
     let new = Memo::new(move |_| pem.with(|pem| certificate::read(pem)));
     let warnings = Memo::new(move |_| replacement_warnings(&whole.read(), &current.read()));
@@ -196,28 +176,28 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
     view! {
         <ChangeDialog kind=Kind::Certificate name title=title.as_str() open edit saved is_blocked>
             <TextOrFiles
-                label=words.text
+                label=tr!("Certificate and key")
                 value=pem
                 joined
-                hint=words.text_hint
+                hint=tr!("Paste PEM, or choose PEM or DER files. Omit the key to keep the current one.")
                 placeholder="-----BEGIN CERTIFICATE-----"
                 focus=true
                 error
             />
             <div class="certificate-pair">
-                <div role="group" aria-label=words.current>
-                    <strong>{words.current}</strong>
+                <div role="group" aria-label=tr!("Current certificate")>
+                    <strong>{tr!("Current certificate")}</strong>
                     <PemFacts pem=current />
                 </div>
                 <Show when=move || new.with(Option::is_some)>
-                    <div role="group" aria-label=words.new>
-                        <strong>{words.new}</strong>
+                    <div role="group" aria-label=tr!("New certificate")>
+                        <strong>{tr!("New certificate")}</strong>
                         <PemFacts pem=whole />
                     </div>
                 </Show>
             </div>
             <Show when=move || completed.with(Option::is_some)>
-                <p role="status">{words.kept}</p>
+                <p role="status">{tr!("The current intermediate certificates issued this certificate, so they are kept.")}</p>
             </Show>
             <Show when=move || !warnings.with(Vec::is_empty)>
                 <div class="notice warning">
@@ -226,7 +206,7 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
                         {warning}
                         <label class="check">
                             <input type="checkbox" prop:checked=is_confirmed on:change=confirm />
-                            <span>{words.confirm}</span>
+                            <span>{tr!("Replace it anyway")}</span>
                         </label>
                     </div>
                 </div>
@@ -241,10 +221,7 @@ fn replacement_warnings(new: &str, current: &str) -> Vec<String> {
     let lost = both.map(|(new, old)| certificate::uncovered(&new.names, &old.names));
     let mut warnings = Vec::new();
     if let Some(names) = lost.filter(|lost| !lost.is_empty()).map(|lost| shown_all(&lost)) {
-        warnings.push(say!(
-            "The new certificate does not cover {names}. Clients that request these domains will get a certificate error, unless another certificate covers them.",
-            "新证书不包含 {names}。除非其他证书包含这些域名，否则访问它们的客户端会遇到证书错误。"
-        ));
+        warnings.push(say!("The new certificate does not cover {names}. Clients that request these domains will get a certificate error, unless another certificate covers them.", names));
     }
     if chain::lacks_issuer(new) {
         warnings.push(incomplete_chain().to_owned());

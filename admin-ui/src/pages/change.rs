@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::certificate::upload::explained;
 use crate::components::{Button, Concerns, Dialog, Failure, Look};
 use crate::document::remove_member_states;
-use crate::i18n::{either, texts};
+use crate::i18n::{self, tr};
 use crate::impact::Impact;
 use crate::pasted::server_at;
 use crate::session::{Session, explain, may_be_done};
@@ -124,7 +124,7 @@ impl EditState {
 
     fn refused(self, document: &Value, problem: Problem) {
         let text = |fault: &FieldError| {
-            let message = explained(fault).unwrap_or_else(|| (texts().fault)(fault));
+            let message = explained(fault).unwrap_or_else(|| i18n::fault(fault));
             match server_at(document, &fault.pointer) {
                 Some(server) => format!("{server}: {message}"),
                 None => message,
@@ -148,7 +148,7 @@ impl EditState {
         }
         self.problem.set(None);
         let Some(document) = self.changed() else {
-            let text = either("No changes to save.", "没有需要保存的更改。");
+            let text = tr!("No changes to save.");
             return self.faults.set(vec![text.to_owned()]);
         };
         self.busy.set(true);
@@ -245,7 +245,7 @@ pub(crate) fn ChangeDialog(
     let is_grave = Memo::new(move |_| change.impact.with(Impact::is_grave));
     let button = move || {
         let look = if is_grave.get() { Look::Danger } else { Look::Primary };
-        let text = text.unwrap_or(texts().save);
+        let text = text.unwrap_or(tr!("Save"));
         view! { <Button look text submit=true busy=change.busy disabled=is_blocked /> }
     };
     let children = StoredValue::new(children);
@@ -257,7 +257,7 @@ pub(crate) fn ChangeDialog(
                 <Concerns impact=change.impact />
                 {move || refusal(change)}
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     {button}
                 </div>
             </form>
@@ -274,8 +274,8 @@ fn faults(faults: &[String]) -> Option<AnyView> {
 fn refusal(change: EditState) -> Option<AnyView> {
     let problem = change.problem.get()?;
     let title = match may_be_done(&problem) {
-        true => either("Your changes may have been saved", "无法确认是否已保存"),
-        false => texts().not_saved,
+        true => tr!("Your changes may have been saved"),
+        false => tr!("Could not save"),
     };
     Some(view! { <Failure title problem /> }.into_any())
 }

@@ -14,7 +14,7 @@ use leptos::prelude::*;
 use leptos_router::components::A;
 
 use super::name_page;
-use crate::i18n::words;
+use crate::i18n::tr;
 use crate::past::history_path;
 use crate::session::Session;
 use crate::writing::BulkChange;
@@ -26,33 +26,22 @@ pub(crate) use pending::PendingNotices;
 pub(crate) use reader::{HistoryReader, Source};
 pub(crate) use review::ReviewDialog;
 
-words! {
-    /// UI strings of the page.
-    Words {
-        audit: "Audit trail", "审计日志";
-        open: "Open in Changes", "在“更改”页面中打开";
-        title: "Changes", "更改";
-        who_did_what: "Activity", "操作记录";
-    }
-}
-
 /// The Changes page. Unconfirmed changes appear above it, as they do on every page.
 #[component]
 pub(crate) fn Changes() -> impl IntoView {
-    let words = Words::chosen();
-    name_page(words.title);
+    name_page(tr!("Changes"));
     let reader = HistoryReader::new(Source::Changes);
     let wanted = RwSignal::new(None::<BulkChange>);
     let undo = undo(wanted);
     view! {
         <header class="page-head">
-            <h1>{words.title}</h1>
+            <h1>{tr!("Changes")}</h1>
         </header>
         <DraftsCard wanted />
         <section class="card" aria-labelledby="past-head">
             <div class="card-head">
-                <h2 id="past-head">{words.who_did_what}</h2>
-                <A href="/audit">{words.audit}</A>
+                <h2 id="past-head">{tr!("Activity")}</h2>
+                <A href="/audit">{tr!("Audit trail")}</A>
             </div>
             <HistoryList reader undo />
         </section>
@@ -62,7 +51,6 @@ pub(crate) fn Changes() -> impl IntoView {
 
 /// The History tab of a resource's page.
 pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
-    let words = Words::chosen();
     let resource = format!("{}/{name}", kind.plural());
     // On a resource's page, the URL's filter belongs to the list on the first tab.
     let search = RwSignal::new(String::new());
@@ -72,8 +60,8 @@ pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
     view! {
         <section class="card" aria-labelledby="past-head">
             <div class="card-head">
-                <h2 id="past-head">{words.who_did_what}</h2>
-                <A href=path>{words.open}</A>
+                <h2 id="past-head">{tr!("Activity")}</h2>
+                <A href=path>{tr!("Open in Changes")}</A>
             </div>
             <HistoryList reader undo />
         </section>

@@ -12,17 +12,17 @@ use leptos::task::spawn_local;
 use super::{NewButton, name_page, problems_where};
 use crate::components::{Badge, Button, Empty, Loading, Symbol, Table, Toasts, Tone};
 use crate::editor::Editor;
-use crate::i18n::either;
+use crate::i18n::{self, tr};
 use crate::live::Live;
 use crate::session::{self, Session};
 use crate::writing::Writer;
-use crate::{format, kind, routing};
+use crate::{format, kind};
 
 const KINDS: [Kind; 3] = [Kind::DnsZone, Kind::GlobalSite, Kind::GlobalName];
 
 #[component]
 pub(crate) fn GlobalDns() -> impl IntoView {
-    let (title, live) = (either("Global DNS", "全局 DNS"), Live::here());
+    let (title, live) = (tr!("Global DNS"), Live::here());
     name_page(title);
     let summary = Memo::new(move |_| live.status.with(|it| it.as_ref().map(GslbSummary::of)));
     let is_empty = Memo::new(move |_| {
@@ -31,11 +31,10 @@ pub(crate) fn GlobalDns() -> impl IntoView {
     let body = move || match is_empty.get() {
         None => view! { <Loading /> }.into_any(),
         Some(true) => {
-            let hint = either(
-                "Send each client to the best healthy data center. Create a DNS zone, a global site and a pool for each data center, and then a global name.",
-                "将每个客户端引导到最合适的健康数据中心。请先创建 DNS 区域，再为每个数据中心创建全局站点和服务器池，最后创建全局域名。",
+            let hint = tr!(
+                "Send each client to the best healthy data center. Create a DNS zone, a global site and a pool for each data center, and then a global name."
             );
-            let title = either("No global sites yet", "还没有全局站点");
+            let title = tr!("No global sites yet");
             view! { <section class="card"><Empty symbol=Symbol::Regions title hint /></section> }
                 .into_any()
         }
@@ -64,22 +63,21 @@ fn cards(summary: Memo<GslbSummary>) -> AnyView {
         move || sites.get().into_iter().map(|name| site_row(name, summary)).collect_view();
     let name_rows = move || summary.with(|it| it.names.iter().flat_map(name_rows).collect_view());
     let site_heads = vec![
-        (either("Site", "站点"), ""),
-        (either("State", "状态"), ""),
-        (either("Reporting nodes", "已报告的节点"), "number"),
-        (either("Connections", "连接数"), "number"),
-        (either("Spillover", "溢出比例"), "number"),
+        (tr!("Site"), ""),
+        (tr!("State"), ""),
+        (tr!("Reporting nodes"), "number"),
+        (tr!("Connections"), "number"),
+        (tr!("Spillover"), "number"),
         ("", ""),
     ];
     let name_heads = vec![
-        (either("Global name", "全局域名"), ""),
-        (either("Site", "站点"), ""),
-        (either("State", "状态"), ""),
-        (either("Addresses", "地址"), ""),
-        (either("Share of recent responses", "近期响应占比"), ""),
+        (tr!("Global name"), ""),
+        (tr!("Site"), ""),
+        (tr!("State"), ""),
+        (tr!("Addresses"), ""),
+        (tr!("Share of recent responses"), ""),
     ];
-    let (sites_title, names_title) =
-        (kind::many(Kind::GlobalSite), either("Traffic share", "流量占比"));
+    let (sites_title, names_title) = (kind::many(Kind::GlobalSite), tr!("Traffic share"));
     view! {
         <section class="card stack" aria-label=sites_title>
             <h2>{sites_title}</h2>
@@ -110,7 +108,7 @@ fn site_row(name: String, summary: Memo<GslbSummary>) -> AnyView {
         (Editor::here(), Writer::here(), Session::here(), Toasts::here());
     let button = move || {
         let drains = !is_drained.get();
-        let text = if drains { either("Drain", "排空") } else { either("Enable", "启用") };
+        let text = if drains { tr!("Drain") } else { tr!("Enable") };
         let press = move || {
             let name = name.get_value();
             spawn_local(async move {
@@ -146,14 +144,11 @@ async fn set_drained(
         .await
         .map_err(|it| session::explain(&it))?;
     if !drained && site["spec"]["drained"] != true {
-        let detail = either(
-            "The site is drained in its own cluster. Enable it there.",
-            "该站点是在其自身集群中排空的，请在该集群中启用。",
-        );
+        let detail = tr!("The site is drained in its own cluster. Enable it there.");
         return Err(ballast_model::Problem::new(
             0,
             "drained_elsewhere",
-            either("Cannot enable the site", "无法启用站点"),
+            tr!("Cannot enable the site"),
             detail,
         ));
     }
@@ -163,11 +158,11 @@ async fn set_drained(
 
 fn site_badges(site: &GlobalSiteStatus) -> AnyView {
     let (tone, text) = match site.link {
-        SiteLink::Connected => (Tone::Good, either("Connected", "已连接")),
-        SiteLink::Connecting => (Tone::Neutral, either("Connecting", "正在连接")),
-        SiteLink::Local => (Tone::Good, either("This cluster", "本集群")),
-        SiteLink::ThirdParty => (Tone::Neutral, either("Third party", "第三方")),
-        SiteLink::Unreachable => (Tone::Bad, either("Unreachable", "无法访问")),
+        SiteLink::Connected => (Tone::Good, tr!("Connected")),
+        SiteLink::Connecting => (Tone::Neutral, tr!("Connecting")),
+        SiteLink::Local => (Tone::Good, tr!("This cluster")),
+        SiteLink::ThirdParty => (Tone::Neutral, tr!("Third party")),
+        SiteLink::Unreachable => (Tone::Bad, tr!("Unreachable")),
     };
     let drained = site.drained.then(|| state_badge(TargetState::Drained));
     view! { <Badge tone text /> " " {drained} }.into_any()
@@ -196,11 +191,11 @@ fn name_rows(name: &GlobalNameStatus) -> Vec<AnyView> {
 
 fn state_badge(state: TargetState) -> AnyView {
     let (tone, text) = match state {
-        TargetState::Up => (Tone::Good, either("Up", "正常")),
-        TargetState::Drained => (Tone::Warning, either("Drained", "已排空")),
-        _ => (Tone::Bad, either("Down", "不可用")),
+        TargetState::Up => (Tone::Good, tr!("Up")),
+        TargetState::Drained => (Tone::Warning, tr!("Drained")),
+        _ => (Tone::Bad, tr!("Down" @ "global site")),
     };
-    let why = (!state.is_healthy()).then(|| routing::target_state(state));
+    let why = (!state.is_healthy()).then(|| i18n::phrase(state.describe()));
     view! { <Badge tone text /> " " <span class="quiet">{why}</span> }.into_any()
 }
 

@@ -16,7 +16,7 @@ use leptos::prelude::*;
 use super::{NewButton, name_page};
 use crate::components::{Empty, Failure, Icon, Loading, Symbol};
 use crate::ha::{self, Concern, GroupRow, NodeRow};
-use crate::i18n::texts;
+use crate::i18n::{self, tr};
 use crate::live::Live;
 use crate::session::Session;
 
@@ -95,8 +95,7 @@ fn groups_of(live: Live) -> Memo<Vec<GroupRow>> {
 /// The page.
 #[component]
 pub(crate) fn HighAvailability() -> impl IntoView {
-    let t = texts();
-    name_page(t.ha.title);
+    name_page(tr!("High availability"));
     let desk = Desk::new();
     let live = desk.live;
     let loaded = Memo::new(move |_| {
@@ -104,7 +103,7 @@ pub(crate) fn HighAvailability() -> impl IntoView {
     });
     view! {
         <header class="page-head">
-            <h1>{t.ha.title}</h1>
+            <h1>{tr!("High availability")}</h1>
             // The form proposes what no group has: first it must be known what groups have.
             <Show when=move || loaded.get()>
                 <NewButton kind=Kind::TrafficGroup />
@@ -115,7 +114,7 @@ pub(crate) fn HighAvailability() -> impl IntoView {
                 return view! { <Loaded desk /> }.into_any();
             }
             match live.problem.get() {
-                Some(problem) => view! { <Failure title=t.not_reached problem /> }.into_any(),
+                Some(problem) => view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any(),
                 None => view! { <Loading /> }.into_any(),
             }
         }}
@@ -126,7 +125,6 @@ pub(crate) fn HighAvailability() -> impl IntoView {
 
 #[component]
 fn Loaded(desk: Desk) -> impl IntoView {
-    let t = texts();
     let is_empty = Memo::new(move |_| desk.groups.with(Vec::is_empty));
     let has_bgp = Memo::new(move |_| bgp::is_used(desk.live));
     let groups = move || {
@@ -138,8 +136,8 @@ fn Loaded(desk: Desk) -> impl IntoView {
                 <section class="card">
                     <Empty
                         symbol=Symbol::HighAvailability
-                        title=t.ha.no_groups
-                        hint=t.ha.no_groups_hint
+                        title=tr!("No traffic groups yet")
+                        hint=tr!("A traffic group is a set of floating IP addresses (VIPs) that one node owns at a time. If that node fails, another takes over within a second. Create a group, then use its addresses in your virtual servers.")
                     />
                 </section>
             }
@@ -149,7 +147,7 @@ fn Loaded(desk: Desk) -> impl IntoView {
             <Verdict desk />
             <section class="card" aria-labelledby="groups-head">
                 <div class="card-head">
-                    <h2 id="groups-head">{t.ha.groups}</h2>
+                    <h2 id="groups-head">{tr!("Traffic groups")}</h2>
                 </div>
                 <Groups desk />
             </section>
@@ -163,7 +161,7 @@ fn Loaded(desk: Desk) -> impl IntoView {
         </Show>
         <section class="card" aria-labelledby="ha-nodes-head">
             <div class="card-head">
-                <h2 id="ha-nodes-head">{t.ha.nodes}</h2>
+                <h2 id="ha-nodes-head">{tr!("Traffic nodes")}</h2>
             </div>
             <NodeCards desk />
         </section>
@@ -177,7 +175,6 @@ fn Loaded(desk: Desk) -> impl IntoView {
 /// Whether every group is where it should be and can move; if not, everything that is wrong.
 #[component]
 fn Verdict(desk: Desk) -> impl IntoView {
-    let t = texts();
     let concerns = Memo::new(move |_| {
         let all = desk
             .groups
@@ -189,15 +186,19 @@ fn Verdict(desk: Desk) -> impl IntoView {
     move || {
         concerns.with(|concerns| {
             let (class, symbol, title) = match concerns.first() {
-                None => ("verdict good", Symbol::Up, t.ha.all_well.to_owned()),
+                None => (
+                    "verdict good",
+                    Symbol::Up,
+                    tr!("Every traffic group has one owner and a standby").to_owned(),
+                ),
                 Some(first) => {
                     let class = if first.is_grave() { "verdict bad" } else { "verdict warning" };
-                    (class, Symbol::Warning, (t.problem_count)(concerns.len()))
+                    (class, Symbol::Warning, i18n::problem_count(concerns.len()))
                 }
             };
-            let list = concerns.iter().map(|c| view! { <li>{(t.ha.concern)(c)}</li> });
+            let list = concerns.iter().map(|c| view! { <li>{i18n::concern(c)}</li> });
             view! {
-                <section class=class aria-label=t.ha.title>
+                <section class=class aria-label=tr!("High availability")>
                     <Icon symbol />
                     <div>
                         <p class="verdict-title">{title}</p>

@@ -19,7 +19,7 @@ use super::name_page;
 use super::settings::save_as;
 use crate::components::{Button, Empty, Failure, Loading, Look, SelectField, Symbol, TextField};
 use crate::editor::Editor;
-use crate::i18n::{either, language, words};
+use crate::i18n::{self, tr};
 use crate::session::{Session, explain};
 use crate::writing::BulkChange;
 use report::{Report, ReportCard};
@@ -27,30 +27,6 @@ use sources::{Source, Sources};
 
 const PRODUCTS: [(&str, &str); 4] =
     [("haproxy", "HAProxy"), ("nginx", "nginx"), ("keepalived", "keepalived"), ("bigip", "BIG-IP")];
-
-words! {
-    /// The page's text.
-    Words {
-        convert: "Convert again", "重新转换";
-        detect: "Detect automatically", "自动检测";
-        download: "Download YAML", "下载 YAML";
-        failed: "Could not convert the files", "无法转换这些文件";
-        incomplete: "To apply the result, add the missing certificates and variables.", "如需应用结果，请先补充缺少的证书和变量。";
-        intro: "Convert an HAProxy, nginx, keepalived or BIG-IP configuration. Nothing changes until you review and apply the result.", "转换 HAProxy、nginx、keepalived 或 BIG-IP 配置。在您检查并应用结果之前，不会有任何更改。";
-        labels: "Labels", "标签";
-        labels_hint: "Added to every resource, such as team=shop.", "添加到每个资源，例如 team=shop。";
-        next: "After you apply it, check the members on the overview and try some requests before you move any traffic.", "应用之后，请先在概览页检查成员状态并发送测试请求，再迁移流量。";
-        not_for_you: "This page requires the editor role", "此页面需要编辑者角色";
-        prefix: "Name prefix", "名称前缀";
-        prefix_hint: "Keeps the new names apart from existing ones.", "用于避免与现有名称冲突。";
-        product: "Product", "产品";
-        result: "Converted configuration", "转换后的配置";
-        review: "Review changes…", "预览更改…";
-        show: "Show YAML", "显示 YAML";
-        title: "Import", "导入";
-        variables: "Environment variables", "环境变量";
-    }
-}
 
 /// The response of the API.
 #[derive(Clone, Deserialize)]
@@ -88,7 +64,7 @@ impl Form {
         json!({
             "files": self.files.get_untracked(),
             "labels": labels,
-            "language": language().tag(),
+            "language": i18n::import_language().tag(),
             "prefix": self.prefix.get_untracked().trim(),
             "product": self.product.get_untracked(),
             "variables": variables,
@@ -140,7 +116,7 @@ pub(crate) fn ImportLink() -> impl IntoView {
     let editor = Editor::here();
     view! {
         <Show when=move || editor.may_write(Kind::VirtualServer)>
-            <A href="/import" attr:class="button">{either("Import", "导入")}</A>
+            <A href="/import" attr:class="button">{tr!("Import")}</A>
         </Show>
     }
 }
@@ -148,8 +124,8 @@ pub(crate) fn ImportLink() -> impl IntoView {
 /// The page.
 #[component]
 pub(crate) fn Import() -> impl IntoView {
-    let (words, session) = (Words::chosen(), Session::here());
-    name_page(words.title);
+    let session = Session::here();
+    name_page(tr!("Import"));
     let form = Form {
         session,
         files: RwSignal::default(),
@@ -169,14 +145,17 @@ pub(crate) fn Import() -> impl IntoView {
     let wanted = RwSignal::new(None::<BulkChange>);
     let outcome = move || match form.outcome.get() {
         None => form.busy.get().then(|| view! { <Loading /> }).into_any(),
-        Some(Err(problem)) => view! { <Failure title=words.failed problem /> }.into_any(),
+        Some(Err(problem)) => {
+            view! { <Failure title=tr!("Could not convert the files") problem /> }.into_any()
+        }
         Some(Ok(imported)) => result(imported, form, wanted),
     };
     let is_editor = Memo::new(move |_| session.may(Role::Editor));
-    let content = move || match is_editor.get() {
+    let content = move || {
+        match is_editor.get() {
         true => view! {
             <section class="card stack">
-                <p class="quiet">{words.intro}</p>
+                <p class="quiet">{tr!("Convert an HAProxy, nginx, keepalived or BIG-IP configuration. Nothing changes until you review and apply the result.")}</p>
                 <Sources files=form.files />
                 {options(form)}
             </section>
@@ -184,19 +163,19 @@ pub(crate) fn Import() -> impl IntoView {
             <ReviewDialog wanted />
         }
         .into_any(),
-        false => view! { <Empty symbol=Symbol::Users title=words.not_for_you /> }.into_any(),
+        false => view! { <Empty symbol=Symbol::Users title=tr!("This page requires the editor role") /> }.into_any(),
+    }
     };
     view! {
         <header class="page-head">
-            <h1>{words.title}</h1>
+            <h1>{tr!("Import")}</h1>
         </header>
         {content}
     }
 }
 
 fn options(form: Form) -> AnyView {
-    let words = Words::chosen();
-    let mut choices = vec![(None, words.detect)];
+    let mut choices = vec![(None, tr!("Detect automatically"))];
     choices.extend(PRODUCTS.map(|(name, title)| (Some(name), title)));
     let variables = move || {
         let fields = form.variables.get().into_iter();
@@ -204,7 +183,7 @@ fn options(form: Form) -> AnyView {
             fields.map(|(label, value)| view! { <TextField label value=value.into() /> }).collect();
         (!fields.is_empty()).then(|| {
             view! {
-                <h2>{words.variables}</h2>
+                <h2>{tr!("Environment variables")}</h2>
                 <div class="import-fields">{fields}</div>
             }
         })
@@ -216,14 +195,14 @@ fn options(form: Form) -> AnyView {
     view! {
         <form class="stack" on:submit=submit on:change=move |_| form.convert()>
             <div class="import-fields">
-                <SelectField label=words.product value=form.product choices />
-                <TextField label=words.prefix value=form.prefix hint=words.prefix_hint />
-                <TextField label=words.labels value=form.labels hint=words.labels_hint />
+                <SelectField label=tr!("Product") value=form.product choices />
+                <TextField label=tr!("Name prefix") value=form.prefix hint=tr!("Keeps the new names apart from existing ones.") />
+                <TextField label=tr!("Labels") value=form.labels hint=tr!("Added to every resource, such as team=shop.") />
             </div>
             {variables}
             <Show when=move || form.files.with(|files| !files.is_empty())>
                 <div class="button-row start">
-                    <Button text=words.convert submit=true busy=form.busy />
+                    <Button text=tr!("Convert again") submit=true busy=form.busy />
                 </div>
             </Show>
         </form>
@@ -232,7 +211,6 @@ fn options(form: Form) -> AnyView {
 }
 
 fn result(imported: Imported, form: Form, wanted: RwSignal<Option<BulkChange>>) -> AnyView {
-    let words = Words::chosen();
     let Imported { configuration, report, yaml } = imported;
     let is_complete = configuration.is_some();
     let configuration = configuration.map(Arc::new);
@@ -243,15 +221,15 @@ fn result(imported: Imported, form: Form, wanted: RwSignal<Option<BulkChange>>) 
     view! {
         <ReportCard report />
         <section class="card stack">
-            <h2>{words.result}</h2>
+            <h2>{tr!("Converted configuration")}</h2>
             <details class="fold">
-                <summary>{words.show}</summary>
+                <summary>{tr!("Show YAML")}</summary>
                 <pre class="import-text" tabindex="0">{yaml}</pre>
             </details>
-            <p class="quiet">{if is_complete { words.next } else { words.incomplete }}</p>
+            <p class="quiet">{if is_complete { tr!("After you apply it, check the members on the overview and try some requests before you move any traffic.") } else { tr!("To apply the result, add the missing certificates and variables.") }}</p>
             <div class="button-row start">
-                <Button look=Look::Primary text=words.review press=review disabled />
-                <Button text=words.download press=download />
+                <Button look=Look::Primary text=tr!("Review changes…") press=review disabled />
+                <Button text=tr!("Download YAML") press=download />
             </div>
         </section>
     }

@@ -14,7 +14,7 @@ use crate::components::{
     Badge, Button, Empty, Finder, HealthBar, Icon, Loading, ObjectLink, Said, Symbol, Tone,
     recalled,
 };
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
@@ -23,23 +23,6 @@ use crate::summary::{Condition, ServerState};
 
 /// Number of sites shown initially, and added by each "Show more".
 const STEP_COUNT: usize = 60;
-
-words! {
-    /// UI strings of the page.
-    Words {
-        all_well: "Everything is healthy", "一切正常";
-        all_well_hint: "All virtual servers are serving traffic, and all members are responding.", "所有虚拟服务器均在服务，所有成员均有响应。";
-        more: "Show more", "显示更多";
-        no_members: "No members", "没有成员";
-        nothing: "No matches", "没有匹配项";
-        only_unhealthy: "Unhealthy only", "仅显示异常";
-        refuses: "Unavailable", "服务不可用";
-        search_hint: "Search by name, address or member ( / )", "按名称、地址或成员搜索（ / ）";
-        show_all: "Show all", "显示全部";
-        title: "Map", "拓扑图";
-        unused: "Not used by any virtual server", "未被任何虚拟服务器使用";
-    }
-}
 
 /// The display state of the map. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -59,15 +42,14 @@ fn route_key(way: &PoolRoute) -> RouteKey {
 /// The Map page.
 #[component]
 pub(crate) fn Map() -> impl IntoView {
-    let words = Words::chosen();
-    name_page(words.title);
+    name_page(tr!("Map"));
     let live = Live::here();
     let loaded = Memo::new(move |_| {
         live.declared.with(Option::is_some) && live.status.with(Option::is_some)
     });
     view! {
         <header class="page-head">
-            <h1>{words.title}</h1>
+            <h1>{tr!("Map")}</h1>
         </header>
         {move || match loaded.get() {
             true => view! { <Loaded /> }.into_any(),
@@ -78,7 +60,7 @@ pub(crate) fn Map() -> impl IntoView {
 
 #[component]
 fn Loaded() -> impl IntoView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let sites = Memo::new(move |_| {
         let sites = live.declared.with(|declared| {
             live.index.with(|index| {
@@ -105,18 +87,18 @@ fn Loaded() -> impl IntoView {
     });
     let count = Signal::derive(move || {
         let (found, all) = (found.with(Vec::len), sites.with(|sites| sites.len()));
-        if found == all { all.to_string() } else { say!("{found} of {all}", "{found} / {all}") }
+        if found == all { all.to_string() } else { say!("{found} of {all}", found, all) }
     });
     let has_more = Memo::new(move |_| found.with(Vec::len) > most.get());
     let is_empty = Memo::new(move |_| found.with(Vec::is_empty));
     let empty = move || {
         if search.with(|search| !search.trim().is_empty()) {
-            return view! { <Empty symbol=Symbol::Search title=words.nothing /> }.into_any();
+            return view! { <Empty symbol=Symbol::Search title=tr!("No matches") /> }.into_any();
         }
         view! {
-            <Empty symbol=Symbol::Up title=words.all_well hint=words.all_well_hint />
+            <Empty symbol=Symbol::Up title=tr!("Everything is healthy") hint=tr!("All virtual servers are serving traffic, and all members are responding.") />
             <div class="map-all">
-                <Button text=words.show_all press=move || only_unhealthy.set(false) />
+                <Button text=tr!("Show all") press=move || only_unhealthy.set(false) />
             </div>
         }
         .into_any()
@@ -124,10 +106,10 @@ fn Loaded() -> impl IntoView {
     let site = move |name: String| view! { <SiteLine view name /> };
     view! {
         <div class="map-filter">
-            <Finder text=search hint=words.search_hint count />
+            <Finder text=search hint=tr!("Search by name, address or member ( / )") count />
             <label class="check">
                 <input type="checkbox" bind:checked=only_unhealthy />
-                {words.only_unhealthy}
+                {tr!("Unhealthy only")}
             </label>
         </div>
         <Show when=move || is_empty.get()>
@@ -138,7 +120,7 @@ fn Loaded() -> impl IntoView {
         </ul>
         <Show when=move || has_more.get()>
             <div class="map-all">
-                <Button text=words.more press=move || most.update(|most| *most += STEP_COUNT) />
+                <Button text=tr!("Show more") press=move || most.update(|most| *most += STEP_COUNT) />
             </div>
         </Show>
     }
@@ -152,7 +134,7 @@ fn SiteLine(view: View, name: String) -> impl IntoView {
         view.sites.with(|sites| sites.iter().find(|site| site.name == wanted).cloned())
     });
     let title = match name.is_empty() {
-        true => view! { <strong>{Words::chosen().unused}</strong> }.into_any(),
+        true => view! { <strong>{tr!("Not used by any virtual server")}</strong> }.into_any(),
         false => {
             let resource = reference(Kind::VirtualServer, &name);
             view! { <ObjectLink resource /> }.into_any()
@@ -182,16 +164,15 @@ fn SiteLine(view: View, name: String) -> impl IntoView {
 
 /// The state, addresses and policies of a virtual server.
 fn about(site: &Site) -> AnyView {
-    let t = texts();
     if site.name.is_empty() {
         return ().into_any();
     }
     let (tone, symbol, text) = match site.state {
-        _ if site.refusal.is_some() => (Tone::Bad, Symbol::Down, Words::chosen().refuses),
-        ServerState::Disabled => (Tone::Neutral, Symbol::Disabled, t.disabled),
-        ServerState::Listening => (Tone::Good, Symbol::Up, t.listening),
-        ServerState::NotListening => (Tone::Bad, Symbol::Down, t.not_listening),
-        ServerState::Starting => (Tone::Neutral, Symbol::Checking, t.starting),
+        _ if site.refusal.is_some() => (Tone::Bad, Symbol::Down, tr!("Unavailable")),
+        ServerState::Disabled => (Tone::Neutral, Symbol::Disabled, tr!("Disabled")),
+        ServerState::Listening => (Tone::Good, Symbol::Up, tr!("Listening")),
+        ServerState::NotListening => (Tone::Bad, Symbol::Down, tr!("Not listening")),
+        ServerState::Starting => (Tone::Neutral, Symbol::Checking, tr!("Starting")),
     };
     let refusal = site.refusal.clone().map(|diagnostic| {
         view! {
@@ -278,16 +259,14 @@ fn members(pool: &Pool) -> AnyView {
     };
     let more = (pool.more_count > 0).then(|| {
         let count = pool.more_count;
-        let text = say!("and {count} more", "以及另外 {count} 个");
+        let text = say!("and {count} more", count);
         let href = kind::path(Kind::Pool, &pool.name);
         view! { <li><A href>{text}</A></li> }
     });
-    let none = pool
-        .members
-        .is_empty()
-        .then(|| view! { <li class="reason">{Words::chosen().no_members}</li> });
+    let none =
+        pool.members.is_empty().then(|| view! { <li class="reason">{tr!("No members")}</li> });
     view! {
-        <ul class="map-members small" aria-label=texts().members>
+        <ul class="map-members small" aria-label=tr!("Members")>
             {pool.members.iter().map(member).collect_view()}
             {more}
             {none}

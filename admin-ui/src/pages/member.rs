@@ -14,7 +14,7 @@ use crate::components::{
     Button, ConditionBadge, Dialog, EnglishDetail, Foreign, HealthBadge, Said,
 };
 use crate::format;
-use crate::i18n::{self, Language, say, texts};
+use crate::i18n::{self, say, tr};
 use crate::live::Live;
 use crate::summary::{Condition, MemberRow, Seen};
 
@@ -27,7 +27,6 @@ pub(crate) fn ActionButtons(
     row: Memo<Option<MemberRow>>,
     actions: Actions,
 ) -> impl IntoView {
-    let t = texts();
     let state = Memo::new(move |_| row.with(|row| row.as_ref().map(|row| row.spec.admin_state)));
     let member = StoredValue::new(name);
     let busy = Signal::derive(move || {
@@ -42,10 +41,10 @@ pub(crate) fn ActionButtons(
         };
         view! { <Button text label press disabled=busy /> }
     };
-    let enable = move || button(t.enable, MemberAction::Enable);
-    let disable = move || button(t.disable, MemberAction::Disable);
-    let drain = move || button(t.drain, MemberAction::Drain { deadline_s: None });
-    let offline = move || button(t.force_offline, MemberAction::ForceOffline);
+    let enable = move || button(tr!("Enable"), MemberAction::Enable);
+    let disable = move || button(tr!("Disable"), MemberAction::Disable);
+    let drain = move || button(tr!("Drain…"), MemberAction::Drain { deadline_s: None });
+    let offline = move || button(tr!("Force offline"), MemberAction::ForceOffline);
     let is = move |wanted: &'static [AdminState]| {
         move || state.get().is_some_and(|state| wanted.contains(&state))
     };
@@ -62,17 +61,16 @@ pub(crate) fn ActionButtons(
 
 /// Why a member is as it is, in few words: what is under way, and what nodes say.
 pub(crate) fn note(row: &MemberRow, pending: Option<MemberAction>, now_ms: u64) -> String {
-    let t = texts();
     if let Some(action) = pending {
         return doing_text(action).to_owned();
     }
     let mut notes = Vec::new();
     if !row.lagging.is_empty() {
-        notes.push((t.not_yet_on)(&row.lagging.join(", ")));
+        notes.push(say!("not yet applied on {nodes}", nodes = row.lagging.join(", ")));
     } else if let Some(until_ms) = row.spec.drain_until_ms {
         notes.push(match until_ms.saturating_sub(now_ms) {
-            0 => t.drain_over.to_owned(),
-            left_ms => (t.drain_left)(&format::span(t, left_ms)),
+            0 => tr!("deadline reached, sessions closed").to_owned(),
+            left_ms => say!("sessions close in {left}", left = format::span(left_ms)),
         });
     }
     // A member that is checking has a diagnostic only if it was re-enabled.
@@ -135,7 +133,7 @@ pub(crate) fn MemberDialog(
         Some(view! {
             <div class="stack">
                 <code>{address}</code>
-                <h3>{texts().health_by_node}</h3>
+                <h3>{tr!("Health by node")}</h3>
                 <ul class="seen">
                     {row.seen.iter().map(|seen| seen_by(seen, now_ms)).collect_view()}
                 </ul>
@@ -151,11 +149,10 @@ pub(crate) fn MemberDialog(
 
 /// What one node says of a member.
 fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
-    let t = texts();
     let status = &seen.status;
-    let ago = |at_ms: u64| format::span(t, now_ms.saturating_sub(at_ms));
-    let since = (t.since)(&ago(status.since_ms));
-    let probe = status.last_probe_us.map(|us| (t.last_probe)(&format::duration(us)));
+    let ago = |at_ms: u64| format::span(now_ms.saturating_sub(at_ms));
+    let since = say!("for {span}", span = ago(status.since_ms));
+    let probe = status.last_probe_us.map(|us| say!("probe {time}", time = format::duration(us)));
     let facts: Vec<_> = std::iter::once(since).chain(probe).collect();
     let reason = (!status.reason.is_empty()).then(|| {
         let has_failed = status.health == Health::Down && !status.is_standby();
@@ -182,10 +179,7 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
     let agent = status.agent.clone().map(|text| view! { <p class="small"><Foreign text /></p> });
     let traffic = status.last_error.as_ref().map(|error| {
         let (text, ago) = (error.text.clone(), ago(error.at_ms));
-        let when = say!(
-            "Last request or connection failure, {ago} ago:",
-            "最近一次请求或连接失败（{ago}前）："
-        );
+        let when = say!("Last request or connection failure, {ago} ago:", ago);
         view! { <p class="small">{when} " " <Foreign text /></p> }
     });
     view! {
@@ -205,24 +199,25 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
 
 /// A member with no failure has no diagnostic, so other languages get a summary of its health state.
 fn translated_health(status: &MemberStatus) -> Option<&'static str> {
-    if i18n::language() == Language::English || status.diagnostic.is_some() {
+    if i18n::is_english() || status.diagnostic.is_some() {
         return None;
     }
     match status.health {
-        Health::Up if status.last_probe_us.is_some() => Some("健康检查判定该成员正常"),
-        Health::Up => Some("成员可用"),
-        Health::Checking => Some("正在等待健康检查结果"),
-        Health::Unmonitored => Some("服务器池未配置健康检查"),
+        Health::Up if status.last_probe_us.is_some() => {
+            Some(tr!("The member passes its health checks"))
+        }
+        Health::Up => Some(tr!("The member is available")),
+        Health::Checking => Some(tr!("Waiting for health check results")),
+        Health::Unmonitored => Some(tr!("The pool has no monitor")),
         Health::Down => None,
     }
 }
 
 fn doing_text(action: MemberAction) -> &'static str {
-    let t = texts();
     match action {
-        MemberAction::Disable => t.disabling,
-        MemberAction::Drain { .. } => t.starting_drain,
-        MemberAction::Enable => t.enabling,
-        MemberAction::ForceOffline => t.forcing_offline,
+        MemberAction::Disable => tr!("Disabling…"),
+        MemberAction::Drain { .. } => tr!("Starting to drain…"),
+        MemberAction::Enable => tr!("Enabling…"),
+        MemberAction::ForceOffline => tr!("Forcing offline…"),
     }
 }

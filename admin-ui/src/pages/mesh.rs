@@ -18,7 +18,7 @@ use leptos_router::hooks::use_query_map;
 use super::{NewButton, name_page, problems_where};
 use crate::components::{Button, Empty, Failure, Loading, Symbol, Table};
 use crate::editor::Editor;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::live::{Live, within};
 use crate::session::Session;
@@ -110,7 +110,7 @@ impl Page {
 
 #[component]
 pub(crate) fn Mesh() -> impl IntoView {
-    let title = either("Service mesh", "服务网格");
+    let title = tr!("Service mesh");
     name_page(title);
     let page = Page {
         session: Session::here(),
@@ -137,16 +137,16 @@ pub(crate) fn Mesh() -> impl IntoView {
         Stage::Ready => untrack(|| sections(page)),
     };
     let failure = move || {
-        let title = either("Could not load the status of the mesh", "无法加载网格状态");
+        let title = tr!("Could not load the status of the mesh");
         problem.get().map(|problem| view! { <Failure title problem /> })
     };
     let domain = move || {
         let domain = page.status.with(|it| it.trust_domain.clone())?;
-        Some(say!("Trust domain: {domain}", "信任域：{domain}"))
+        Some(say!("Trust domain: {domain}", domain))
     };
     let missing = move || {
         let names = page.status.with(|it| it.unreachable_nodes.join(", "));
-        let text = say!("Data from these nodes is missing: {names}", "缺少以下节点的数据：{names}");
+        let text = say!("Data from these nodes is missing: {names}", names);
         (!names.is_empty()).then(|| view! { <p class="fault">{text}</p> })
     };
     let link = |kind| view! { <a href=kind::list_path(kind)>{kind::many(kind)}</a> };
@@ -165,36 +165,31 @@ pub(crate) fn Mesh() -> impl IntoView {
 }
 
 fn no_mesh(page: Page) -> AnyView {
-    let hint = either(
-        "A service mesh encrypts and authorizes the calls between your services. Create the mesh, add a mesh service for each application, and start a sidecar beside each instance.",
-        "服务网格对服务之间的调用进行加密和授权。请先创建网格，再为每个应用添加网格服务，并在每个实例旁启动 Sidecar。",
+    let hint = tr!(
+        "A service mesh encrypts and authorizes the calls between your services. Create the mesh, add a mesh service for each application, and start a sidecar beside each instance."
     );
     let action = move || {
         if page.editor.may_write(Kind::Mesh) && page.live.scope.with(Scope::is_unlimited) {
             return view! { <NewButton kind=Kind::Mesh /> }.into_any();
         }
-        quiet(either(
-            "An editor without a scope can create the mesh.",
-            "不限范围的编辑者可以创建网格。",
-        ))
+        quiet(tr!("An editor without a scope can create the mesh."))
     };
-    let title = either("No mesh yet", "还没有网格");
+    let title = tr!("No mesh yet");
     view! { <section class="card mesh-empty"><Empty symbol=Symbol::Mesh title hint>{action}</Empty></section> }
         .into_any()
 }
 
 fn no_services(page: Page) -> AnyView {
-    let hint = either(
-        "Create a pool without members for the application's workloads to join. Then create a mesh service with that pool, and allow its callers.",
-        "请先创建一个没有成员的服务器池，供应用的工作负载加入。然后创建使用该服务器池的网格服务，并允许其调用方。",
+    let hint = tr!(
+        "Create a pool without members for the application's workloads to join. Then create a mesh service with that pool, and allow its callers."
     );
-    let title = either("No mesh services yet", "还没有网格服务");
+    let title = tr!("No mesh services yet");
     view! { <section class="card mesh-empty"><Empty symbol=Symbol::Mesh title hint>{new_buttons(page)}</Empty></section> }
         .into_any()
 }
 
 fn new_buttons(page: Page) -> AnyView {
-    let text = either("New pool for workloads", "新建工作负载服务器池");
+    let text = tr!("New pool for workloads");
     view! {
         <div class="button-row">
             <Show when=move || page.editor.may_write(Kind::Pool)>
@@ -211,13 +206,13 @@ fn sections(page: Page) -> AnyView {
         page.status.with(|it| it.services.iter().map(|it| it.name.clone()).collect::<Vec<_>>())
     });
     view! {
-        {card(either("Service graph", "服务拓扑"), graph::section(page))}
-        {card(either("Denied calls", "被拒绝的调用"), calls::denied(page))}
-        {card(either("Traffic between services", "服务间流量"), calls::edges(page))}
-        {card(either("Services", "服务"), workloads::services(page))}
-        {card(either("Workloads", "工作负载"), workloads::section(page))}
-        {card(either("Enrollment tokens", "注册令牌"), tokens::section(page, services))}
-        {card(either("Explain a call", "解释调用"), explain::section(page, services))}
+        {card(tr!("Service graph"), graph::section(page))}
+        {card(tr!("Denied calls"), calls::denied(page))}
+        {card(tr!("Traffic between services"), calls::edges(page))}
+        {card(tr!("Services"), workloads::services(page))}
+        {card(tr!("Workloads"), workloads::section(page))}
+        {card(tr!("Enrollment tokens"), tokens::section(page, services))}
+        {card(tr!("Explain a call"), explain::section(page, services))}
     }
     .into_any()
 }
@@ -285,13 +280,13 @@ impl Listing {
         let hidden = Memo::new(move |_| items.with(Vec::len).saturating_sub(limit.get()));
         let count = move || {
             let count = hidden.get();
-            say!("Not shown: {count}", "另有 {count} 项未显示")
+            say!("Not shown: {count}", count)
         };
         view! {
             {table}
             <Show when=move || hidden.get() != 0>
                 <div class="mesh-links">
-                    <Button text=either("Show more", "显示更多") press=move || limit.update(|it| *it *= 2) />
+                    <Button text=tr!("Show more") press=move || limit.update(|it| *it *= 2) />
                     <span class="quiet">{count}</span>
                 </div>
             </Show>
@@ -313,10 +308,10 @@ fn cell<T: Send + Sync + 'static>(
 /// How long it is until `at_ms`.
 fn expiry(page: Page, at_ms: u64) -> String {
     match at_ms.saturating_sub(page.live.now_ms.get()) {
-        0 => say!("Expired", "已过期"),
+        0 => say!("Expired"),
         left_ms => {
-            let left = crate::format::span(texts(), left_ms);
-            say!("in {left}", "{left}后")
+            let left = crate::format::span(left_ms);
+            say!("in {left}", left)
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::components::{
     ObjectLink, Symbol, clock_to_s, fresh_id,
 };
 use crate::format;
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::measured::panels::{Fact, Panel, facts, panels};
 use crate::measured::view::View;
@@ -30,21 +30,6 @@ pub(crate) use last_hour::last_hour;
 
 /// Maximum number of events listed initially.
 const HAPPENED_MAX_COUNT: usize = 10;
-
-words! {
-    /// UI strings of the page.
-    Words {
-        all: "All virtual servers", "全部虚拟服务器";
-        choose: "Select a virtual server or pool", "请选择虚拟服务器或服务器池";
-        choose_hint: "Your account is scoped by label, so cluster-wide totals are not available.", "您的账户权限受标签限制，无法查看整个集群的汇总数据。";
-        missing: "Some data is missing", "部分数据缺失";
-        newest: "Latest values", "最新数值";
-        none: "No data in this time range", "此时间范围内没有数据";
-        none_hint: "Traffic nodes record metrics every 10 seconds while they are running.", "流量节点运行期间每 10 秒采集一次指标。";
-        not_read: "Could not load metrics", "无法读取监控数据";
-        title: "Metrics", "监控";
-    }
-}
 
 /// The Metrics page.
 #[component]
@@ -76,8 +61,8 @@ pub(super) fn resource_metrics(of: Subject) -> AnyView {
     let frame = Frame::new(MetricsHistory::follow(Signal::stored(view)));
     view! {
         <div class="page-head">
-            <h2>{either("Last hour", "最近一小时")}</h2>
-            <A href=path>{either("Change time range or node", "更改时间范围或节点")}</A>
+            <h2>{tr!("Last hour")}</h2>
+            <A href=path>{tr!("Change time range or node")}</A>
         </div>
         {content(frame, panels_of(frame.past, Memo::new(move |_| of.clone())))}
     }
@@ -97,12 +82,11 @@ fn panels_of(past: MetricsHistory, of: Memo<Subject>) -> Memo<Vec<Panel>> {
 
 /// The page header: the subject, a breadcrumb, and a link to the resource's own page.
 fn head(of: &Subject) -> AnyView {
-    let words = Words::chosen();
     let resource = |kind, name: &str| ResourceRef { kind, name: name.to_owned() };
     let (title, resource) = match of {
-        Subject::All => (words.all.to_owned(), None),
+        Subject::All => (tr!("All virtual servers").to_owned(), None),
         Subject::Member { pool, member } => {
-            (say!("Member {member}", "成员 {member}"), Some(resource(Kind::Pool, pool)))
+            (say!("Member {member}", member), Some(resource(Kind::Pool, pool)))
         }
         Subject::Pool(name) => (kind::title(Kind::Pool, name), Some(resource(Kind::Pool, name))),
         Subject::VirtualServer(name) => {
@@ -111,13 +95,13 @@ fn head(of: &Subject) -> AnyView {
         }
     };
     let title = format::sentence(&title);
-    name_page(&format!("{} · {title}", words.title));
+    name_page(&format!("{} · {title}", tr!("Metrics")));
     let is_one = resource.is_some();
     view! {
         <header class="page-head">
             <div>
                 <p class="quiet trail">
-                    {words.title} {is_one.then(|| view! { " › " <A href="/measurements">{words.all}</A> })}
+                    {tr!("Metrics")} {is_one.then(|| view! { " › " <A href="/measurements">{tr!("All virtual servers")}</A> })}
                 </p>
                 <h1>{title}</h1>
             </div>
@@ -128,7 +112,6 @@ fn head(of: &Subject) -> AnyView {
 }
 
 fn content(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
-    let words = Words::chosen();
     let past = frame.past;
     let is_read = Memo::new(move |_| past.with(|_| ()).is_some());
     let is_empty = Memo::new(move |_| past.with(|it| it.points.is_empty()).unwrap_or_default());
@@ -138,20 +121,22 @@ fn content(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
         let is_limited = problem.status == 400 && past.view.with(|view| view.of == Subject::All);
         Some(match is_limited {
             true => view! {
-                <Empty symbol=Symbol::VirtualServers title=words.choose hint=words.choose_hint />
+                <Empty symbol=Symbol::VirtualServers title=tr!("Select a virtual server or pool") hint=tr!("Your account is scoped by label, so cluster-wide totals are not available.") />
             }
             .into_any(),
-            false => view! { <Failure title=words.not_read problem /> }.into_any(),
+            false => view! { <Failure title=tr!("Could not load metrics") problem /> }.into_any(),
         })
     };
-    let shown = move || match (is_read.get(), is_empty.get()) {
+    let shown = move || {
+        match (is_read.get(), is_empty.get()) {
         (false, _) if past.problem.with(Option::is_some) => ().into_any(),
         (false, _) => view! { <Loading /> }.into_any(),
         (true, true) => {
-            view! { <Empty symbol=Symbol::Measurements title=words.none hint=words.none_hint /> }
+            view! { <Empty symbol=Symbol::Measurements title=tr!("No data in this time range") hint=tr!("Traffic nodes record metrics every 10 seconds while they are running.") /> }
                 .into_any()
         }
         (true, false) => charts(frame, panels),
+    }
     };
     view! {
         {problem}
@@ -174,7 +159,7 @@ fn missing(past: MetricsHistory) -> AnyView {
                 <div class="notice warning" role="status">
                     <Icon symbol=Symbol::Warning />
                     <div>
-                        <strong>{Words::chosen().missing}</strong>
+                        <strong>{tr!("Some data is missing")}</strong>
                         <ul>{parts.into_iter().map(part).collect_view()}</ul>
                     </div>
                 </div>
@@ -198,7 +183,7 @@ fn charts(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
         <div class="tiles many" class:late=move || past.is_late()>
             {move || told.get().into_iter().map(tile).collect_view()}
         </div>
-        <section class="card" aria-label=Words::chosen().title>
+        <section class="card" aria-label=tr!("Metrics")>
             {moment(frame)}
             <div class="charts" class:late=move || past.is_late()>
                 <For each=move || titles.get() key=|title| *title children=chart />
@@ -225,15 +210,14 @@ fn tile(fact: Fact) -> AnyView {
 
 /// The slider that selects the time whose values all charts show. It replaces hovering for keyboard and touch users.
 fn moment(frame: Frame) -> AnyView {
-    let words = Words::chosen();
     let id = fresh_id();
     let last = move || frame.axis.with(|axis| axis.count.saturating_sub(1));
     let step = move || frame.step().unwrap_or_else(last);
     let text = move || match frame.step() {
-        None => words.newest.to_owned(),
+        None => tr!("Latest values").to_owned(),
         Some(step) => {
             let at = clock_to_s(frame.axis.with(|axis| axis.at_ms(step)));
-            say!("Values at {at}", "{at} 的数值")
+            say!("Values at {at}", at)
         }
     };
     let choose = move |event: leptos::ev::Event| {
@@ -257,7 +241,7 @@ fn moment(frame: Frame) -> AnyView {
             <Show when=is_pinned>
                 <Button
                     look=Look::Quiet
-                    text=either("Back to latest", "返回最新")
+                    text=tr!("Back to latest")
                     press=move || frame.pinned.set(None)
                 />
             </Show>

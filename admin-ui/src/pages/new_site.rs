@@ -20,7 +20,7 @@ use crate::certificate::upload;
 use crate::components::{Button, Concerns, Failure, Icon, Look, Symbol, focus_first_fault};
 use crate::declared::ServerView;
 use crate::editor::Editor;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{self, say, tr};
 use crate::impact::Impact;
 use crate::kind;
 use crate::live::Live;
@@ -49,17 +49,6 @@ const NO_CHECK: &str = " none";
 const OTHER_ADDRESS: &str = " other";
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-
-words! {
-    /// UI strings of the page.
-    Words {
-        create: "Create site", "创建站点";
-        maybe_made: "The site may have been created", "无法确认站点是否已创建";
-        not_made: "Could not create the site", "未能创建站点";
-        title: "New site", "新建站点";
-        what: "Enter the site's domains and the backend servers that handle its requests. Several sites can share one port.", "填写站点的域名和处理请求的后端服务器。多个站点可以共用一个端口。";
-    }
-}
 
 /// The form's input. It is kept until the user signs out.
 #[derive(Clone, Copy)]
@@ -196,7 +185,7 @@ pub(crate) fn NewSiteLink() -> impl IntoView {
         <Show when=move || editor.may_write(Kind::VirtualServer)>
             <A href="/new-site" attr:class="button primary">
                 <Icon symbol=Symbol::Add />
-                {Words::chosen().title}
+                {tr!("New site")}
             </A>
         </Show>
     }
@@ -205,8 +194,7 @@ pub(crate) fn NewSiteLink() -> impl IntoView {
 /// The New site page.
 #[component]
 pub(crate) fn NewSite() -> impl IntoView {
-    let words = Words::chosen();
-    name_page(words.title);
+    name_page(tr!("New site"));
     let form = SiteForm::here();
     let content = move || match form.made.get() {
         Some(made) => view! { <CreatedSiteView form made /> }.into_any(),
@@ -215,9 +203,9 @@ pub(crate) fn NewSite() -> impl IntoView {
     view! {
         <header class="page-head">
             <div>
-                <h1>{words.title}</h1>
+                <h1>{tr!("New site")}</h1>
                 <Show when=move || form.made.with(Option::is_none)>
-                    <p class="quiet">{words.what}</p>
+                    <p class="quiet">{tr!("Enter the site's domains and the backend servers that handle its requests. Several sites can share one port.")}</p>
                 </Show>
             </div>
         </header>
@@ -378,10 +366,10 @@ impl Checks {
                 let here = errors.iter().filter(|error| part_of(&error.pointer) == part);
                 let mut messages: Vec<_> = here
                     .map(|error| {
-                        let message = (texts().fault)(error);
+                        let message = i18n::fault(error);
                         let message = upload::explained(error).unwrap_or_else(|| match part {
                             Part::Domains if error.pointer.contains("/acme/") => {
-                                say!("The certificate's domain {message}", "证书的域名{message}")
+                                say!("The certificate's domain {message}", message)
                             }
                             _ => message,
                         });
@@ -401,55 +389,48 @@ impl Checks {
     fn text_of(self, part: Part) -> String {
         let name = self.site.with(|site| site.name.clone());
         let text = match part {
-            Part::Name if name.is_empty() => either("Enter a name", "请输入名称"),
+            Part::Name if name.is_empty() => tr!("Enter a name"),
             Part::Name => {
                 let is_server =
                     self.live.index.with(|it| it.find(Kind::VirtualServer, &name).is_some());
                 let title = match is_server {
                     true => kind::title(Kind::VirtualServer, &name),
-                    false => say!("Site {name}", "站点 {name}"),
+                    false => say!("Site {name}", name),
                 };
-                return say!("{title} already exists", "{title} 已存在");
+                return say!("{title} already exists", title);
             }
             Part::Address if self.site.with(|site| site.port.trim().parse::<u16>().is_ok()) => {
-                either("Enter an IP address, such as 192.0.2.10", "请输入 IP 地址，例如 192.0.2.10")
+                tr!("Enter an IP address, such as 192.0.2.10")
             }
             Part::Address if self.site.with(|site| site.port.trim().contains([',', ' '])) => {
-                either(
-                    "Enter only one port. To serve both 80 and 443, select HTTPS and redirect HTTP to it.",
-                    "只能填写一个端口。如需同时使用 80 和 443，请选择 HTTPS 并将 HTTP 重定向到 HTTPS。",
+                tr!(
+                    "Enter only one port. To serve both 80 and 443, select HTTPS and redirect HTTP to it."
                 )
             }
             Part::Address => {
-                either("Enter a port between 1 and 65535", "请输入 1 到 65535 之间的端口")
+                tr!("Enter a port between 1 and 65535")
             }
             Part::Certificate => match self.site.with(pem_fault) {
                 Some(why) => return why,
-                None => either("Provide a certificate and its private key", "请提供证书及其私钥"),
+                None => tr!("Provide a certificate and its private key"),
             },
             Part::Members if self.site.with(|site| site.members.faults.is_empty()) => {
-                either("Enter at least one server", "请至少输入一台服务器")
+                tr!("Enter at least one server")
             }
             Part::Members => {
-                either("Correct the lines that are listed below", "请更正下面列出的行")
+                tr!("Correct the lines that are listed below")
             }
             Part::Domains => {
                 let domains = self.site.with(|site| site.domains.clone());
                 if let Some(domain) = domains.iter().find(|domain| !hosts::is_domain(domain)) {
-                    return say!("“{domain}” is not a valid domain", "“{domain}”不是有效的域名");
+                    return say!("“{domain}” is not a valid domain", domain);
                 }
-                either(
-                    "An automatic certificate needs at least one domain",
-                    "自动证书至少需要一个域名",
-                )
+                tr!("An automatic certificate needs at least one domain")
             }
-            Part::Terms => either(
-                "You must accept the terms to order a certificate",
-                "必须接受条款才能申请证书",
-            ),
+            Part::Terms => tr!("You must accept the terms to order a certificate"),
             Part::Takeover => takeover_text(),
             Part::Check | Part::Directory | Part::Email | Part::Redirect => {
-                either("is not valid", "无效")
+                tr!("is not valid")
             }
         };
         text.to_owned()
@@ -511,7 +492,7 @@ impl Checks {
             }
         }
         let name = &site.name;
-        let title = say!("Site {name} created", "站点 {name} 已创建");
+        let title = say!("Site {name} created", name);
         let index = self.writer.create_all(&declaration, &updated, title).await?;
         if form.made.try_set(Some(CreatedSite::new(site, &declaration, index))).is_none() {
             form.clear();
@@ -521,7 +502,7 @@ impl Checks {
 }
 
 fn takeover_text() -> &'static str {
-    either("Confirm the move, or remove these domains", "请确认转移，或移除这些域名")
+    tr!("Confirm the move, or remove these domains")
 }
 
 /// What is wrong with the uploaded certificate, if the site uses one.
@@ -534,7 +515,6 @@ fn pem_fault(site: &Site) -> Option<String> {
 
 #[component]
 fn Form(form: SiteForm) -> impl IntoView {
-    let words = Words::chosen();
     let checks = Checks::new(form);
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
@@ -543,7 +523,11 @@ fn Form(form: SiteForm) -> impl IntoView {
     let is_secure = Memo::new(move |_| form.protocol.with(|protocol| protocol == "https"));
     let refusal = move || {
         let problem = checks.problem.get()?;
-        let title = if may_be_done(&problem) { words.maybe_made } else { words.not_made };
+        let title = if may_be_done(&problem) {
+            tr!("The site may have been created")
+        } else {
+            tr!("Could not create the site")
+        };
         Some(view! { <Failure title problem /> })
     };
     view! {
@@ -561,7 +545,7 @@ fn Form(form: SiteForm) -> impl IntoView {
                     symbol=Symbol::Add
                     submit=true
                     busy=checks.busy
-                    text=words.create
+                    text=tr!("Create site")
                 />
             </div>
         </form>

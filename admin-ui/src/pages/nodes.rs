@@ -14,23 +14,12 @@ use leptos::task::spawn_local;
 use super::{name_page, role_text};
 use crate::components::{Badge, Button, Foreign, Icon, Loading, Look, Symbol, Table, Tone};
 use crate::format;
-use crate::i18n::{either, plane_name, say, texts, words};
+use crate::i18n::{self, plane_name, say, tr};
 use crate::live::Live;
 use crate::session::Session;
 use alone::{ContinueAlone, Dropped};
 use change::{Change, ChangeDialog};
 use join::{JoinDialog, JoinKind};
-
-words! {
-    /// What stands on the page.
-    Words {
-        add: "Add node", "添加节点";
-        keys: "Rotate cluster keys…", "轮换集群密钥…";
-        remove: "Remove…", "移除…";
-        replace: "Replace…", "替换…";
-        under_way: "In progress", "进行中";
-    }
-}
 
 /// What the page shows, and what is about to be done; cheap to copy.
 #[derive(Clone, Copy)]
@@ -76,20 +65,19 @@ impl Desk {
 /// The page.
 #[component]
 pub(crate) fn Nodes() -> impl IntoView {
-    let (t, words) = (texts(), Words::chosen());
-    name_page(t.nodes);
+    name_page(tr!("Nodes"));
     let desk = Desk::new();
     let live = desk.live;
     let is_admin = Memo::new(move |_| desk.session.may(Role::Admin));
     let heads = vec![
-        (t.name, ""),
-        (t.state, ""),
-        (t.replication, ""),
-        (t.applied, "number"),
-        (t.planes, ""),
-        (t.addresses, ""),
-        (t.version, ""),
-        (t.uptime, "number"),
+        (tr!("Name"), ""),
+        (tr!("State"), ""),
+        (tr!("Replication"), ""),
+        (tr!("Applied"), "number"),
+        (tr!("Planes"), ""),
+        (tr!("Addresses"), ""),
+        (tr!("Version"), ""),
+        (tr!("Uptime"), "number"),
         ("", "actions"),
     ];
     let names = Memo::new(move |_| {
@@ -102,17 +90,17 @@ pub(crate) fn Nodes() -> impl IntoView {
     let row = move |name: String| view! { <Row desk name is_admin /> };
     view! {
         <header class="page-head">
-            <h1>{t.nodes}</h1>
+            <h1>{tr!("Nodes")}</h1>
             <Show when=move || is_admin.get()>
                 <div class="button-row">
                     <Button
-                        text=words.keys
+                        text=tr!("Rotate cluster keys…")
                         press=move || desk.changing.set(Some(Change::Keys))
                     />
                     <Button
                         look=Look::Primary
                         symbol=Symbol::Add
-                        text=words.add
+                        text=tr!("Add node")
                         press=move || desk.joining.set(Some(JoinKind::New))
                     />
                 </div>
@@ -123,7 +111,7 @@ pub(crate) fn Nodes() -> impl IntoView {
         <Steps desk />
         <section class="card node-table">
             <Show when=move || loaded.get() fallback=|| view! { <Loading /> }>
-                <Table caption=t.nodes heads=heads.clone()>
+                <Table caption=tr!("Nodes") heads=heads.clone()>
                     <For each=move || names.get() key=String::clone children=row />
                 </Table>
             </Show>
@@ -147,7 +135,7 @@ fn Steps(desk: Desk) -> impl IntoView {
                 <div class="notice warning" role="status">
                     <Icon symbol=Symbol::Waiting />
                     <div>
-                        <strong>{Words::chosen().under_way}</strong>
+                        <strong>{tr!("In progress")}</strong>
                         <ul>{steps.iter().map(line).collect_view()}</ul>
                     </div>
                 </div>
@@ -158,30 +146,25 @@ fn Steps(desk: Desk) -> impl IntoView {
 
 fn step_text(step: &ClusterStep) -> String {
     match step {
-        ClusterStep::ReplacementAwaited { node, .. } => say!(
-            "Replacing {node}: waiting for the new machine to join",
-            "正在替换 {node}：等待新机器加入"
-        ),
-        ClusterStep::Joining { node } => say!(
-            "{node} has joined and will vote once it is running and has caught up",
-            "{node} 已加入，将在启动并完成同步后参与投票"
-        ),
+        ClusterStep::ReplacementAwaited { node, .. } => {
+            say!("Replacing {node}: waiting for the new machine to join", node)
+        }
+        ClusterStep::Joining { node } => {
+            say!("{node} has joined and will vote once it is running and has caught up", node)
+        }
         ClusterStep::ChangingKeys { key_step, awaits, .. } => {
             let waited = awaits.join(", ");
             let step = match key_step {
-                KeyStep::Announce => either("preparing nodes", "准备节点"),
-                KeyStep::Know => either("distributing the new keys", "分发新密钥"),
-                KeyStep::Use => either("switching to the new keys", "切换到新密钥"),
-                KeyStep::Forget => either("removing the old keys", "移除旧密钥"),
+                KeyStep::Announce => tr!("preparing nodes"),
+                KeyStep::Know => tr!("distributing the new keys"),
+                KeyStep::Use => tr!("switching to the new keys"),
+                KeyStep::Forget => tr!("removing the old keys"),
             };
-            say!(
-                "Rotating cluster keys: {step}. Waiting for {waited}",
-                "正在轮换集群密钥：{step}。等待：{waited}"
-            )
+            say!("Rotating cluster keys: {step}. Waiting for {waited}", step, waited)
         }
         ClusterStep::Leaving { node_id } => say!(
             "Node ID {node_id} was removed but remains a voter until the other nodes can form a quorum without it",
-            "ID 为 {node_id} 的节点已移除，但在其余节点能够构成多数派之前仍是投票节点"
+            node_id
         ),
     }
 }
@@ -223,19 +206,14 @@ fn Actions(
     /// Its role, and whether it does not answer.
     known: Memo<Option<(NodeRole, bool)>>,
 ) -> impl IntoView {
-    let words = Words::chosen();
     let is_silent = move || known.get().is_some_and(|(_, is_silent)| is_silent);
     let label = move |text: &str| format!("{} {}", text.trim_end_matches('…'), *name.read_value());
     let replace = move || desk.joining.set(Some(JoinKind::Replace(name.get_value())));
     let remove = move || desk.changing.set(Some(Change::Remove(name.get_value())));
     let other_role = move || {
         let (role, text) = match known.get()?.0 {
-            NodeRole::Traffic => {
-                (NodeRole::Witness, either("Convert to witness…", "转为见证节点…"))
-            }
-            NodeRole::Witness => {
-                (NodeRole::Traffic, either("Convert to traffic node…", "转为流量节点…"))
-            }
+            NodeRole::Traffic => (NodeRole::Witness, tr!("Convert to witness…")),
+            NodeRole::Witness => (NodeRole::Traffic, tr!("Convert to traffic node…")),
         };
         let press = move || desk.changing.set(Some(Change::Role(name.get_value(), role)));
         Some(view! { <Button text label=label(text) press /> })
@@ -243,26 +221,25 @@ fn Actions(
     view! {
         <div class="button-row">
             <Show when=is_silent>
-                <Button text=words.replace label=label(words.replace) press=replace />
+                <Button text=tr!("Replace…") label=label(tr!("Replace…")) press=replace />
             </Show>
             <Show when=move || !is_silent()>{other_role}</Show>
-            <Button text=words.remove label=label(words.remove) press=remove />
+            <Button text=tr!("Remove…") label=label(tr!("Remove…")) press=remove />
         </div>
     }
 }
 
 fn draw(live: Live, report: &NodeReport, leader: Option<&str>, index: u64) -> AnyView {
-    let t = texts();
     let is_leader = leader == Some(report.name.as_str());
     let name = report.name.clone();
     let status = report.status.as_ref();
     let (tone, symbol, text) = match status {
-        Some(_) => (Tone::Good, Symbol::Up, t.answering),
-        None => (Tone::Bad, Symbol::Down, t.not_answering),
+        Some(_) => (Tone::Good, Symbol::Up, tr!("Online")),
+        None => (Tone::Bad, Symbol::Down, tr!("Not responding")),
     };
     let error = report.error_message().filter(|_| status.is_none());
-    let uptime = status
-        .map(|status| format::span(t, live.now_ms.get().saturating_sub(status.started_at_ms)));
+    let uptime =
+        status.map(|status| format::span(live.now_ms.get().saturating_sub(status.started_at_ms)));
     let unknown = || "–".to_owned();
     view! {
         <th scope="row">
@@ -271,7 +248,7 @@ fn draw(live: Live, report: &NodeReport, leader: Option<&str>, index: u64) -> An
                 <Badge tone=Tone::Neutral text=role_text(report.role) />
                 {is_leader
                     .then(|| {
-                        view! { <Badge tone=Tone::Accent symbol=Symbol::Leader text=t.leader /> }
+                        view! { <Badge tone=Tone::Accent symbol=Symbol::Leader text=tr!("Leader") /> }
                     })}
             </div>
         </th>
@@ -279,15 +256,15 @@ fn draw(live: Live, report: &NodeReport, leader: Option<&str>, index: u64) -> An
             <Badge tone symbol text />
             {error.map(|text| view! { <p class="reason"><Foreign text /></p> })}
         </td>
-        <td class="nowrap" data-label=t.replication>{status.map(replication)}</td>
-        <td class="number" data-label=t.applied>{status.map(|status| applied(status, index))}</td>
-        <td class="broad" data-label=t.planes>{status.map(|s| s.planes.iter().map(|it| plane(s, it)).collect_view())}</td>
-        <td class="broad" data-label=t.addresses>{addresses(live, &name)}</td>
-        <td data-label=t.version>
+        <td class="nowrap" data-label=tr!("Replication")>{status.map(replication)}</td>
+        <td class="number" data-label=tr!("Applied")>{status.map(|status| applied(status, index))}</td>
+        <td class="broad" data-label=tr!("Planes")>{status.map(|s| s.planes.iter().map(|it| plane(s, it)).collect_view())}</td>
+        <td class="broad" data-label=tr!("Addresses")>{addresses(live, &name)}</td>
+        <td data-label=tr!("Version")>
             {status.map_or_else(unknown, |status| status.version.clone())}
             {status.map(|status| status.old_processes.iter().map(old_process).collect_view())}
         </td>
-        <td class="number nowrap" data-label=t.uptime>{uptime.unwrap_or_else(unknown)}</td>
+        <td class="number nowrap" data-label=tr!("Uptime")>{uptime.unwrap_or_else(unknown)}</td>
     }
     .into_any()
 }
@@ -297,18 +274,18 @@ fn old_process(process: &OldProcess) -> AnyView {
     let (pid, version) = (process.pid, &process.version);
     let is_counted = process.error.is_none() && process.counted_index > 0;
     let connections = match (is_counted, process.connections) {
-        (false, _) => either("connections unknown", "连接数未知").to_owned(),
-        (true, 1) => either("1 connection", "1 个连接").to_owned(),
+        (false, _) => tr!("connections unknown").to_owned(),
+        (true, 1) => tr!("1 connection").to_owned(),
         (true, count) => {
             let count = format::count(count);
-            say!("{count} connections", "{count} 个连接")
+            say!("{count} connections", count)
         }
     };
     let name = match version.is_empty() {
-        true => either("Old process", "旧进程").to_owned(),
-        false => say!("Old process {version}", "旧进程 {version}"),
+        true => tr!("Old process").to_owned(),
+        false => say!("Old process {version}", version),
     };
-    let text = say!("{name}: {connections}", "{name}：{connections}");
+    let text = say!("{name}: {connections}", name, connections);
     let error = process.error.clone();
     view! {
         <p class="quiet small" title=format!("PID {pid}")>{text}</p>
@@ -318,27 +295,26 @@ fn old_process(process: &OldProcess) -> AnyView {
 }
 
 fn replication(status: &NodeStatus) -> AnyView {
-    let t = texts();
     let state = match status.raft.state.as_str() {
-        "leader" => t.raft_leader,
-        "follower" => t.raft_follower,
-        "candidate" => t.raft_candidate,
-        "learner" => t.raft_learner,
-        _ => t.unknown,
+        "leader" => tr!("Leader"),
+        "follower" => tr!("Follower"),
+        "candidate" => tr!("Candidate"),
+        "learner" => tr!("Learner"),
+        _ => tr!("Unknown"),
     };
-    let quorum = (!status.raft.has_quorum).then(|| view! { <p class="reason">{t.no_quorum}</p> });
+    let quorum =
+        (!status.raft.has_quorum).then(|| view! { <p class="reason">{tr!("no quorum")}</p> });
     view! {
         <div>{state}</div>
-        <div class="quiet small">{format!("{} {}", t.term, status.raft.term)}</div>
+        <div class="quiet small">{format!("{} {}", tr!("term"), status.raft.term)}</div>
         {quorum}
     }
     .into_any()
 }
 
 fn applied(status: &NodeStatus, index: u64) -> AnyView {
-    let t = texts();
     let behind = index.saturating_sub(status.raft.applied_index);
-    let late = (behind > 0).then(|| view! { <p class="reason">{(t.behind)(behind)}</p> });
+    let late = (behind > 0).then(|| view! { <p class="reason">{i18n::behind(behind)}</p> });
     view! {
         <div>{format::count(status.raft.applied_index)}</div>
         {late}
@@ -359,11 +335,10 @@ fn plane(status: &NodeStatus, plane: &PlaneStatus) -> AnyView {
 }
 
 fn addresses(live: Live, node: &str) -> Option<AnyView> {
-    let t = texts();
     live.declared.with(|declared| {
         let node = declared.iter().flat_map(|d| &d.nodes).find(|n| n.name == node)?;
-        let cluster = (t.cluster_address, node.spec.cluster_address.clone());
-        let api = node.spec.api_addresses.iter().map(|address| (t.api_address, address.clone()));
+        let cluster = (tr!("cluster"), node.spec.cluster_address.clone());
+        let api = node.spec.api_addresses.iter().map(|address| (tr!("API"), address.clone()));
         let lines = std::iter::once(cluster).chain(api).map(|(what, address)| {
             view! {
                 <div class="nowrap">

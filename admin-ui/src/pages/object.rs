@@ -24,7 +24,7 @@ use crate::components::{
 use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
 use crate::forms::{Field, Forms};
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::list::address;
 use crate::live::{Live, clock};
@@ -32,15 +32,6 @@ use crate::session::{Session, explain};
 use crate::subscribe::subscribe;
 
 pub(super) use tabs::ObjectTabs;
-
-words! {
-    /// UI strings of the page.
-    Words {
-        changed: "Last modified", "最近更改";
-        duplicate: "Duplicate", "复制为新资源";
-        uses: "Uses", "引用";
-    }
-}
 
 /// The page of the resource named in the URL.
 #[component]
@@ -85,11 +76,11 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     let wanted = name.clone();
     let content = move || match (read.get(), known.get()) {
         (Some(Read::Failed(problem)), _) => {
-            view! { <Failure title=texts().not_reached problem /> }.into_any()
+            view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any()
         }
         (Some(Read::Gone), _) => {
             let title = kind::title(kind, &wanted);
-            let title = crate::format::spaced(&say!("Could not find {title}", "找不到{title}"));
+            let title = crate::format::spaced(&say!("Could not find {title}", title));
             view! { <Empty symbol=symbol_of(kind) title /> }.into_any()
         }
         (Some(Read::Loaded(document)), Some(forms)) => summary(kind, &wanted, forms, &document),
@@ -137,8 +128,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
 pub(super) fn mesh_link(service: &str) -> AnyView {
     let href =
         if service.is_empty() { "/mesh".to_owned() } else { format!("/mesh?service={service}") };
-    let text =
-        either("View workloads and calls in the service mesh", "在服务网格中查看工作负载和调用");
+    let text = tr!("View workloads and calls in the service mesh");
     view! { <p><a href=href>{text}</a></p> }.into_any()
 }
 
@@ -245,7 +235,7 @@ pub(super) fn BackToAll(kind: Kind) -> impl IntoView {
 /// The page header: a resource's name, description and action buttons.
 #[component]
 pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
-    let (t, live, editor) = (texts(), Live::here(), Editor::here());
+    let (live, editor) = (Live::here(), Editor::here());
     let wanted = name.clone();
     let description = Memo::new(move |_| {
         live.index.with(|index| index.find(kind, &wanted).map(|item| item.description.clone()))
@@ -270,7 +260,7 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
                     <Show when=may_change>
                         <Button
                             symbol=Symbol::Edit
-                            text=t.edit
+                            text=tr!("Edit")
                             press=move || editor.edit(kind, &name.read_value())
                         />
                     </Show>
@@ -279,13 +269,13 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
                             view! {
                                 <Button
                                     symbol=Symbol::Copy
-                                    text=Words::chosen().duplicate
+                                    text=tr!("Duplicate" @ "resource")
                                     press=move || editor.duplicate(kind, &name.read_value())
                                 />
                                 <Show when=may_change>
                                     <Button
                                         symbol=Symbol::Remove
-                                        text=t.delete
+                                        text=tr!("Delete")
                                         press=move || editor.delete(kind, vec![name.get_value()])
                                     />
                                 </Show>
@@ -312,14 +302,14 @@ fn summary(kind: Kind, name: &str, forms: &'static Forms, document: &Value) -> A
     });
     let probe = probe.collect_view();
     let changed = document.get("updated_at_ms").and_then(Value::as_u64);
-    let changed = changed.map(|at_ms| pair(Words::chosen().changed, clock(at_ms).into_any()));
+    let changed = changed.map(|at_ms| pair(tr!("Last modified"), clock(at_ms).into_any()));
     view! {
-        <section class="card" aria-label=texts().summary>
+        <section class="card" aria-label=tr!("Summary")>
             <dl class="facts-list">
                 {told}
                 {probe}
-                {pair(Words::chosen().uses, view! { <Uses kind name=name /> }.into_any())}
-                {pair(texts().used_by, view! { <UsedBy kind name=name /> }.into_any())}
+                {pair(tr!("Uses"), view! { <Uses kind name=name /> }.into_any())}
+                {pair(tr!("Used by"), view! { <UsedBy kind name=name /> }.into_any())}
                 {changed}
             </dl>
         </section>
@@ -342,7 +332,7 @@ pub(super) fn pair(name: &'static str, value: AnyView) -> AnyView {
 pub(super) fn fact(forms: &Forms, field: &Field, value: Option<&Value>) -> String {
     match value.and_then(Value::as_u64).filter(|_| field.is_timestamp()) {
         Some(at_ms) => clock(at_ms),
-        None if field.is_timestamp() => either("never", "永不").to_owned(),
+        None if field.is_timestamp() => tr!("never").to_owned(),
         None => facts::text(forms, field, value),
     }
 }

@@ -16,7 +16,7 @@ use crate::components::{Column, Empty, Failure, List, Loading, symbol_of};
 use crate::editor::forms;
 use crate::facts;
 use crate::forms::{Field, Forms};
-use crate::i18n::{say, texts};
+use crate::i18n::{say, tr};
 use crate::index::Index;
 use crate::kind;
 use crate::list::{Cell, Row};
@@ -79,7 +79,9 @@ fn OfKind(kind: Kind) -> impl IntoView {
     let is_empty =
         Memo::new(move |_| read.with(|read| read.as_ref().is_some_and(|it| it.1.is_empty())));
     let failure = move || {
-        problem.get().map(|problem| view! { <Failure title=texts().not_reached problem /> })
+        problem
+            .get()
+            .map(|problem| view! { <Failure title=tr!("Could not reach the cluster") problem /> })
     };
     // If a reload fails, keep the loaded list and its search.
     let content = move || {
@@ -91,7 +93,7 @@ fn OfKind(kind: Kind) -> impl IntoView {
         }
         if is_empty.get() {
             let one = kind::one(kind);
-            let title = crate::format::spaced(&say!("None yet", "尚无{one}"));
+            let title = crate::format::spaced(&say!("None yet" @ "kind", one));
             return view! { <Empty symbol=symbol_of(kind) title hint=kind::purpose(kind) /> }
                 .into_any();
         }
@@ -124,7 +126,7 @@ fn ObjectTable(kind: Kind, read: RwSignal<Option<Read>>) -> impl IntoView {
     let told: Arc<[&'static Field]> = told.into_iter().take(FACT_MAX_COUNT).collect();
     let column = |title: &'static str| Column { title, class: "" };
     let mut columns: Vec<Column> = told.iter().map(|field| column(field.label.chosen())).collect();
-    columns.push(column(texts().used_by));
+    columns.push(column(tr!("Used by")));
     let rows = Memo::new(move |_| {
         let rows = live.index.with(|index| {
             read.with(|read| {

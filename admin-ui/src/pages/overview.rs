@@ -13,7 +13,7 @@ use crate::components::{
     Badge, Empty, Failure, Foreign, Frame, HealthBar, Loading, MetricsHistory, Symbol, Tone,
 };
 use crate::format;
-use crate::i18n::texts;
+use crate::i18n::{self, tr};
 use crate::kind;
 use crate::list::bad_count;
 use crate::live::Live;
@@ -28,18 +28,17 @@ const POOL_MAX_COUNT: usize = 20;
 /// The overview.
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
-    let t = texts();
-    name_page(t.overview);
+    name_page(tr!("Overview"));
     let live = Live::here();
     let loaded = Memo::new(move |_| live.status.with(Option::is_some));
     view! {
-        <h1 class="visually-hidden">{t.overview}</h1>
+        <h1 class="visually-hidden">{tr!("Overview")}</h1>
         {move || {
             if loaded.get() {
                 view! { <Loaded /> }.into_any()
             } else {
                 match live.problem.get() {
-                    Some(problem) => view! { <Failure title=t.not_reached problem /> }.into_any(),
+                    Some(problem) => view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any(),
                     None => view! { <Loading /> }.into_any(),
                 }
             }
@@ -49,7 +48,6 @@ pub(crate) fn Overview() -> impl IntoView {
 
 #[component]
 fn Loaded() -> impl IntoView {
-    let t = texts();
     let past = MetricsHistory::follow(Signal::stored(View::new(Subject::All)));
     let frame = Frame::new(past);
     view! {
@@ -59,23 +57,23 @@ fn Loaded() -> impl IntoView {
         <GroupLines />
         <section class="card" aria-labelledby="servers-head">
             <div class="card-head">
-                <h2 id="servers-head">{t.virtual_servers}</h2>
-                <A href="/virtual-servers">{t.details}</A>
+                <h2 id="servers-head">{tr!("Virtual servers")}</h2>
+                <A href="/virtual-servers">{tr!("Details")}</A>
             </div>
             <Servers brief=true />
         </section>
         <div class="columns">
             <section class="card" aria-labelledby="nodes-head">
                 <div class="card-head">
-                    <h2 id="nodes-head">{t.nodes}</h2>
-                    <A href="/nodes">{t.details}</A>
+                    <h2 id="nodes-head">{tr!("Nodes")}</h2>
+                    <A href="/nodes">{tr!("Details")}</A>
                 </div>
                 <NodeList />
             </section>
             <section class="card" aria-labelledby="pools-head">
                 <div class="card-head">
-                    <h2 id="pools-head">{t.pools}</h2>
-                    <A href="/pools">{t.details}</A>
+                    <h2 id="pools-head">{tr!("Pools")}</h2>
+                    <A href="/pools">{tr!("Details")}</A>
                 </div>
                 <PoolList />
             </section>
@@ -96,20 +94,27 @@ fn NodeList() -> impl IntoView {
 }
 
 fn node_line(report: &NodeReport, leader: Option<&str>, index: u64, now_ms: u64) -> AnyView {
-    let t = texts();
     let name = report.name.clone();
     let is_leader = leader == Some(name.as_str());
     let (state, facts, error) = match &report.status {
         Some(status) => {
             let behind = index.saturating_sub(status.raft.applied_index);
-            let uptime = format::span(t, now_ms.saturating_sub(status.started_at_ms));
+            let uptime = format::span(now_ms.saturating_sub(status.started_at_ms));
             let applied = format::count(status.raft.applied_index);
-            let facts =
-                format!("{} {applied} · {} {uptime} · v{}", t.index, t.up_for, status.version);
-            let late = (behind > 0).then(|| (t.behind)(behind).into());
-            ((Symbol::Up, Tone::Good, t.answering), facts, late)
+            let facts = format!(
+                "{} {applied} · {} {uptime} · v{}",
+                tr!("index"),
+                tr!("up for"),
+                status.version
+            );
+            let late = (behind > 0).then(|| i18n::behind(behind).into());
+            ((Symbol::Up, Tone::Good, tr!("Online")), facts, late)
         }
-        None => ((Symbol::Down, Tone::Bad, t.not_answering), String::new(), report.error_message()),
+        None => (
+            (Symbol::Down, Tone::Bad, tr!("Not responding")),
+            String::new(),
+            report.error_message(),
+        ),
     };
     let (symbol, tone, text) = state;
     view! {
@@ -119,7 +124,7 @@ fn node_line(report: &NodeReport, leader: Option<&str>, index: u64, now_ms: u64)
                 <span class="quiet">{role_text(report.role)}</span>
                 {is_leader
                     .then(|| {
-                        view! { <Badge tone=Tone::Accent symbol=Symbol::Leader text=t.leader /> }
+                        view! { <Badge tone=Tone::Accent symbol=Symbol::Leader text=tr!("Leader") /> }
                     })}
                 <span class="spacer"></span>
                 <Badge tone symbol text />
@@ -133,7 +138,6 @@ fn node_line(report: &NodeReport, leader: Option<&str>, index: u64, now_ms: u64)
 
 #[component]
 fn PoolList() -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     let pool = |(name, counts): (String, Counts)| {
         view! {
@@ -151,7 +155,7 @@ fn PoolList() -> impl IntoView {
     move || {
         let pools = pools.get();
         if pools.is_empty() {
-            view! { <Empty symbol=Symbol::Pools title=t.no_pools hint=t.no_pools_hint /> }
+            view! { <Empty symbol=Symbol::Pools title=tr!("No pools yet") hint=tr!("A pool is a group of backend servers and the algorithm that balances load across them.") /> }
                 .into_any()
         } else {
             view! { <ul class="lines pool-lines">{pools.into_iter().take(POOL_MAX_COUNT).map(pool).collect_view()}</ul> }.into_any()

@@ -13,7 +13,7 @@ use web_sys::{Element, Node, ScrollIntoViewOptions, ScrollLogicalPosition};
 use super::objects::named;
 use crate::components::{Icon, Symbol, fresh_id, show_while, symbol_of};
 use crate::editor::Editor;
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
@@ -23,18 +23,6 @@ use crate::site::{hosts, listing};
 
 /// Number of recently visited resources to remember.
 const RECENT_MAX_COUNT: usize = 6;
-
-words! {
-    /// UI strings of the palette.
-    Words {
-        hint: "Search by name, domain, address, label or task", "名称、域名、地址、标签或任务";
-        keys: "↑ ↓ select · Enter open · Shift-Enter edit · Esc close", "↑ ↓ 选择 · Enter 打开 · Shift-Enter 编辑 · Esc 关闭";
-        nothing: "No results", "没有找到匹配项";
-        open: "Search everything (Ctrl-K)", "搜索全部（Ctrl-K）";
-        results: "Search results", "搜索结果";
-        title: "Search everything", "搜索全部";
-    }
-}
 
 /// The state that the app shell keeps while the palette is closed. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -58,7 +46,6 @@ struct Search {
 /// The search button in the app shell, and the dialog that the button and Ctrl-K open.
 #[component]
 pub(crate) fn Palette() -> impl IntoView {
-    let words = Words::chosen();
     let opener = PaletteState { is_open: RwSignal::new(false), recent: recent() };
     let listening = window_event_listener(leptos::ev::keydown, move |event| {
         let is_wanted = (event.ctrl_key() || event.meta_key())
@@ -77,14 +64,14 @@ pub(crate) fn Palette() -> impl IntoView {
             type="button"
             class="button search-all"
             aria-keyshortcuts="Control+K"
-            title=words.open
+            title=tr!("Search everything (Ctrl-K)")
             on:click=move |_| opener.toggle()
         >
             <Icon symbol=Symbol::Search />
             // The accessible name starts with the visible text, so that speech input finds the button (WCAG 2.5.3).
             <span>
-                {either("Search", "搜索")}
-                <span class="visually-hidden">{either(" everything", "全部")}</span>
+                {tr!("Search")}
+                <span class="visually-hidden">{tr!(" everything")}</span>
             </span>
             <kbd>"Ctrl K"</kbd>
         </button>
@@ -180,15 +167,14 @@ fn pages(can_make_sites: bool) -> Vec<Entry> {
     };
     let mut pages: Vec<_> = links.filter_map(page).collect();
     if can_make_sites {
-        pages.push(Entry::page("/new-site", either("New site", "新建站点")));
-        pages.push(Entry::page("/import", either("Import", "导入")));
+        pages.push(Entry::page("/new-site", tr!("New site")));
+        pages.push(Entry::page("/import", tr!("Import")));
     }
     pages
 }
 
 #[component]
 fn PaletteDialog(opener: PaletteState) -> impl IntoView {
-    let words = Words::chosen();
     let node = NodeRef::<html::Dialog>::new();
     show_while(node, opener.is_open.into());
     // A click on the backdrop has the dialog itself as its target.
@@ -201,7 +187,7 @@ fn PaletteDialog(opener: PaletteState) -> impl IntoView {
         <dialog
             node_ref=node
             class="dialog palette"
-            aria-label=words.title
+            aria-label=tr!("Search everything")
             on:close=move |_| opener.is_open.set(false)
             on:click=pressed
         >
@@ -215,7 +201,7 @@ fn PaletteDialog(opener: PaletteState) -> impl IntoView {
 /// The search input and its results.
 #[component]
 pub(crate) fn PaletteSearch(opener: PaletteState) -> impl IntoView {
-    let (words, search) = (Words::chosen(), Search::new(opener));
+    let search = Search::new(opener);
     let list = StoredValue::new(fresh_id());
     let id_of = move |place: usize| format!("{}-{place}", *list.read_value());
     let navigate = StoredValue::new_local(use_navigate());
@@ -293,8 +279,8 @@ pub(crate) fn PaletteSearch(opener: PaletteState) -> impl IntoView {
                 aria-autocomplete="list"
                 aria-controls=list.get_value()
                 aria-activedescendant=active
-                aria-label=words.title
-                placeholder=words.hint
+                aria-label=tr!("Search everything")
+                placeholder=tr!("Search by name, domain, address, label or task")
                 autocomplete="off"
                 autocapitalize="off"
                 spellcheck="false"
@@ -302,12 +288,12 @@ pub(crate) fn PaletteSearch(opener: PaletteState) -> impl IntoView {
                 on:keydown=key
             />
         </div>
-        <ul id=list.get_value() role="listbox" aria-label=words.results class="palette-list">
+        <ul id=list.get_value() role="listbox" aria-label=tr!("Search results") class="palette-list">
             {entries}
         </ul>
         <p class="palette-foot quiet small">
             <span role="status">{move || status_text(search)}</span>
-            <span class="palette-keys">{words.keys}</span>
+            <span class="palette-keys">{tr!("↑ ↓ select · Enter open · Shift-Enter edit · Esc close")}</span>
         </p>
     }
 }
@@ -317,12 +303,9 @@ fn status_text(search: Search) -> String {
     let count = search.found.with(|(_, count)| *count);
     let more = count.saturating_sub(SHOWN_MAX_COUNT);
     match (count, more) {
-        (0, _) => Words::chosen().nothing.to_owned(),
-        (_, 0) => say!("{count} found", "找到 {count} 项"),
-        _ => say!(
-            "{more} more. Keep typing to narrow the results",
-            "另有 {more} 项，继续输入可缩小范围"
-        ),
+        (0, _) => tr!("No results").to_owned(),
+        (_, 0) => say!("{count} found", count),
+        _ => say!("{more} more. Keep typing to narrow the results", more),
     }
 }
 

@@ -12,7 +12,7 @@ use super::{algorithm_text, name_page};
 use crate::components::{Empty, HealthBar, Loading, Symbol, UsedBy, Uses};
 use crate::declared::PoolView;
 use crate::format;
-use crate::i18n::texts;
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::pages::member::{Actions, DrainDialog, LastMemberDialog, TakeOutDialog};
 use crate::summary::{self, Reports};
@@ -28,7 +28,6 @@ pub(crate) fn Pool() -> impl IntoView {
 
 #[component]
 fn Named(name: String) -> impl IntoView {
-    let t = texts();
     name_page(&name);
     let live = Live::here();
     let wanted = StoredValue::new(name.clone());
@@ -47,7 +46,7 @@ fn Named(name: String) -> impl IntoView {
             (true, false) => {
                 view! {
                     <h1>{name.clone()}</h1>
-                    <Empty symbol=Symbol::Pools title=t.pool_not_found />
+                    <Empty symbol=Symbol::Pools title=tr!("Pool not found") />
                 }
                     .into_any()
             }
@@ -58,7 +57,6 @@ fn Named(name: String) -> impl IntoView {
 
 #[component]
 fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     let actions = Actions::new(name.clone());
     let stored = StoredValue::new(name.clone());
@@ -74,7 +72,7 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
         <ObjectHead kind=Kind::Pool name=name.clone() />
         <ObjectTabs kind=Kind::Pool name>
             {super::autopilot::problems(live, stored.get_value())}
-            <section class="card" aria-label=t.summary>
+            <section class="card" aria-label=tr!("Summary")>
                 {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
                 {move || troubled(&rows.read(), live.now_ms.get())}
                 {move || pool.with(|pool| pool.as_ref().map(|pool| facts(live, pool)))}
@@ -91,26 +89,30 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
 
 /// What is declared of a pool besides its members.
 fn facts(live: Live, pool: &Resource<PoolView>) -> AnyView {
-    let t = texts();
-    let or_none = |text: String| if text.is_empty() { t.none.to_owned() } else { text };
+    let or_none = |text: String| if text.is_empty() { tr!("none").to_owned() } else { text };
     let name = pool.name.as_str();
-    let when_all_down = if pool.spec.fail_open { t.fail_open } else { t.fail_closed };
+    let when_all_down = if pool.spec.fail_open {
+        tr!("send to all members (fail open)")
+    } else {
+        tr!("reject traffic (503 for HTTP)")
+    };
     let hosts = live.status.with(|s| summary::host_names(name, &pool.spec, s.as_ref()));
     let hosts = hosts.into_iter().map(|host| {
         let addresses: Vec<_> = host.addresses.into_iter().collect();
         let faults = host.faults.into_iter();
-        let faults: Vec<_> = faults.map(|(node, why)| (t.unresolved_on)(&node, &why)).collect();
+        let faults: Vec<_> =
+            faults.map(|(node, why)| say!("lookup failed on {node}: {why}", node, why)).collect();
         let addresses = or_none(addresses.join(", "));
         let text = [vec![format!("{}: {addresses}", host.host)], faults].concat().join("; ");
-        pair(t.host_name, text.into_any())
+        pair(tr!("Host name"), text.into_any())
     });
     view! {
         <dl class="facts-list">
-            {pair(t.algorithm, algorithm_text(pool.spec.algorithm).into_any())}
-            {pair(t.monitors, view! { <Uses kind=Kind::Pool name /> }.into_any())}
-            {pair(t.used_by, view! { <UsedBy kind=Kind::Pool name /> }.into_any())}
-            {pair(t.when_all_down, when_all_down.into_any())}
-            {pair(t.revision, format::count(pool.revision).into_any())}
+            {pair(tr!("Algorithm"), algorithm_text(pool.spec.algorithm).into_any())}
+            {pair(tr!("Monitors"), view! { <Uses kind=Kind::Pool name /> }.into_any())}
+            {pair(tr!("Used by"), view! { <UsedBy kind=Kind::Pool name /> }.into_any())}
+            {pair(tr!("If all members are down"), when_all_down.into_any())}
+            {pair(tr!("Revision"), format::count(pool.revision).into_any())}
             {hosts.collect_view()}
         </dl>
     }

@@ -9,7 +9,7 @@ use super::{NewButton, algorithm_text, deletions, name_page};
 use crate::components::{Column, Empty, List, Loading, Symbol};
 use crate::declared::PoolView;
 use crate::facts;
-use crate::i18n::texts;
+use crate::i18n::tr;
 use crate::index::Index;
 use crate::kind;
 use crate::list::{Cell, Row};
@@ -19,22 +19,21 @@ use crate::summary::{Reports, counts};
 /// The page.
 #[component]
 pub(crate) fn Pools() -> impl IntoView {
-    let t = texts();
-    name_page(t.pools);
+    name_page(tr!("Pools"));
     let live = Live::here();
     // The list forgets its search when it is drawn anew: that must not depend on how many there are.
     let is_empty =
         Memo::new(move |_| live.declared.with(|d| d.as_ref().map(|d| d.pools.is_empty())));
     view! {
         <header class="page-head">
-            <h1>{t.pools}</h1>
+            <h1>{tr!("Pools")}</h1>
             <NewButton kind=Kind::Pool />
         </header>
         <section class="card">
             {move || match is_empty.get() {
                 None => view! { <Loading /> }.into_any(),
                 Some(true) => {
-                    view! { <Empty symbol=Symbol::Pools title=t.no_pools hint=t.no_pools_hint /> }
+                    view! { <Empty symbol=Symbol::Pools title=tr!("No pools yet") hint=tr!("A pool is a group of backend servers and the algorithm that balances load across them.") /> }
                         .into_any()
                 }
                 Some(false) => view! { <PoolList /> }.into_any(),
@@ -45,13 +44,12 @@ pub(crate) fn Pools() -> impl IntoView {
 
 #[component]
 fn PoolList() -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     let columns = vec![
-        Column { title: t.members, class: "wide" },
-        Column { title: t.algorithm, class: "spare" },
-        Column { title: t.monitors, class: "spare" },
-        Column { title: t.used_by, class: "" },
+        Column { title: tr!("Members"), class: "wide" },
+        Column { title: tr!("Algorithm"), class: "spare" },
+        Column { title: tr!("Monitors"), class: "spare" },
+        Column { title: tr!("Used by"), class: "" },
     ];
     let rows = Memo::new(move |_| {
         let rows = live.declared.with(|declared| {
@@ -65,7 +63,7 @@ fn PoolList() -> impl IntoView {
         });
         Arc::new(rows)
     });
-    view! { <List caption=t.pools columns rows actions=deletions(Kind::Pool) first=0 /> }
+    view! { <List caption=tr!("Pools") columns rows actions=deletions(Kind::Pool) first=0 /> }
 }
 
 fn row(reports: &Reports<'_>, index: &Index, pool: &Resource<PoolView>) -> Row {

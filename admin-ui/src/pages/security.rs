@@ -8,7 +8,7 @@ use leptos_router::hooks::use_query_map;
 
 use super::name_page;
 use crate::components::{Button, Failure, Loading, SelectField, TextField, Toasts};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::session::{Session, explain};
 
@@ -73,7 +73,7 @@ impl Page {
                 }
             });
         });
-        let title = either("Could not load this section", "无法加载此部分");
+        let title = tr!("Could not load this section");
         let content = move || match result.get() {
             None => view! { <Loading /> }.into_any(),
             Some(Err(problem)) => view! { <Failure title problem /> }.into_any(),
@@ -85,13 +85,10 @@ impl Page {
 
 #[component]
 pub(crate) fn Security() -> impl IntoView {
-    let (title, live) = (either("Security", "安全"), Live::here());
+    let (title, live) = (tr!("Security"), Live::here());
     name_page(title);
     if !untrack(|| Session::here().may(Role::Operator)) {
-        let text = either(
-            "This page shows client addresses, so it needs the operator role.",
-            "此页面显示客户端地址，因此需要操作员角色。",
-        );
+        let text = tr!("This page shows client addresses, so it needs the operator role.");
         return view! { <header class="page-head"><h1>{title}</h1></header> {quiet(text)} }
             .into_any();
     }
@@ -102,10 +99,10 @@ pub(crate) fn Security() -> impl IntoView {
     let page = Page { session, live, toasts, server, search, version };
     let names = Memo::new(move |_| live.index.with(|index| index.names(Kind::VirtualServer)));
     let select = move || {
-        let all = (String::new(), say!("All virtual servers", "所有虚拟服务器"));
+        let all = (String::new(), say!("All virtual servers" @ "security"));
         let choices: Vec<_> =
             [all].into_iter().chain(names.get().into_iter().map(|it| (it.clone(), it))).collect();
-        view! { <SelectField label=either("Virtual server", "虚拟服务器") value=server choices /> }
+        view! { <SelectField label=tr!("Virtual server") value=server choices /> }
     };
     let tick = Memo::new(move |_| live.now_ms.get() / REFRESH_MS);
     let report =
@@ -118,26 +115,27 @@ pub(crate) fn Security() -> impl IntoView {
         overview::layers,
     );
     let is_searching = Memo::new(move |_| search.with(|it| !it.trim().is_empty()));
-    let events = move || card(either("WAF events", "WAF 事件"), events::section(page));
+    let events = move || card(tr!("WAF events"), events::section(page));
     view! {
         <header class="page-head"><h1>{title}</h1></header>
         <div class="security-form">
             {select}
-            <TextField label=either("Find a block ID or client address", "查找拦截 ID 或客户端地址") value=search />
-            <Button text=either("Refresh", "刷新") press=move || page.refresh() />
+            <TextField label=tr!("Find a block ID or client address") value=search />
+            <Button text=tr!("Refresh") press=move || page.refresh() />
         </div>
         <div class="security-section" hidden=move || is_searching.get()>
-            {card(either("Blocked in the last hour", "最近一小时的拦截"), layers)}
+            {card(tr!("Blocked in the last hour"), layers)}
             {page.load(report, overview::tops)}
         </div>
-        {card(either("Bans", "封禁"), bans::section(page, names))}
+        {card(tr!("Bans"), bans::section(page, names))}
         <div class="security-section" hidden=move || is_searching.get()>
-            {card(either("Protected virtual servers", "受保护的虚拟服务器"), servers::section(page))}
+            {card(tr!("Protected virtual servers"), servers::section(page))}
         </div>
         {move || is_searching.get().then(events)}
-        {card(either("Proposed WAF exclusions", "建议的 WAF 排除项"), proposals::section(page))}
+        {card(tr!("Proposed WAF exclusions"), proposals::section(page))}
         {move || (!is_searching.get()).then(events)}
-    }.into_any()
+    }
+    .into_any()
 }
 
 fn card(title: &'static str, content: AnyView) -> AnyView {
@@ -150,6 +148,6 @@ fn quiet(text: impl Into<String>) -> AnyView {
 
 fn missing(nodes: &[String]) -> Option<AnyView> {
     let names = nodes.join(", ");
-    let text = say!("Data from these nodes is missing: {names}", "缺少以下节点的数据：{names}");
+    let text = say!("Data from these nodes is missing: {names}", names);
     (!nodes.is_empty()).then(|| view! { <p class="fault">{text}</p> }.into_any())
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::document::member_name;
 use crate::facts::listed;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::pasted::Pasted;
 
 /// Maximum number of servers listed by name.
@@ -37,29 +37,23 @@ pub(crate) fn PastedServers(
             let found = found_text(pasted);
             let faults = pasted.faults.iter().map(|(line, fault)| {
                 let fault = fault.text();
-                let text = say!("Line {line}: {fault}", "第 {line} 行：{fault}");
+                let text = say!("Line {line}: {fault}", line, fault);
                 view! { <li>{text}</li> }
             });
             let faults: Vec<_> = faults.collect();
             let faults = (!faults.is_empty()).then(|| view! { <ul class="unplaced">{faults}</ul> });
             let tls = pasted.tls.map(|_| match is_new_pool {
-                true => either("The pool will connect to these servers over TLS.", "服务器池将通过 TLS 连接这些服务器。"),
-                false => either(
-                    "“https://” and “ssl” are ignored here: new members use the pool's TLS settings. If TLS is off, edit the pool to turn it on.",
-                    "此处会忽略“https://”和“ssl”：新成员沿用服务器池的 TLS 设置。如果尚未启用 TLS，请编辑服务器池。",
-                ),
+                true => tr!("The pool will connect to these servers over TLS."),
+                false => tr!("“https://” and “ssl” are ignored here: new members use the pool's TLS settings. If TLS is off, edit the pool to turn it on."),
             });
             let protocol = pasted.protocol.map(|protocol| match protocol {
-                _ if !is_new_pool => either("New members use the pool's protocol, whatever the pasted directive is.", "无论粘贴的是哪种指令，新成员都沿用服务器池的协议。"),
-                MemberProtocol::Fastcgi => either(
-                    "A FastCGI pool needs a document root, which this form cannot set. Create the pool first, then select it here.",
-                    "FastCGI 服务器池需要文档根目录，此表单无法设置。请先创建服务器池，再在此处选择它。",
-                ),
-                _ => either("The pool will use the uwsgi protocol.", "服务器池将使用 uwsgi 协议。"),
+                _ if !is_new_pool => tr!("New members use the pool's protocol, whatever the pasted directive is."),
+                MemberProtocol::Fastcgi => tr!("A FastCGI pool needs a document root, which this form cannot set. Create the pool first, then select it here."),
+                _ => tr!("The pool will use the uwsgi protocol."),
             });
             let ignored = (!pasted.ignored.is_empty()).then(|| {
                 let lines = listed(pasted.ignored.iter().map(usize::to_string));
-                say!("Ignored lines that do not define a server: {lines}", "已忽略未定义服务器的行：{lines}")
+                say!("Ignored lines that do not define a server: {lines}", lines)
             });
             view! {
                 <div role="status">
@@ -84,12 +78,8 @@ fn found_text(pasted: &Pasted) -> Option<String> {
     let shown = names.take(NAMED_MAX_COUNT).collect::<Vec<_>>().join(", ");
     let count = pasted.count();
     match count.saturating_sub(NAMED_MAX_COUNT) {
-        0 if count == 1 => Some(say!("Found 1 server: {shown}", "找到 1 台服务器：{shown}")),
-        0 => (count > 0)
-            .then(|| say!("Found {count} servers: {shown}", "找到 {count} 台服务器：{shown}")),
-        more => Some(say!(
-            "Found {count} servers: {shown} and {more} more",
-            "找到 {count} 台：{shown} 等，另有 {more} 台"
-        )),
+        0 if count == 1 => Some(say!("Found 1 server: {shown}", shown)),
+        0 => (count > 0).then(|| say!("Found {count} servers: {shown}", count, shown)),
+        more => Some(say!("Found {count} servers: {shown} and {more} more", count, shown, more)),
     }
 }

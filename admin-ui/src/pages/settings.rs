@@ -15,31 +15,13 @@ use serde_json::Value;
 use super::changes::ReviewDialog;
 use super::name_page;
 use crate::components::{Button, Empty, Failure, Symbol};
-use crate::i18n::{say, translated, words};
+use crate::i18n::{say, tr, translated};
 use crate::session::{Session, explain};
 use crate::writing::BulkChange;
 use backup::BackupCard;
 pub(super) use files::save_as;
 use files::{FileField, FileInput, content_of};
 use restore::RestoreCard;
-
-words! {
-    /// UI strings of the page.
-    Words {
-        bundle: "Download support bundle", "下载支持包";
-        bundle_hint: "The bundle contains the status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses are not redacted.", "支持包包含所有节点的状态、版本、指标、事件和日志，以及不含机密的配置。名称和地址不会脱敏。";
-        bundle_title: "Support", "技术支持";
-        export: "Export configuration", "导出配置";
-        export_hint: "The export is a single file without secrets. Keep it in Git, import it into another cluster, or use it with ballastctl apply.", "导出为不含机密的单个文件，可存入 Git、导入其他集群，或用于 ballastctl apply。";
-        file: "Configuration file (JSON)", "配置文件（JSON）";
-        file_hint: "Only the resources in the file are changed.", "只会更改文件中包含的资源。";
-        import: "Preview changes…", "预览更改…";
-        not_for_you: "This page requires the administrator role", "此页面需要管理员角色";
-        not_saved: "Download failed", "下载失败";
-        title: "Settings", "设置";
-        whole_title: "Import and export", "导入与导出";
-    }
-}
 
 /// The state of a download of a file that a node generates. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -77,7 +59,7 @@ impl Download {
 
     fn failure(self) -> impl Fn() -> Option<AnyView> + Copy + Send + 'static {
         move || {
-            let (title, problem) = (Words::chosen().not_saved, self.problem.get()?);
+            let (title, problem) = (tr!("Download failed"), self.problem.get()?);
             Some(view! { <Failure title problem /> }.into_any())
         }
     }
@@ -86,11 +68,12 @@ impl Download {
 /// The Settings page.
 #[component]
 pub(crate) fn Settings() -> impl IntoView {
-    let (words, session) = (Words::chosen(), Session::here());
-    name_page(words.title);
+    let session = Session::here();
+    name_page(tr!("Settings"));
     let is_admin = Memo::new(move |_| session.may(Role::Admin));
     let wanted = RwSignal::new(None::<BulkChange>);
-    let content = move || match is_admin.get() {
+    let content = move || {
+        match is_admin.get() {
         true => view! {
             <BackupCard />
             <div class="columns">
@@ -101,11 +84,12 @@ pub(crate) fn Settings() -> impl IntoView {
             <ReviewDialog wanted />
         }
         .into_any(),
-        false => view! { <Empty symbol=Symbol::Users title=words.not_for_you /> }.into_any(),
+        false => view! { <Empty symbol=Symbol::Users title=tr!("This page requires the administrator role") /> }.into_any(),
+    }
     };
     view! {
         <header class="page-head">
-            <h1>{words.title}</h1>
+            <h1>{tr!("Settings")}</h1>
         </header>
         {content}
     }
@@ -127,7 +111,7 @@ fn card(id: &'static str, title: &'static str, content: AnyView) -> AnyView {
 /// Exports the configuration as a file, and imports one after a preview of its changes.
 #[component]
 fn ImportExportCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
-    let (words, download) = (Words::chosen(), Download::new());
+    let download = Download::new();
     let export = move || {
         let client = download.session.client();
         let call = async move {
@@ -152,17 +136,17 @@ fn ImportExportCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
         });
     };
     let content = view! {
-        <p class="quiet">{words.export_hint}</p>
+        <p class="quiet">{tr!("The export is a single file without secrets. Keep it in Git, import it into another cluster, or use it with ballastctl apply.")}</p>
         {download.failure()}
         <div class="button-row start">
-            <Button symbol=Symbol::ArrowDown text=words.export busy=download.busy press=export />
+            <Button symbol=Symbol::ArrowDown text=tr!("Export configuration") busy=download.busy press=export />
         </div>
-        <FileField label=words.file hint=words.file_hint input error=fault />
+        <FileField label=tr!("Configuration file (JSON)") hint=tr!("Only the resources in the file are changed.") input error=fault />
         <div class="button-row start">
-            <Button text=words.import press=import />
+            <Button text=tr!("Preview changes…") press=import />
         </div>
     };
-    card("whole-head", words.whole_title, content.into_any())
+    card("whole-head", tr!("Import and export"), content.into_any())
 }
 
 /// Parses a JSON configuration file. The error is a message for the user.
@@ -171,27 +155,24 @@ fn read(content: &[u8]) -> Result<Value, String> {
     read.map_err(|error| {
         let error = Message::from(error);
         let why = translated(error.key.as_deref()).unwrap_or(error.text);
-        say!(
-            "Invalid JSON at {why}. For YAML, use ballastctl apply -f",
-            "不是有效的 JSON：{why}。YAML 文件请使用 ballastctl apply -f"
-        )
+        say!("Invalid JSON at {why}. For YAML, use ballastctl apply -f", why)
     })
 }
 
 #[component]
 fn SupportCard() -> impl IntoView {
-    let (words, download) = (Words::chosen(), Download::new());
+    let download = Download::new();
     let save = move || {
         let client = download.session.client();
         let call = async move { client.support_bundle().await };
         download.run("ballast-support.tar.gz".to_owned(), call);
     };
     let content = view! {
-        <p class="quiet">{words.bundle_hint}</p>
+        <p class="quiet">{tr!("The bundle contains the status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses are not redacted.")}</p>
         {download.failure()}
         <div class="button-row start">
-            <Button symbol=Symbol::ArrowDown text=words.bundle busy=download.busy press=save />
+            <Button symbol=Symbol::ArrowDown text=tr!("Download support bundle") busy=download.busy press=save />
         </div>
     };
-    card("support-head", words.bundle_title, content.into_any())
+    card("support-head", tr!("Support"), content.into_any())
 }

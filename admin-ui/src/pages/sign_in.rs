@@ -12,7 +12,7 @@ use crate::components::{
     Button, Failure, Icon, Look, Symbol, TextField, focus_first_fault, show_while,
 };
 use crate::document::messages_at;
-use crate::i18n::texts;
+use crate::i18n::tr;
 use crate::session::{Session, explain};
 use ballast_client::ClientError;
 
@@ -26,7 +26,7 @@ const PLACED: [&str; 5] = ["/code", "/name", "/password", "/spec/password", "/us
 /// The page that asks for name and password.
 #[component]
 pub(crate) fn SignIn() -> impl IntoView {
-    name_page(texts().sign_in);
+    name_page(tr!("Sign in"));
     view! { <Credentials /> }
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn SignInAgain() -> impl IntoView {
             node_ref=node
             class="dialog again"
             closedby="none"
-            aria-label=texts().sign_in
+            aria-label=tr!("Sign in")
             on:close=move |_| {
                 // Browsers that don't know `closedby` let Escape close it.
                 if let Some(dialog) = node.get_untracked().filter(|_| open.get_untracked()) {
@@ -60,7 +60,6 @@ pub(crate) fn SignInAgain() -> impl IntoView {
 /// Asks for name and password; `expired`: because the session has ended.
 #[component]
 fn Credentials(#[prop(optional)] expired: bool) -> impl IntoView {
-    let t = texts();
     let session = Session::here();
     let attempt = Attempt::new();
     let (username, password) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
@@ -80,20 +79,20 @@ fn Credentials(#[prop(optional)] expired: bool) -> impl IntoView {
         });
     };
     view! {
-        <h1>{t.sign_in}</h1>
+        <h1>{tr!("Sign in")}</h1>
         {expired
             .then(|| {
                 view! {
                     <div class="notice warning">
                         <Icon symbol=Symbol::Warning />
-                        <p>{t.session_expired}</p>
+                        <p>{tr!("Your session has ended. Sign in again.")}</p>
                     </div>
                 }
             })}
         <form class="stack" on:submit=submit>
-            <TextField label=t.username value=username autocomplete="username" focus=true required=true />
+            <TextField label=tr!("Username") value=username autocomplete="username" focus=true required=true />
             <TextField
-                label=t.password
+                label=tr!("Password")
                 value=password
                 kind="password"
                 autocomplete="current-password"
@@ -101,19 +100,19 @@ fn Credentials(#[prop(optional)] expired: bool) -> impl IntoView {
             />
             <Show when=move || needs_code.get()>
                 <TextField
-                    label=t.second_factor_code
+                    label=tr!("Code")
                     value=code
                     autocomplete="one-time-code"
                     focus=true
                     required=true
-                    hint=t.second_factor_hint
+                    hint=tr!("Enter the code from your authenticator app, or a recovery code.")
                 />
             </Show>
             {move || {
                 let problem = attempt.problem.get().filter(|problem| !asks_for_code(problem));
-                problem.map(|problem| view! { <Failure title=t.sign_in_failed problem /> })
+                problem.map(|problem| view! { <Failure title=tr!("Sign-in failed") problem /> })
             }}
-            <Button look=Look::Primary submit=true busy=attempt.busy text=t.sign_in />
+            <Button look=Look::Primary submit=true busy=attempt.busy text=tr!("Sign in") />
             <Providers />
         </form>
     }
@@ -127,8 +126,7 @@ fn asks_for_code(problem: &Problem) -> bool {
 /// Asks for the one-time code and makes the first administrator.
 #[component]
 pub(crate) fn SetUp() -> impl IntoView {
-    let t = texts();
-    name_page(t.set_up);
+    name_page(tr!("Welcome to your cluster"));
     let session = Session::here();
     let attempt = Attempt::new();
     let code = RwSignal::new(String::new());
@@ -153,47 +151,47 @@ pub(crate) fn SetUp() -> impl IntoView {
         attempt.run(session, async move { session.client().set_up(&setup).await });
     };
     let repeated_error =
-        Signal::derive(move || differs.get().then(|| t.passwords_differ.to_owned()));
+        Signal::derive(move || differs.get().then(|| tr!("Passwords do not match").to_owned()));
     view! {
-        <h1>{t.set_up}</h1>
-        <p class="quiet">{t.set_up_hint}</p>
+        <h1>{tr!("Welcome to your cluster")}</h1>
+        <p class="quiet">{tr!("Create the first administrator to get started.")}</p>
         <form class="stack" on:submit=submit>
             <TextField
-                label=t.setup_code
+                label=tr!("Setup code")
                 value=code
                 focus=true
                 required=true
                 placeholder="XXXX-XXXX-XXXX"
-                hint=t.setup_code_hint
+                hint=tr!("The first node prints this code once, when it starts.")
                 error=attempt.error_of(&["/code"])
             />
             <TextField
-                label=t.username
+                label=tr!("Username")
                 value=username
                 autocomplete="username"
                 required=true
                 error=attempt.error_of(&["/username", "/name"])
             />
             <TextField
-                label=t.new_password
+                label=tr!("New password")
                 value=password
                 kind="password"
                 autocomplete="new-password"
                 required=true
-                hint=t.new_password_hint
+                hint=tr!("Use at least 10 characters.")
                 error=attempt.error_of(&["/password", "/spec/password"])
             />
             <TextField
-                label=t.repeat_password
+                label=tr!("Confirm password")
                 value=repeated
                 kind="password"
                 autocomplete="new-password"
                 required=true
                 error=repeated_error
             />
-            {move || attempt.problem.get().map(|problem| view! { <Failure title=t.set_up_failed problem /> })}
-            <Button look=Look::Primary submit=true busy=attempt.busy text=t.set_up_button />
-            <Button look=Look::Quiet text=t.sign_in_instead press=move || session.is_set_up() />
+            {move || attempt.problem.get().map(|problem| view! { <Failure title=tr!("Could not create the administrator") problem /> })}
+            <Button look=Look::Primary submit=true busy=attempt.busy text=tr!("Create administrator") />
+            <Button look=Look::Quiet text=tr!("Sign in instead") press=move || session.is_set_up() />
         </form>
     }
 }

@@ -15,7 +15,7 @@ use super::{NewSiteLink, name_page};
 use crate::components::{Button, Column, Empty, List, Loading, Look, RowActions, Symbol};
 use crate::editor::Editor;
 use crate::facts::listed;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::kind;
 use crate::list::{Cell, Row};
@@ -32,7 +32,7 @@ type Named = BTreeMap<String, Listed>;
 /// The page.
 #[component]
 pub(crate) fn Sites() -> impl IntoView {
-    let title = either("Sites", "站点");
+    let title = tr!("Sites");
     name_page(title);
     let (live, hosts) = (Live::here(), hosts::watch());
     let sites = Memo::new(move |_| {
@@ -44,11 +44,9 @@ pub(crate) fn Sites() -> impl IntoView {
     let content = move || match is_empty.get() {
         None => view! { <Loading /> }.into_any(),
         Some(true) => {
-            let title = either("No sites yet", "尚无站点");
-            let hint = either(
-                "A site sends the requests for its domains to a pool of backend servers.",
-                "站点会将其域名的请求转发到由后端服务器组成的服务器池。",
-            );
+            let title = tr!("No sites yet");
+            let hint =
+                tr!("A site sends the requests for its domains to a pool of backend servers.");
             view! { <Empty symbol=Symbol::Language title hint /> }.into_any()
         }
         Some(false) => view! { <SiteList sites hosts deleting /> }.into_any(),
@@ -93,14 +91,14 @@ fn SiteList(
     hosts: RwSignal<Hosts>,
     deleting: RwSignal<Option<Listed>>,
 ) -> impl IntoView {
-    let (t, live, editor) = (texts(), Live::here(), Editor::here());
+    let (live, editor) = (Live::here(), Editor::here());
     let columns = vec![
-        Column { title: t.state, class: "state" },
-        Column { title: either("Domains", "域名"), class: "domains" },
-        Column { title: t.pool, class: "site-pool" },
-        Column { title: either("Certificate", "证书"), class: "spare" },
-        Column { title: either("Expires", "到期时间"), class: "expiry" },
-        Column { title: either("Virtual server", "虚拟服务器"), class: "spare" },
+        Column { title: tr!("State"), class: "state" },
+        Column { title: tr!("Domains"), class: "domains" },
+        Column { title: tr!("Pool"), class: "site-pool" },
+        Column { title: tr!("Certificate"), class: "spare" },
+        Column { title: tr!("Expires"), class: "expiry" },
+        Column { title: tr!("Virtual server"), class: "spare" },
     ];
     let rows = Memo::new(move |_| {
         let (declared, status, hosts) = (live.declared.read(), live.status.read(), hosts.read());
@@ -128,8 +126,8 @@ fn SiteList(
         };
         let buttons = move || {
             let name = key.get_value();
-            let edit_label = say!("Edit site {name}", "编辑站点 {name}");
-            let delete_label = say!("Delete site {name}", "删除站点 {name}");
+            let edit_label = say!("Edit site {name}", name);
+            let delete_label = say!("Delete site {name}", name);
             may_change.get().then(|| {
                 view! {
                     <div class="button-row tight">
@@ -148,7 +146,7 @@ fn SiteList(
         buttons.into_any()
     };
     let row_actions = RowActions { open, buttons: Arc::new(buttons) };
-    view! { <List caption=either("Sites", "站点") columns rows row_actions first=0 /> }
+    view! { <List caption=tr!("Sites") columns rows row_actions first=0 /> }
 }
 
 fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms: u64) -> Row {
@@ -168,7 +166,7 @@ fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms
             reason: state.reason,
         },
         Cell::Text(match domains.is_empty() {
-            true => either("Any", "任意").to_owned(),
+            true => tr!("Any").to_owned(),
             false => listed(domains.iter().cloned()),
         }),
         link(Kind::Pool, &site.pools),
@@ -176,7 +174,7 @@ fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms
         expires.map_or_else(|| Cell::Number(f64::MAX, "–".to_owned()), |at| expiry(at, now_ms)),
         link(Kind::VirtualServer, &site.servers),
     ];
-    let note = if site.policy.is_none() { either("Default site", "默认站点") } else { "" };
+    let note = if site.policy.is_none() { tr!("Default site") } else { "" };
     let home = home(site);
     Row::new(name, kind::path(home.kind, &home.name), note, cells)
         .also_found_by(&domains.join("\n"))

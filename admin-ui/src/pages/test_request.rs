@@ -11,24 +11,9 @@ use crate::components::{
     Badge, Button, EnglishDetail, Failure, Foreign, Icon, Loading, Look, Symbol, TextField, Tone,
 };
 use crate::format;
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 use crate::pages::virtual_server::reasons;
 use crate::session::{Session, explain};
-
-words! {
-    /// UI strings of the card.
-    Words {
-        body: "Body preview", "正文预览";
-        header: "Headers", "响应头";
-        host: "Host", "主机";
-        host_hint: "The host name that clients request. Leave empty to use the address.", "客户端请求的主机名。留空则使用地址。";
-        no_answer: "No response", "没有响应";
-        not_sent: "Could not send the request", "未能发送请求";
-        path: "Path", "路径";
-        send: "Send", "发送";
-        title: "Test request", "测试请求";
-    }
-}
 
 /// The result of a test request.
 #[derive(Clone)]
@@ -48,7 +33,7 @@ pub(crate) fn TestRequest(
     #[prop(optional, into)]
     host: String,
 ) -> impl IntoView {
-    let (words, session) = (Words::chosen(), Session::here());
+    let session = Session::here();
     let (path, host) = (RwSignal::new("/".to_owned()), RwSignal::new(host));
     let busy = RwSignal::new(false);
     let outcome = RwSignal::new(None::<Outcome>);
@@ -85,18 +70,18 @@ pub(crate) fn TestRequest(
     let answer = move || match outcome.get() {
         None => view! { <Loading /> }.into_any(),
         Some(Outcome::Refused(problem)) => {
-            view! { <Failure title=words.not_sent problem /> }.into_any()
+            view! { <Failure title=tr!("Could not send the request") problem /> }.into_any()
         }
         Some(Outcome::Sent(report, way)) => view! { <Answer report way /> }.into_any(),
     };
     view! {
         <section class="card stack" aria-labelledby="test-head">
-            <h2 id="test-head">{words.title}</h2>
+            <h2 id="test-head">{tr!("Test request")}</h2>
             <form class="grid test-request" novalidate=true on:submit=submit>
-                <TextField label=words.path value=path />
-                <TextField label=words.host value=host hint=words.host_hint />
+                <TextField label=tr!("Path") value=path />
+                <TextField label=tr!("Host") value=host hint=tr!("The host name that clients request. Leave empty to use the address.") />
                 <div class="button-row start">
-                    <Button look=Look::Primary symbol=Symbol::Move submit=true busy text=words.send />
+                    <Button look=Look::Primary symbol=Symbol::Move submit=true busy text=tr!("Send") />
                 </div>
             </form>
             <div role="status">{answer}</div>
@@ -107,25 +92,21 @@ pub(crate) fn TestRequest(
 /// The response, with the node's explanation of how the request is routed.
 #[component]
 pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) -> impl IntoView {
-    let words = Words::chosen();
     let (tone, symbol) = match report.status {
         Some(..=399) => (Tone::Good, Symbol::Up),
         Some(400..=499) => (Tone::Warning, Symbol::Partial),
         _ => (Tone::Bad, Symbol::Down),
     };
     let status = report.status.map(|status| status.to_string());
-    let text = status.unwrap_or_else(|| words.no_answer.to_owned());
+    let text = status.unwrap_or_else(|| tr!("No response").to_owned());
     let (node, address) = (&report.node, &report.address);
     let took = format::duration(report.took_us);
     let from = match report.status {
-        Some(_) => say!(
-            "from {address} after {took} (sent by node {node})",
-            "来自 {address}，用时 {took}（由节点 {node} 发出）"
-        ),
-        None => say!("from {address} (sent by node {node})", "{address}（由节点 {node} 发出）"),
+        Some(_) => say!("from {address} after {took} (sent by node {node})", address, took, node),
+        None => say!("from {address} (sent by node {node})", address, node),
     };
     let fault = report.fault.map(|text| {
-        let title = either("The request failed: ", "请求失败：");
+        let title = tr!("The request failed: ");
         view! { <p class="reason">{title}<Foreign text /></p> }
     });
     let warning = report.certificate_fault.map(|fault| {
@@ -143,7 +124,7 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
     let header = (!header.is_empty()).then(|| {
         view! {
             <details>
-                <summary>{words.header}</summary>
+                <summary>{tr!("Headers" @ "response")}</summary>
                 <pre class="answer" tabindex="0">{header}</pre>
             </details>
         }
@@ -151,7 +132,7 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
     let body = (!report.body.is_empty()).then(|| {
         let end = if report.is_cut { "…" } else { "" };
         view! {
-            <pre class="answer" tabindex="0" role="group" aria-label=words.body>
+            <pre class="answer" tabindex="0" role="group" aria-label=tr!("Body preview")>
                 {report.body}
                 {end}
             </pre>
@@ -179,18 +160,12 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
 pub(super) fn http3_note(report: &ExplainReport) -> Option<AnyView> {
     let http3 = report.http3.as_ref()?;
     let early = match http3.served_early {
-        None => either("0-RTT is off.", "0-RTT 未启用。"),
-        Some(true) => either(
-            "With 0-RTT, this request is served before the handshake completes.",
-            "使用 0-RTT 时，该请求在握手完成前即被处理。",
-        ),
-        Some(false) => either(
-            "With 0-RTT, this request waits for the handshake.",
-            "使用 0-RTT 时，该请求会等待握手完成。",
-        ),
+        None => tr!("0-RTT is off."),
+        Some(true) => tr!("With 0-RTT, this request is served before the handshake completes."),
+        Some(false) => tr!("With 0-RTT, this request waits for the handshake."),
     };
     let header = http3.alt_svc.as_ref().map(|it| view! { <code>{format!("Alt-Svc: {it}")}</code> });
-    let available = either("HTTP/3 is available. ", "HTTP/3 可用。");
+    let available = tr!("HTTP/3 is available. ");
     Some(view! { <p class="quiet small">{available} {early} " " {header}</p> }.into_any())
 }
 
@@ -199,8 +174,8 @@ pub(super) fn filter_steps(lines: &[String]) -> Option<AnyView> {
     let step = |line: &String| {
         let (name, text) = line.split_once(": ").unwrap_or((line, ""));
         let label = match name {
-            "fastcgi" | "uwsgi" => either("Backend protocol ", "后端协议 "),
-            _ => either("Filter ", "过滤器 "),
+            "fastcgi" | "uwsgi" => tr!("Backend protocol "),
+            _ => tr!("Filter "),
         };
         let (name, text) = (name.to_owned(), text.to_owned());
         view! {
@@ -212,7 +187,7 @@ pub(super) fn filter_steps(lines: &[String]) -> Option<AnyView> {
             </li>
         }
     };
-    let (label, steps) = (either("Filters", "过滤器"), lines.iter().map(step).collect_view());
+    let (label, steps) = (tr!("Filters"), lines.iter().map(step).collect_view());
     (!lines.is_empty())
         .then(|| view! { <ol class="trial-steps" aria-label=label>{steps}</ol> }.into_any())
 }
@@ -222,12 +197,13 @@ fn way_text(way: ExplainReport) -> AnyView {
     if let (Some(pool), Some(member)) = (&way.pool, &way.member) {
         let text = say!(
             "Pool {pool} handles such requests, for example with member {member}.",
-            "此类请求由服务器池 {pool} 处理，例如成员 {member}。"
+            pool,
+            member
         );
         return view! { <p>{text}</p> }.into_any();
     }
     let rule = way.rule.clone().filter(|_| way.pool.is_none()).map(|rule| {
-        view! { <p>{say!("Rule {rule} handles this request.", "此请求由规则 {rule} 处理。")}</p> }
+        view! { <p>{say!("Rule {rule} handles this request.", rule)}</p> }
     });
     let failure = way.reason.map(|code| {
         let reasons = reasons();
@@ -246,20 +222,17 @@ fn way_text(way: ExplainReport) -> AnyView {
 /// Why browsers would warn.
 fn certificate_text(fault: ShownCertificateFault) -> &'static str {
     match fault {
-        ShownCertificateFault::Expired => either(
-            "Browsers will show a warning: the certificate has expired or is not yet valid.",
-            "浏览器会发出警告：证书已过期或尚未生效。",
-        ),
-        ShownCertificateFault::NameMismatch => either(
-            "Browsers will show a warning: the certificate does not match the host name.",
-            "浏览器会发出警告：证书与主机名不匹配。",
-        ),
-        ShownCertificateFault::UnknownCa => either(
-            "Browsers will show a warning: the certificate is not issued by a trusted CA, or its chain is incomplete.",
-            "浏览器会发出警告：证书并非由可信机构签发，或证书链不完整。",
+        ShownCertificateFault::Expired => {
+            tr!("Browsers will show a warning: the certificate has expired or is not yet valid.")
+        }
+        ShownCertificateFault::NameMismatch => {
+            tr!("Browsers will show a warning: the certificate does not match the host name.")
+        }
+        ShownCertificateFault::UnknownCa => tr!(
+            "Browsers will show a warning: the certificate is not issued by a trusted CA, or its chain is incomplete."
         ),
         ShownCertificateFault::Unusable => {
-            either("Browsers will reject the certificate.", "浏览器会拒绝该证书。")
+            tr!("Browsers will reject the certificate.")
         }
     }
 }

@@ -28,7 +28,7 @@ use super::name_page;
 use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
 use crate::components::{Empty, Loading, MetricsHistory, Symbol, Uses};
 use crate::declared::{PoolView, ServerView};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::live::Live;
 use crate::measured::view::View;
@@ -215,7 +215,7 @@ fn named(name: String) -> AnyView {
         (false, _) => view! { <Loading /> }.into_any(),
         (true, false) => {
             let title = kind::title(Kind::VirtualServer, &site.name.read_value());
-            let title = say!("Could not find {title}", "找不到{title}");
+            let title = say!("Could not find {title}", title);
             view! { <Empty symbol=Symbol::VirtualServers title /> }.into_any()
         }
         (true, true) => found(site),
@@ -255,8 +255,8 @@ fn found(site: Site) -> AnyView {
         {verdict::draw(site)}
         {request_path::draw(site)}
         {of_requests}
-        <section class="card" aria-label=texts().summary>
-            <dl class="facts-list">{pair(either("Uses", "引用"), uses.into_any())}</dl>
+        <section class="card" aria-label=tr!("Summary")>
+            <dl class="facts-list">{pair(tr!("Uses"), uses.into_any())}</dl>
         </section>
     }
     .into_any()

@@ -11,7 +11,7 @@ use super::{ImportLink, NewButton, NewSiteLink, deletions, name_page};
 use crate::components::{Column, Empty, List, Loading, Symbol};
 use crate::declared::ServerView;
 use crate::format;
-use crate::i18n::{either, texts};
+use crate::i18n::{self, tr};
 use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::Live;
@@ -23,8 +23,7 @@ use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
 /// The page.
 #[component]
 pub(crate) fn VirtualServers() -> impl IntoView {
-    let t = texts();
-    name_page(t.virtual_servers);
+    name_page(tr!("Virtual servers"));
     let live = Live::here();
     let domains = Memo::new(move |_| {
         let index = live.index.read();
@@ -36,7 +35,7 @@ pub(crate) fn VirtualServers() -> impl IntoView {
     });
     view! {
         <header class="page-head">
-            <h1>{t.virtual_servers}</h1>
+            <h1>{tr!("Virtual servers")}</h1>
             <div class="button-row">
                 <ImportLink />
                 <NewSiteLink />
@@ -58,7 +57,6 @@ pub(crate) fn Servers(
     brief: bool,
     #[prop(optional)] domains: Option<Memo<BTreeMap<String, String>>>,
 ) -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     // The list forgets its search when it is drawn anew: that must not depend on how many there are.
     let is_empty = Memo::new(move |_| {
@@ -69,8 +67,8 @@ pub(crate) fn Servers(
         Some(true) => view! {
             <Empty
                 symbol=Symbol::VirtualServers
-                title=t.no_virtual_servers
-                hint=t.no_virtual_servers_hint
+                title=tr!("No virtual servers yet")
+                hint=tr!("A virtual server is the address and port that clients connect to.")
             />
         }
         .into_any(),
@@ -80,16 +78,15 @@ pub(crate) fn Servers(
 
 #[component]
 fn ServerList(brief: bool, domains: Domains) -> impl IntoView {
-    let t = texts();
     let live = Live::here();
     let columns = vec![
-        Column { title: t.state, class: "state" },
-        Column { title: t.listeners, class: "address" },
-        Column { title: either("Requests/s", "请求/秒"), class: "number spare" },
-        Column { title: t.failures, class: "number spare" },
-        Column { title: t.connections, class: "number extra" },
-        Column { title: t.throughput, class: "number extra" },
-        Column { title: t.pool, class: "spare" },
+        Column { title: tr!("State"), class: "state" },
+        Column { title: tr!("Listeners"), class: "address" },
+        Column { title: tr!("Requests/s"), class: "number spare" },
+        Column { title: tr!("Failures"), class: "number spare" },
+        Column { title: tr!("Connections"), class: "number extra" },
+        Column { title: tr!("Throughput"), class: "number extra" },
+        Column { title: tr!("Pool"), class: "spare" },
     ];
     let rows = Memo::new(move |_| {
         let rows = live.declared.with(|declared| {
@@ -114,7 +111,7 @@ fn ServerList(brief: bool, domains: Domains) -> impl IntoView {
         Arc::new(rows)
     });
     let actions = if brief { Vec::new() } else { deletions(Kind::VirtualServer) };
-    view! { <List caption=t.virtual_servers columns rows actions first=0 /> }
+    view! { <List caption=tr!("Virtual servers") columns rows actions first=0 /> }
 }
 
 /// What is known of all virtual servers.
@@ -171,7 +168,6 @@ impl Told<'_> {
 
     /// Whether it serves clients; if not, why.
     fn state(&self, server: &Resource<ServerView>, listeners: &[Listener]) -> Cell {
-        let t = texts();
         let cell = |rank, state, text: &str, reason| Cell::State {
             rank,
             state,
@@ -180,21 +176,21 @@ impl Told<'_> {
         };
         let state = server_state(&server.spec, listeners);
         if let Some(diagnostic) = self.unserved.get(&server.name).filter(|_| server.spec.enabled) {
-            let reason = crate::i18n::sentence(diagnostic);
+            let reason = i18n::sentence(diagnostic);
             if !self.down.contains(&server.name) {
-                return cell(1, State::Warning, either("Degraded", "部分故障"), reason);
+                return cell(1, State::Warning, tr!("Degraded" @ "site"), reason);
             }
-            return cell(0, State::Bad, either("Unavailable", "服务不可用"), reason);
+            return cell(0, State::Bad, tr!("Unavailable"), reason);
         }
         match state {
-            ServerState::Disabled => cell(4, State::Off, t.disabled, String::new()),
-            ServerState::Listening => cell(3, State::Good, t.listening, String::new()),
+            ServerState::Disabled => cell(4, State::Off, tr!("Disabled"), String::new()),
+            ServerState::Listening => cell(3, State::Good, tr!("Listening"), String::new()),
             ServerState::NotListening => {
                 let faults = listeners.iter().flat_map(|listener| &listener.faults);
                 let faults: Vec<_> = faults.map(|(node, why)| format!("{node}: {why}")).collect();
-                cell(1, State::Bad, t.not_listening, faults.join("; "))
+                cell(1, State::Bad, tr!("Not listening"), faults.join("; "))
             }
-            ServerState::Starting => cell(2, State::Waiting, t.starting, String::new()),
+            ServerState::Starting => cell(2, State::Waiting, tr!("Starting"), String::new()),
         }
     }
 }

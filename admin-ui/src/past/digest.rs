@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::facts::listed;
 use crate::format::spaced;
 use crate::forms::Forms;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// Longer values are left to the change's own page.
 const VALUE_MAX_CHARS: usize = 32;
@@ -46,24 +46,24 @@ impl Digest {
         let [created, changed, deleted] =
             [PlanAction::Create, PlanAction::Update, PlanAction::Delete].map(count);
         let verb = match (created, changed, deleted) {
-            (1.., 0, 0) => Some(either("Created", "创建了")),
-            (0, 0, 1..) => Some(either("Deleted", "删除了")),
+            (1.., 0, 0) => Some(tr!("Created")),
+            (0, 0, 1..) => Some(tr!("Deleted" @ "verb")),
             _ => None,
         };
         let summary = match items {
             [item] => fields(item, labels),
             _ if verb.is_some() => {
                 let count = created + deleted;
-                say!("{count} resources", "{count} 项资源")
+                say!("{count} resources", count)
             }
             _ => {
                 let parts = [
-                    (created, say!("{created} created", "创建 {created} 项")),
-                    (changed, say!("{changed} changed", "更改 {changed} 项")),
-                    (deleted, say!("{deleted} deleted", "删除 {deleted} 项")),
+                    (created, say!("{created} created", created)),
+                    (changed, say!("{changed} changed", changed)),
+                    (deleted, say!("{deleted} deleted", deleted)),
                 ];
                 let parts = parts.into_iter().filter(|(count, _)| *count > 0);
-                parts.map(|(_, text)| text).collect::<Vec<_>>().join(either(", ", "，"))
+                parts.map(|(_, text)| text).collect::<Vec<_>>().join(tr!(", " @ "clauses"))
             }
         };
         let mut text = vec![verb.unwrap_or_default().to_owned(), summary.clone()];
@@ -75,10 +75,10 @@ impl Digest {
 impl Entries {
     fn counted(self, count: usize) -> String {
         match (self, count) {
-            (Self::Members, 1) => either("1 member", "1 个成员").to_owned(),
-            (Self::Members, _) => say!("{count} members", "{count} 个成员"),
-            (Self::Rules, 1) => either("1 rule", "1 条规则").to_owned(),
-            (Self::Rules, _) => say!("{count} rules", "{count} 条规则"),
+            (Self::Members, 1) => tr!("1 member").to_owned(),
+            (Self::Members, _) => say!("{count} members", count),
+            (Self::Rules, 1) => tr!("1 rule").to_owned(),
+            (Self::Rules, _) => say!("{count} rules", count),
         }
     }
 }
@@ -105,9 +105,9 @@ impl Edit {
         let is_reordered = diff.elements.last().is_some_and(|last| last == "order")
             && diff.after.as_ref().is_some_and(Value::is_array);
         let text = match (short(diff.before.as_ref()), short(diff.after.as_ref())) {
-            _ if is_reordered => spaced(&say!("{name} reordered", "{name}已重新排序")),
+            _ if is_reordered => spaced(&say!("{name} reordered", name)),
             (Some(before), Some(after)) => format!("{name} {before} → {after}"),
-            _ => spaced(&say!("{name} changed", "{name}已更改")),
+            _ => spaced(&say!("{name} changed", name)),
         };
         Self::Field(entries, text)
     }
@@ -116,15 +116,15 @@ impl Edit {
         match self {
             Self::Added(entries) => {
                 let entries = entries.counted(count);
-                say!("{entries} added", "添加了 {entries}")
+                say!("{entries} added", entries)
             }
             Self::Removed(entries) => {
                 let entries = entries.counted(count);
-                say!("{entries} removed", "移除了 {entries}")
+                say!("{entries} removed", entries)
             }
             Self::Field(Some(entries), text) => {
                 let entries = entries.counted(count);
-                say!("{text} for {entries}", "{entries}：{text}")
+                say!("{text} for {entries}", text, entries)
             }
             Self::Field(None, text) => text.clone(),
         }
@@ -156,15 +156,15 @@ fn without_positions(label: &str, is_counted: bool) -> String {
 
 /// A value that fits into a summary.
 fn short(value: Option<&Value>) -> Option<String> {
-    let none = || either("none", "无").to_owned();
+    let none = || tr!("none").to_owned();
     match value {
         None | Some(Value::Null) => Some(none()),
         Some(Value::String(text)) if text.is_empty() => Some(none()),
         Some(Value::String(text)) => {
             (text != SECRET && text.chars().count() <= VALUE_MAX_CHARS).then(|| text.clone())
         }
-        Some(Value::Bool(true)) => Some(either("true", "是").to_owned()),
-        Some(Value::Bool(false)) => Some(either("false", "否").to_owned()),
+        Some(Value::Bool(true)) => Some(tr!("true").to_owned()),
+        Some(Value::Bool(false)) => Some(tr!("false").to_owned()),
         Some(Value::Array(_) | Value::Object(_)) => None,
         Some(other) => Some(other.to_string()),
     }

@@ -242,6 +242,7 @@ fn an_automatic_rollback_is_explained_by_the_console() {
 
 #[test]
 fn failovers_are_described_in_chinese() {
+    i18n::tests::choose_chinese();
     assert_eq!(moves("vip from lb1 to lb2"), "vip（lb1 → lb2）");
     assert_eq!(
         moves("a to lb2, b from lb1 to lb2 and 3 more"),

@@ -64,6 +64,7 @@ fn the_mean_time_is_weighted_by_calls() {
 
 #[test]
 fn the_editor_finds_the_faulty_line_and_the_indentation() {
+    crate::i18n::tests::choose_chinese();
     let messages = ["line 296, column 2: x", "第 296 行：x", "cannot be loaded: line 3"];
     assert_eq!(messages.map(error_line), [Some(296), Some(296), None]);
     assert_eq!(indentation_at("😀\n  \tx\ny", 7), "  \t");

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// The input of the request test form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,10 +45,8 @@ impl Asked {
         match headers(&self.headers) {
             Ok(headers) => request.headers = headers,
             Err(line) => {
-                faults.headers = Some(say!(
-                    "“{line}” is not a valid header. Use “Name: value”",
-                    "“{line}”不是有效的请求头，请使用“名称: 值”格式"
-                ));
+                faults.headers =
+                    Some(say!("“{line}” is not a valid header. Use “Name: value”", line));
             }
         }
         if !self.method.trim().is_empty() {
@@ -60,7 +58,7 @@ impl Asked {
             source => match source.parse::<IpAddr>() {
                 Ok(source) => request.source = source,
                 Err(_) => {
-                    let fault = either("Enter an IPv4 or IPv6 address", "请输入 IPv4 或 IPv6 地址");
+                    let fault = tr!("Enter an IPv4 or IPv6 address");
                     faults.source = Some(fault.to_owned());
                 }
             },
@@ -69,7 +67,7 @@ impl Asked {
         match typed(&self.port).map(|port| port.parse()).transpose() {
             Ok(port) => request.port = port,
             Err(_) => {
-                let fault = either("Enter a port from 1 to 65535", "请输入 1 至 65535 之间的端口");
+                let fault = tr!("Enter a port from 1 to 65535");
                 faults.port = Some(fault.to_owned());
             }
         }
@@ -127,22 +125,19 @@ fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
 pub(crate) fn outcome(report: &ExplainReport) -> String {
     match (report.status, &report.member, &report.pool) {
         (Some(status), ..) if report.reason.is_some() => {
-            say!("The request would fail with status {status}", "请求将失败，状态码 {status}")
+            say!("The request would fail with status {status}", status)
         }
         (Some(status), ..) if !report.filters.is_empty() => {
-            say!("Ballast would respond with {status}", "Ballast 将直接返回 {status}")
+            say!("Ballast would respond with {status}", status)
         }
         (Some(status), ..) => {
-            say!("A rule would respond with {status}", "规则将直接返回 {status}")
+            say!("A rule would respond with {status}", status)
         }
         (None, Some(member), Some(pool)) => {
-            say!(
-                "Would be sent to member {member} of pool {pool}",
-                "将转发到服务器池 {pool} 的成员 {member}"
-            )
+            say!("Would be sent to member {member} of pool {pool}", member, pool)
         }
         (None, _, Some(pool)) => {
-            say!("Would be sent to a member of pool {pool}", "将转发到服务器池 {pool} 的某个成员")
+            say!("Would be sent to a member of pool {pool}", pool)
         }
         (None, _, None) => report.verdict.clone(),
     }

@@ -7,7 +7,7 @@ use ballast_model::spec::policy::reach::{Analysis, Outline};
 use serde_json::Value;
 
 use crate::forms::rules::{authenticates, is_final};
-use crate::i18n::either;
+use crate::i18n::tr;
 
 /// Maximum number of rules to show for one branch.
 const RULE_MAX_COUNT: usize = 3;
@@ -278,8 +278,8 @@ fn condition(value: &Value) -> String {
     let inner = || entries(value).iter().map(condition).collect::<Vec<_>>();
     match name.as_str() {
         "all" => inner().join(" · "),
-        "any" => format!("({})", inner().join(either(" or ", " 或 "))),
-        "not" => format!("{} ({})", either("not", "非"), condition(value)),
+        "any" => format!("({})", inner().join(tr!(" or "))),
+        "not" => format!("{} ({})", tr!("not"), condition(value)),
         "path" => matched("", value),
         "header" => matched(&format!("{}: ", text(&value["name"])), value),
         "cookie" => matched(&format!("Cookie {}=", text(&value["name"])), value),
@@ -288,9 +288,9 @@ fn condition(value: &Value) -> String {
         "variable" => matched(&format!("${{var.{}}}=", text(&value["name"])), value),
         "scheme" => format!("{}://", text(value)),
         "port" => entries(value).iter().map(|it| format!(":{it}")).collect::<Vec<_>>().join(", "),
-        "pool_down" => format!("{} {}", text(&value["pool"]), either("is down", "不可用")),
+        "pool_down" => format!("{} {}", text(&value["pool"]), tr!("is down")),
         "sni" => format!("SNI {}", list(value)),
-        "client_certificate" => matched(either("client certificate ", "客户端证书 "), value),
+        "client_certificate" => matched(tr!("client certificate "), value),
         _ => list(value),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::forms::Bilingual;
+use crate::i18n::Localized;
 
 /// The texts for each reason code.
 #[derive(Debug, Default)]
@@ -12,9 +12,9 @@ pub(crate) struct Reasons(BTreeMap<String, Reason>);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reason {
     /// What happened.
-    pub(crate) text: Bilingual,
+    pub(crate) text: Localized,
     /// What to do about it.
-    pub(crate) advice: Bilingual,
+    pub(crate) advice: Localized,
 }
 
 impl Reasons {
@@ -24,15 +24,17 @@ impl Reasons {
         let reason = |line: &str| {
             let mut parts = line.split('|').map(str::trim);
             let code = parts.next()?.to_owned();
-            let mut both = || Some(Bilingual::new(parts.next()?, parts.next()?));
-            Some((code, Reason { text: both()?, advice: both()? }))
+            let keys = [code.clone()];
+            let mut next = |column| Some(Localized::new(parts.next()?, "reasons", &keys, column));
+            Some((code, Reason { text: next(0)?, advice: next(1)? }))
         };
         Self(lines.filter_map(reason).collect())
     }
 
     /// Looks up a reason. An unknown code from a newer version is used as its own description.
     pub(crate) fn find(&self, code: &str) -> Reason {
-        let unknown = || Reason { text: Bilingual::new(code, code), advice: Bilingual::default() };
+        let unknown =
+            || Reason { text: Localized::new(code, "reasons", &[], 0), ..Reason::default() };
         self.0.get(code).cloned().unwrap_or_else(unknown)
     }
 }

@@ -9,7 +9,7 @@ use ballast_model::tail::{StatusFilter, TailFilter};
 use serde_json::{Map, Value};
 
 use crate::format;
-use crate::i18n::either;
+use crate::i18n::tr;
 
 /// Maximum number of requests to keep.
 pub(crate) const KEPT_MAX_COUNT: usize = 200;
@@ -21,34 +21,36 @@ const COMMON_MIN_COUNT: usize = 5;
 /// The access log fields that are already visible without expanding a row.
 const IN_ROW: [&str; 5] = ["method", "status", "total_us", "uri", "virtual_server"];
 /// The other fields, in display order: the reason, what handled the request, timings, and the client.
-const FIELDS: [(&str, &str, &str); 26] = [
-    ("reason", "Reason", "原因"),
-    ("detail", "Detail", "详情"),
-    ("rule", "Rule", "规则"),
-    ("filter", "Responding filter", "响应的过滤器"),
-    ("user", "User", "用户"),
-    ("cache", "Cache", "缓存"),
-    ("compression", "Compression", "压缩"),
-    ("pool", "Pool", "服务器池"),
-    ("member", "Member", "成员"),
-    ("attempts", "Members tried", "尝试的成员数"),
-    ("node", "Node", "节点"),
-    ("time", "Time", "时间"),
-    ("request_us", "Request read time", "读取请求耗时"),
-    ("first_byte_us", "Time to first byte", "首字节时间"),
-    ("queue_us", "Queue time", "排队时间"),
-    ("connect_us", "Connect time", "连接耗时"),
-    ("tls_us", "Member TLS handshake", "与成员的 TLS 握手"),
-    ("body_us", "Response send time", "发送响应耗时"),
-    ("client", "Client", "客户端"),
-    ("host", "Host", "主机"),
-    ("protocol", "Protocol", "协议"),
-    ("tls_version", "TLS", "TLS"),
-    ("received_bytes", "Bytes received", "接收字节数"),
-    ("sent_bytes", "Bytes sent", "发送字节数"),
-    ("request_id", "Request ID", "请求 ID"),
-    ("trace_id", "Trace ID", "追踪 ID"),
-];
+fn fields() -> [(&'static str, &'static str); 26] {
+    [
+        ("reason", tr!("Reason")),
+        ("detail", tr!("Detail")),
+        ("rule", tr!("Rule")),
+        ("filter", tr!("Responding filter")),
+        ("user", tr!("User")),
+        ("cache", tr!("Cache")),
+        ("compression", tr!("Compression")),
+        ("pool", tr!("Pool")),
+        ("member", tr!("Member")),
+        ("attempts", tr!("Members tried")),
+        ("node", tr!("Node")),
+        ("time", tr!("Time")),
+        ("request_us", tr!("Request read time")),
+        ("first_byte_us", tr!("Time to first byte")),
+        ("queue_us", tr!("Queue time")),
+        ("connect_us", tr!("Connect time")),
+        ("tls_us", tr!("Member TLS handshake")),
+        ("body_us", tr!("Response send time")),
+        ("client", tr!("Client")),
+        ("host", tr!("Host")),
+        ("protocol", tr!("Protocol")),
+        ("tls_version", tr!("TLS")),
+        ("received_bytes", tr!("Bytes received")),
+        ("sent_bytes", tr!("Bytes sent")),
+        ("request_id", tr!("Request ID")),
+        ("trace_id", tr!("Trace ID")),
+    ]
+}
 
 /// An attribute by which requests can be filtered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,12 +73,12 @@ impl By {
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Client => either("Client", "客户端"),
-            Self::Duration => either("Min duration (ms)", "最短耗时（毫秒）"),
-            Self::Member => either("Member", "成员"),
-            Self::Path => either("Path prefix", "路径前缀"),
-            Self::Reason => either("Reason", "原因"),
-            Self::Status => either("Status", "状态码"),
+            Self::Client => tr!("Client"),
+            Self::Duration => tr!("Min duration (ms)"),
+            Self::Member => tr!("Member"),
+            Self::Path => tr!("Path prefix"),
+            Self::Reason => tr!("Reason"),
+            Self::Status => tr!("Status"),
         }
     }
 
@@ -98,23 +100,17 @@ pub(crate) fn filter(virtual_server: &str, typed: &FilterInput) -> Result<TailFi
     let mut faults = FilterInput::new();
     let status = text(By::Status).map(str::parse::<StatusFilter>).transpose();
     if status.is_err() {
-        let fault = either(
-            "Enter a status such as 503, 5xx or 400-499",
-            "请输入状态码，例如 503、5xx 或 400-499",
-        );
+        let fault = tr!("Enter a status such as 503, 5xx or 400-499");
         faults.insert(By::Status, fault.to_owned());
     }
     let client = text(By::Client).map(str::parse::<Cidr>).transpose();
     if client.is_err() {
-        let fault = either(
-            "Enter an IP address or a network, such as 192.0.2.0/24",
-            "请输入 IP 地址或网段，例如 192.0.2.0/24",
-        );
+        let fault = tr!("Enter an IP address or a network, such as 192.0.2.0/24");
         faults.insert(By::Client, fault.to_owned());
     }
     let duration_ms = text(By::Duration).map(str::parse::<u32>).transpose();
     if duration_ms.is_err() {
-        let fault = either("Enter a whole number", "请输入整数");
+        let fault = tr!("Enter a whole number");
         faults.insert(By::Duration, fault.to_owned());
     }
     let (Ok(status), Ok(client), Ok(duration_ms)) = (status, client, duration_ms) else {
@@ -192,12 +188,13 @@ impl Served {
 
     /// The label and value of every field that the request's row does not show.
     pub(crate) fn facts(&self) -> Vec<(String, String)> {
-        let known = FIELDS.iter().filter_map(|(field, english, chinese)| {
+        let fields = fields();
+        let known = fields.iter().filter_map(|(field, label)| {
             let value = self.record.get(*field)?;
-            Some((either(english, chinese).to_owned(), format_value(field, value)))
+            Some(((*label).to_owned(), format_value(field, value)))
         });
         let is_other = |field: &str| {
-            !IN_ROW.contains(&field) && FIELDS.iter().all(|(known, ..)| *known != field)
+            !IN_ROW.contains(&field) && fields.iter().all(|(known, ..)| *known != field)
         };
         let others = self.record.iter().filter(|(field, _)| is_other(field));
         known

@@ -317,13 +317,18 @@ fn every_reason_has_its_texts() {
     let rows = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     let lines = texts.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     let told = lines.map(|line| {
-        assert_eq!(line.split('|').filter(|part| !part.trim().is_empty()).count(), 5, "{line}");
+        assert_eq!(line.split('|').filter(|part| !part.trim().is_empty()).count(), 3, "{line}");
         line.split('|').next().unwrap().trim()
     });
-    assert_eq!(told.collect::<BTreeSet<_>>(), rows.collect::<BTreeSet<_>>());
+    let codes: BTreeSet<_> = rows.collect();
+    assert_eq!(told.collect::<BTreeSet<_>>(), codes);
     let reasons = Reasons::read(texts);
     assert_eq!(reasons.find("no_member").text.chosen(), "No pool member is available");
     assert_eq!(reasons.find("of_tomorrow").text.chosen(), "of_tomorrow");
+    for (tag, catalog) in crate::i18n::tests::each_catalog() {
+        let complete = catalog.entries("reasons").filter(|it| it.1.split(" | ").count() == 2);
+        assert_eq!(complete.map(|it| it.0).collect::<BTreeSet<_>>(), codes, "{tag}");
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use ballast_model::{Kind, Problem, Role};
 use serde_json::{Value, json};
 
 use super::Writer;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::session::{explain, explain_write};
 
 impl Writer {
@@ -18,14 +18,13 @@ impl Writer {
                 Ok(()) => {}
                 Err(error) if error.status() == Some(401) => return self.session.expired(),
                 Err(error) => {
-                    let title =
-                        say!("Sessions of {user} may still be active", "{user} 的会话可能仍有效");
+                    let title = say!("Sessions of {user} may still be active", user);
                     return self.toasts.bad(title, &explain_write(&error));
                 }
             }
         }
         let names = users.join(", ");
-        self.toasts.good(say!("{names}: all sessions ended", "{names}：所有会话已结束"));
+        self.toasts.good(say!("{names}: all sessions ended", names));
     }
 
     /// Resets two-factor authentication (2FA) for these users one at a time, stopping at the first failure.
@@ -43,7 +42,7 @@ impl Writer {
             done.map_err(|error| explain_write(&error))?;
         }
         let names = users.join(", ");
-        let title = say!("{names}: 2FA reset", "{names}：双因素认证已重置");
+        let title = say!("{names}: 2FA reset", names);
         self.toasts.good(title);
         Ok(())
     }
@@ -54,7 +53,7 @@ impl Writer {
         let set = self.session.client().set_account_rules(&rules).await;
         self.live.refresh();
         set.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("2FA requirement saved", "双因素认证要求已保存"));
+        self.toasts.good(tr!("2FA requirement saved"));
         Ok(())
     }
 }

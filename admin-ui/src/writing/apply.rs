@@ -61,7 +61,7 @@ impl Writer {
             let name = kind::title(other.kind, &other.name);
             let title = say!(
                 "This would also change {name}, perhaps because someone just edited it. Try again.",
-                "此操作还会更改 {name}，可能是有人刚刚编辑过它。请重试。"
+                name
             );
             return Err(Problem::new(0, "changed_since", &title, title.as_str()));
         }
@@ -111,10 +111,7 @@ async fn try_create(
         let current = client.get_value(resource.kind, &resource.name).await;
         if current.map_err(|error| explain(&error))?["revision"].as_u64() != *revision {
             let name = kind::title(resource.kind, &resource.name);
-            let title = say!(
-                "Someone else just changed {name}. Try again.",
-                "{name} 刚被他人更改，请重试。"
-            );
+            let title = say!("Someone else just changed {name}. Try again.", name);
             return Err(Problem::new(412, "changed_since", &title, title.as_str()));
         }
     }
@@ -122,7 +119,7 @@ async fn try_create(
         plan.items.iter().filter(|item| updated.iter().all(|(it, _)| *it != item.resource));
     if let Some(there) = others.find(|item| item.action != PlanAction::Create) {
         let name = kind::title(there.resource.kind, &there.resource.name);
-        let title = say!("{name} already exists", "{name} 已存在");
+        let title = say!("{name} already exists", name);
         return Err(Problem::new(409, "already_exists", &title, title.as_str()));
     }
     let mut options = ApplyOptions::default();

@@ -19,7 +19,7 @@ use super::Writer;
 use crate::components::Undo;
 use crate::drafts::Drafts;
 use crate::editor::forms;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::past::{self, Line};
 use crate::session::{explain, explain_write, may_be_done};
@@ -131,8 +131,8 @@ impl Writer {
         // The history can restore the declarative configuration, but not accounts.
         let declared: Vec<_> = changed.into_iter().filter(|it| it.kind.is_declarable()).collect();
         let title = match count {
-            1 => either("1 resource changed", "已更改 1 项资源").to_owned(),
-            _ => say!("{count} resources changed", "已更改 {count} 项资源"),
+            1 => tr!("1 resource changed").to_owned(),
+            _ => say!("{count} resources changed", count),
         };
         // A rollback with an empty resource list would roll back everything.
         if confirm_within_ms.is_none() && made.value.applied && !declared.is_empty() {
@@ -160,16 +160,16 @@ impl Writer {
         match decided {
             Ok(not_applied) => {
                 let title = match stays {
-                    true => say!("Change {change} confirmed", "更改 {change} 已确认"),
-                    false => say!("Change {change} rolled back", "更改 {change} 已回滚"),
+                    true => say!("Change {change} confirmed", change),
+                    false => say!("Change {change} rolled back", change),
                 };
                 self.toasts.taken(title, &not_applied);
             }
             Err(error) if error.status() == Some(401) => self.session.expired(),
             Err(error) => {
                 let title = match stays {
-                    true => say!("Could not confirm change {change}", "更改 {change} 未能确认"),
-                    false => say!("Could not roll back change {change}", "更改 {change} 未能回滚"),
+                    true => say!("Could not confirm change {change}", change),
+                    false => say!("Could not roll back change {change}", change),
                 };
                 self.toasts.bad(title, &explain_write(&error));
             }
@@ -183,19 +183,15 @@ impl Writer {
             spawn_local(async move {
                 match self.revert_all(change, resources).await {
                     Ok(not_applied) => {
-                        let title = say!("Change {change} undone", "更改 {change} 已撤销");
+                        let title = say!("Change {change} undone", change);
                         self.toasts.taken(title, &not_applied);
                     }
                     Err(problem) if may_be_done(&problem) => {
-                        let title = say!(
-                            "Change {change} may have been undone",
-                            "更改 {change} 可能已撤销"
-                        );
+                        let title = say!("Change {change} may have been undone", change);
                         self.toasts.bad(title, &problem);
                     }
                     Err(problem) => {
-                        let title =
-                            say!("Could not undo change {change}", "更改 {change} 未能撤销");
+                        let title = say!("Could not undo change {change}", change);
                         self.toasts.bad(title, &problem);
                     }
                 }
@@ -212,8 +208,8 @@ impl Writer {
         let client = self.session.client();
         let recent = recent(&client, change).await.map_err(|error| explain(&error))?;
         if !past::later(&recent, change, &resources).is_empty() {
-            let title = either("The configuration has changed since then", "配置此后已被更改");
-            let detail = either("Roll it back from the change history.", "请在更改记录中回滚。");
+            let title = tr!("The configuration has changed since then");
+            let detail = tr!("Roll it back from the change history.");
             return Err(Problem::new(0, "changed_since", title, detail));
         }
         let newest = recent.first().map_or(change, |entry| entry.index);
@@ -232,13 +228,13 @@ pub(super) fn changed(plan: &Plan) -> Vec<ResourceRef> {
 
 /// A rollback, with a default comment in the user's language.
 fn back_to(to: u64, resources: Vec<ResourceRef>) -> RollbackRequest {
-    let note = Some(say!("Rolled back to change #{to}", "回滚到更改 #{to}"));
+    let note = Some(say!("Rolled back to change #{to}", to));
     RollbackRequest { to, resources, note }
 }
 
 /// The rollback that undoes a change, with a default comment that names it.
 fn undoing(change: u64, resources: Vec<ResourceRef>) -> RollbackRequest {
-    let note = Some(say!("Reverts change #{change}", "撤销更改 #{change}"));
+    let note = Some(say!("Reverts change #{change}", change));
     RollbackRequest { to: change.saturating_sub(1), resources, note }
 }
 
@@ -312,7 +308,7 @@ async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> 
         if newest.as_ref().is_some_and(|newest| all.has_conflict(&resource, newest)) {
             let detail = say!(
                 "Your draft of {title} conflicts with someone else's changes. Edit the draft and click Save to choose which to keep.",
-                "您的草稿（{title}）与他人的更改冲突。请编辑该草稿并点击“保存”，以选择要保留的版本。"
+                title
             );
             return Err(Problem::new(0, "draft_conflict", "", detail.as_str()));
         }
@@ -321,18 +317,9 @@ async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> 
         let names = both.iter().filter_map(|it| forms.name_of(resource.kind, it));
         let names = names.collect::<Vec<_>>().join("; ");
         news.push(match (is_gone, names.is_empty()) {
-            (true, _) => say!(
-                "{title} was deleted by someone else and will be created again",
-                "{title} 已被他人删除，将重新创建"
-            ),
-            (false, true) => say!(
-                "{title} was changed by someone else; your changes will be merged into the latest version",
-                "{title} 已被他人更改，您的更改将合并到最新版本"
-            ),
-            (false, false) => say!(
-                "{title} was changed by someone else in the same fields; your values are kept: {names}",
-                "{title} 的以下内容也被他人更改，已保留您的更改：{names}"
-            ),
+            (true, _) => say!("{title} was deleted by someone else and will be created again", title),
+            (false, true) => say!("{title} was changed by someone else; your changes will be merged into the latest version", title),
+            (false, false) => say!("{title} was changed by someone else in the same fields; your values are kept: {names}", title, names),
         });
     }
     drafts.replace(all.clone());

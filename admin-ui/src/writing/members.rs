@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::Writer;
 use crate::components::Undo;
 use crate::document::member_name;
-use crate::i18n::{say, texts};
+use crate::i18n::{self, say, tr};
 use crate::impact::Impact;
 use crate::session::{explain_write, may_be_done};
 
@@ -71,7 +71,6 @@ impl Writer {
         steps: Vec<Step>,
         force: bool,
     ) -> Option<Refused> {
-        let t = texts();
         let client = self.session.client();
         let mut guard = MemberGuard::default();
         guard.force = force;
@@ -113,8 +112,8 @@ impl Writer {
             Some((member, error)) => {
                 let problem = explain_write(&error);
                 let title = match may_be_done(&problem) {
-                    true => say!("{member} may have been changed", "{member} 可能已更改"),
-                    false => (t.member_unchanged)(&member),
+                    true => say!("{member} may have been changed", member),
+                    false => say!("{member} was not changed", member),
                 };
                 self.toasts.bad(title, &problem);
             }
@@ -131,7 +130,8 @@ impl Writer {
                 if let Some(Refused { steps, problem }) = self.set_members(pool, steps, false).await
                     && let Some(step) = steps.first()
                 {
-                    self.toasts.bad((texts().member_unchanged)(&step.member), &problem);
+                    self.toasts
+                        .bad(say!("{member} was not changed", member = step.member), &problem);
                 }
             });
         })
@@ -145,11 +145,11 @@ fn done_text(done: &[Step]) -> String {
     let is_alike = done.iter().all(|step| state_after(step.action) == state_after(first.action));
     let who = match count {
         1 => first.member.clone(),
-        _ => say!("{count} members", "{count} 个成员"),
+        _ => say!("{count} members", count),
     };
     match is_alike {
-        true => (texts().member_changed)(&who, state_text(first.action)),
-        false => crate::format::spaced(&say!("{who} reverted", "{who}已恢复原状")),
+        true => i18n::state_changed(&who, state_text(first.action)),
+        false => crate::format::spaced(&say!("{who} reverted", who)),
     }
 }
 
@@ -164,11 +164,10 @@ fn state_after(action: MemberAction) -> AdminState {
 }
 
 fn state_text(action: MemberAction) -> &'static str {
-    let t = texts();
     match action {
-        MemberAction::Disable => t.disabled,
-        MemberAction::Drain { .. } => t.draining,
-        MemberAction::Enable => t.enabled,
-        MemberAction::ForceOffline => t.forced_offline,
+        MemberAction::Disable => tr!("Disabled"),
+        MemberAction::Drain { .. } => tr!("Draining"),
+        MemberAction::Enable => tr!("Enabled"),
+        MemberAction::ForceOffline => tr!("Forced offline"),
     }
 }

@@ -26,8 +26,8 @@ impl Writer {
             false => client.enable_workload(&service, &workload).await,
         })?;
         let title = match drained {
-            true => say!("Workload {workload} drained", "工作负载 {workload} 已排空"),
-            false => say!("Workload {workload} enabled", "工作负载 {workload} 已启用"),
+            true => say!("Workload {workload} drained", workload),
+            false => say!("Workload {workload} enabled", workload),
         };
         let undo = move || self.undo_drained(service.clone(), workload.clone(), drained);
         self.toasts.undoable(title, &[], Arc::new(undo));
@@ -37,8 +37,8 @@ impl Writer {
     /// Reports that a workload could not be drained or enabled.
     pub(crate) fn workload_unchanged(self, workload: &str, problem: &Problem) {
         let title = match may_be_done(problem) {
-            true => say!("{workload} may have been changed", "{workload} 可能已更改"),
-            false => say!("Could not change workload {workload}", "无法更改工作负载 {workload}"),
+            true => say!("{workload} may have been changed", workload),
+            false => say!("Could not change workload {workload}", workload),
         };
         self.toasts.bad(title, problem);
     }
@@ -46,7 +46,7 @@ impl Writer {
     /// Permanently cuts a workload off from the mesh.
     pub(crate) async fn revoke(self, service: &str, workload: &str) -> Result<(), Problem> {
         self.checked(self.session.client().revoke_workload(service, workload).await)?;
-        self.toasts.good(say!("Workload {workload} revoked", "工作负载 {workload} 已吊销"));
+        self.toasts.good(say!("Workload {workload} revoked", workload));
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl Writer {
     /// Deletes an enrollment token.
     pub(crate) async fn delete_mesh_token(self, service: &str, id: &str) -> Result<(), Problem> {
         self.checked(self.session.client().delete_mesh_token(service, id).await)?;
-        self.toasts.good(say!("Enrollment token {id} deleted", "注册令牌 {id} 已删除"));
+        self.toasts.good(say!("Enrollment token {id} deleted", id));
         Ok(())
     }
 

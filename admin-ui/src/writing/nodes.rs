@@ -4,7 +4,7 @@ use ballast_model::api::JoinTokenInfo;
 use ballast_model::{NodeRole, Problem};
 
 use super::Writer;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::session::{explain, explain_write};
 
 impl Writer {
@@ -28,8 +28,8 @@ impl Writer {
         self.live.refresh();
         let done = done.map_err(|error| explain_write(&error))?;
         let title = match role {
-            NodeRole::Traffic => say!("{node} is now a traffic node", "{node} 已转为流量节点"),
-            NodeRole::Witness => say!("{node} is now a witness", "{node} 已转为见证节点"),
+            NodeRole::Traffic => say!("{node} is now a traffic node", node),
+            NodeRole::Witness => say!("{node} is now a witness", node),
         };
         self.toasts.taken(title, &done.not_applied);
         Ok(())
@@ -40,7 +40,7 @@ impl Writer {
         let report = self.session.client().continue_alone(cluster_name).await;
         self.live.refresh();
         report.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("This node is continuing alone", "本节点已以单节点运行"));
+        self.toasts.good(tr!("This node is continuing alone"));
         Ok(())
     }
 
@@ -49,7 +49,7 @@ impl Writer {
         let begun = self.session.client().change_cluster_keys().await;
         self.live.refresh();
         begun.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("Rotating cluster keys", "正在轮换集群密钥"));
+        self.toasts.good(tr!("Rotating cluster keys"));
         Ok(())
     }
 }

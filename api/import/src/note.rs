@@ -1,16 +1,18 @@
 //! The sentences of a report, which keep their arguments apart so that they can be translated.
 
-use std::collections::HashMap;
+use std::cell::Cell;
 use std::sync::LazyLock;
 
+use ballast_model::catalog::{Catalog, fill};
 use serde::{Deserialize, Serialize};
 
-/// Pairs of lines: a template, and its translation, in which `{0}` is the first argument.
-const CHINESE: &str = include_str!("zh-CN.txt");
+/// The notes are in its `[import]` section. In a translation, `{0}` is the first argument.
+pub(crate) static CHINESE: LazyLock<Catalog> =
+    LazyLock::new(|| Catalog::parse(include_str!("../../../admin-ui/locales/zh-CN.txt")));
 /// Longer arguments are cut.
 const ARGUMENT_MAX_CHARS: usize = 200;
 
-/// Makes a [`Note`]. Each `{}` stands for one argument. A test requires a translation in `zh-CN.txt`.
+/// Makes a [`Note`]. Each `{}` stands for one argument. A test requires a translation in the catalog.
 macro_rules! note {
     ($template:literal $(, $argument:expr)* $(,)?) => {
         $crate::note::Note::new($template, vec![$($argument.to_string()),*])
@@ -64,25 +66,18 @@ impl Note {
     }
 
     pub(crate) fn text(&self, language: Language) -> String {
-        let translation = TRANSLATIONS.get(self.template).filter(|_| language == Language::Chinese);
-        let mut pieces = translation.unwrap_or(&self.template).split('{');
-        let mut text = pieces.next().unwrap_or_default().to_owned();
-        let mut next = 0..;
-        for piece in pieces {
-            let argument = piece.split_once('}').and_then(|(index, rest)| {
-                let index = if index.is_empty() { next.next() } else { index.parse().ok() };
-                Some((self.arguments.get(index?)?, rest))
-            });
-            text.extend(argument.map_or(["{", piece], |(argument, rest)| [argument, rest]));
-        }
-        text
+        let template = match language {
+            Language::English => self.template,
+            Language::Chinese => CHINESE.get("import", self.template).unwrap_or(self.template),
+        };
+        let next = Cell::new(0);
+        let argument = |index: &str| {
+            let index = index.parse().unwrap_or_else(|_| next.replace(next.get() + 1));
+            self.arguments.get(index).cloned()
+        };
+        fill(template, &argument).unwrap_or_else(|| template.to_owned())
     }
 }
-
-pub(crate) static TRANSLATIONS: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
-    let mut lines = CHINESE.lines().filter(|line| !line.is_empty());
-    std::iter::from_fn(|| Some((lines.next()?, lines.next()?))).collect()
-});
 
 pub(crate) fn shortened(text: &str, max_chars: usize) -> String {
     match text.char_indices().nth(max_chars) {

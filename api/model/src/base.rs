@@ -5,6 +5,7 @@ mod api_enum;
 #[macro_use]
 pub(crate) mod kind;
 
+pub mod catalog;
 pub mod limits;
 pub(crate) mod log_format;
 pub mod message;

@@ -91,7 +91,7 @@ pub use mesh::MeshProblem;
 pub use packets::PacketProblem;
 pub use routing::RoutingProblem;
 pub use serving::{Clients, ServingProblem, Shortage, Withheld};
-pub use transition::{Heard, TransitionReason};
+pub use transition::{Heard, TransitionReason, transition_summary};
 
 /// Longest text of others that is repeated in a sentence, in characters.
 pub const TEXT_MAX_CHARS: usize = 300;

@@ -5,22 +5,12 @@ use leptos_router::components::A;
 
 use super::frame::{Frame, clock_to_s};
 use crate::components::{Icon, Said, Symbol};
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::measured::marks::{TimelineEvent, What, timeline_events};
-
-words! {
-    /// Labels of the event list.
-    Words {
-        none: "No configuration changes, member failures or failovers.", "没有配置更改、成员故障或故障切换。";
-        on_charts: "Mark on charts", "在图表上标记";
-        title: "Events in this time range", "此时间范围内的事件";
-    }
-}
 
 /// Lists the newest `max_count` events in the charts' time range. A button shows the rest.
 #[component]
 pub(crate) fn EventList(frame: Frame, max_count: usize) -> impl IntoView {
-    let words = Words::chosen();
     let all =
         Memo::new(move |_| frame.past.with(|it| timeline_events(&it.marks)).unwrap_or_default());
     let is_whole = RwSignal::new(false);
@@ -31,17 +21,17 @@ pub(crate) fn EventList(frame: Frame, max_count: usize) -> impl IntoView {
     };
     let more = Memo::new(move |_| all.with(Vec::len).saturating_sub(count()));
     view! {
-        <section class="happened" aria-label=words.title>
+        <section class="happened" aria-label=tr!("Events in this time range")>
             <div class="happened-head">
-                <p class="small-head">{words.title}</p>
+                <p class="small-head">{tr!("Events in this time range")}</p>
                 <label class="check">
                     <input type="checkbox" bind:checked=frame.shows_marks />
-                    <span>{words.on_charts}</span>
+                    <span>{tr!("Mark on charts")}</span>
                 </label>
             </div>
             <Show when=move || all.with(Vec::is_empty)>
                 <p class="quiet small">
-                    {move || frame.past.with(|_| words.none).unwrap_or(texts().loading)}
+                    {move || frame.past.with(|_| tr!("No configuration changes, member failures or failovers.")).unwrap_or(tr!("Loading…"))}
                 </p>
             </Show>
             <ul>{lines}</ul>
@@ -49,7 +39,7 @@ pub(crate) fn EventList(frame: Frame, max_count: usize) -> impl IntoView {
                 <button type="button" class="button quiet" on:click=move |_| is_whole.set(true)>
                     {move || {
                         let more = more.get();
-                        say!("Show {more} more", "再显示 {more} 项")
+                        say!("Show {more} more", more)
                     }}
                 </button>
             </Show>

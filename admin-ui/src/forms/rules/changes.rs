@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::name;
 use crate::facts::listed;
-use crate::i18n::either;
+use crate::i18n::tr;
 
 /// What happened to a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,9 +28,9 @@ pub(crate) struct Changes {
 impl Change {
     pub(crate) fn label(self) -> &'static str {
         match self {
-            Self::Added => either("Added", "已添加"),
-            Self::Changed => either("Changed", "已更改"),
-            Self::Moved => either("Moved", "已移动"),
+            Self::Added => tr!("Added"),
+            Self::Changed => tr!("Changed"),
+            Self::Moved => tr!("Moved"),
         }
     }
 }
@@ -72,10 +72,10 @@ impl Changes {
             named(Change::Added),
             named(Change::Changed),
             named(Change::Moved),
-            (either("Deleted", "已删除"), self.deleted.clone()),
+            (tr!("Deleted"), self.deleted.clone()),
         ];
         let line = |(label, names): (&str, Vec<String>)| {
-            format!("{label}{}{}", either(": ", "："), listed(names.into_iter()))
+            format!("{label}{}{}", tr!(": "), listed(names.into_iter()))
         };
         groups.into_iter().filter(|(_, names)| !names.is_empty()).map(line).collect()
     }

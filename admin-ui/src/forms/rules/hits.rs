@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{entries, name};
 use crate::format;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// From this count on, digits no longer fit the column.
 const GIGA: u64 = 1_000_000_000;
@@ -53,20 +53,17 @@ impl Hits {
     /// Why counts are missing; empty if none are.
     pub(crate) fn notes(&self) -> Vec<String> {
         if self.by_rule.is_none() {
-            return vec![either("Hit counts are unavailable.", "无法获取命中次数。").to_owned()];
+            return vec![tr!("Hit counts are unavailable.").to_owned()];
         }
-        let list = |names: &[String]| (!names.is_empty()).then(|| names.join(either(", ", "、")));
+        let list = |names: &[String]| (!names.is_empty()).then(|| names.join(tr!(", ")));
         let nodes = list(&self.missing_nodes).map(|nodes| {
             say!(
                 "Hit counts exclude nodes that are unreachable or run an older version: {nodes}.",
-                "命中次数不包含无法连接或版本较旧的节点：{nodes}。"
+                nodes
             )
         });
         let servers = list(&self.uncounted_servers).map(|servers| {
-            say!(
-                "Hit counts exclude virtual servers that exceed the limit of counted rules: {servers}.",
-                "命中次数不包含超出规则计数上限的虚拟服务器：{servers}。"
-            )
+            say!("Hit counts exclude virtual servers that exceed the limit of counted rules: {servers}.", servers)
         });
         nodes.into_iter().chain(servers).collect()
     }

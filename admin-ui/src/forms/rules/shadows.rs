@@ -6,7 +6,7 @@ use ballast_model::spec::policy::reach::Analysis;
 use serde_json::Value;
 
 use super::{Parsed, name, of};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// Maximum virtual servers that a label names.
 const NAMED_MAX_COUNT: usize = 3;
@@ -35,11 +35,11 @@ impl Shadows {
     pub(crate) fn labels(&self) -> Vec<String> {
         let label = |(by, servers): (&String, &Vec<String>)| {
             let more_count = servers.len().saturating_sub(NAMED_MAX_COUNT);
-            let mut on = servers[..servers.len() - more_count].join(either(", ", "、"));
+            let mut on = servers[..servers.len() - more_count].join(tr!(", "));
             if more_count > 0 {
-                on = say!("{on} and {more_count} more", "{on} 及另外 {more_count} 个虚拟服务器");
+                on = say!("{on} and {more_count} more", on, more_count);
             }
-            say!("Unreachable on {on}: shadowed by {by}", "在 {on} 上不可达：被 {by} 覆盖")
+            say!("Unreachable on {on}: shadowed by {by}", on, by)
         };
         self.0.iter().map(label).collect()
     }

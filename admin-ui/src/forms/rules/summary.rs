@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{entries, is_set};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// Most values of a list that are shown.
 const LISTED_MAX_COUNT: usize = 4;
@@ -45,16 +45,12 @@ impl Line {
         self
     }
 
-    fn say(&mut self, english: &'static str, chinese: &'static str) -> &mut Self {
-        self.text(either(english, chinese))
-    }
-
     /// Starts the next thing that the rule does.
-    fn step(&mut self, english: &'static str, chinese: &'static str) -> &mut Self {
+    fn step(&mut self, text: &str) -> &mut Self {
         if !self.0.is_empty() {
             self.text(" · ");
         }
-        self.say(english, chinese)
+        self.text(text)
     }
 
     fn value(&mut self, value: &Value) -> &mut Self {
@@ -83,45 +79,40 @@ impl Line {
         }
         match list.len().saturating_sub(LISTED_MAX_COUNT) {
             0 => self,
-            more => self.text(say!(" (+{more} more)", "（另有 {more} 项）")),
+            more => self.text(say!(" (+{more} more)", more)),
         }
     }
 
     fn condition(&mut self, when: &Value, is_nested: bool) -> &mut Self {
         let Some((kind, value)) = when.as_object().and_then(|it| it.iter().next()) else {
-            return self.say("All requests", "所有请求");
+            return self.text(tr!("All requests"));
         };
         match kind.as_str() {
-            "all" if entries(value).is_empty() => self.say("All requests", "所有请求"),
-            "any" if entries(value).is_empty() => self.say("No requests", "不匹配任何请求"),
-            "all" => self.joined(entries(value), either(" AND ", " 且 "), is_nested),
-            "any" => self.joined(entries(value), either(" OR ", " 或 "), is_nested),
-            "not" => self.say("NOT (", "非 (").condition(value, false).text(")"),
-            "path" => self.say("Path", "路径").comparison(value),
-            "header" => self.say("Header ", "请求头 ").value(&value["name"]).comparison(value),
+            "all" if entries(value).is_empty() => self.text(tr!("All requests")),
+            "any" if entries(value).is_empty() => self.text(tr!("No requests")),
+            "all" => self.joined(entries(value), tr!(" AND "), is_nested),
+            "any" => self.joined(entries(value), tr!(" OR "), is_nested),
+            "not" => self.text(tr!("NOT (")).condition(value, false).text(")"),
+            "path" => self.text(tr!("Path")).comparison(value),
+            "header" => self.text(tr!("Header ")).value(&value["name"]).comparison(value),
             "cookie" => self.text("Cookie ").value(&value["name"]).comparison(value),
-            "query" => {
-                self.say("Query parameter ", "查询参数 ").value(&value["name"]).comparison(value)
-            }
-            "host" => self.say("Host is ", "主机为 ").list(value),
-            "method" => self.say("Method is ", "方法为 ").list(value),
-            "content_type" => self.say("Content type is ", "内容类型为 ").list(value),
-            "source" => self.say("Client IP is in ", "客户端 IP 属于 ").list(value),
-            "region" => self.say("Client is in region ", "客户端属于地区 ").list(value),
-            "scheme" => self.say("Scheme is ", "协议为 ").value(value),
-            "port" => self.say("Port is ", "端口为 ").list(value),
-            "sni" => self.say("SNI is ", "SNI 为 ").list(value),
-            "uri" => self.say("Path and query", "路径和查询字符串").comparison(value),
-            "variable" => self.say("Variable ", "变量 ").value(&value["name"]).comparison(value),
+            "query" => self.text(tr!("Query parameter ")).value(&value["name"]).comparison(value),
+            "host" => self.text(tr!("Host is ")).list(value),
+            "method" => self.text(tr!("Method is ")).list(value),
+            "content_type" => self.text(tr!("Content type is ")).list(value),
+            "source" => self.text(tr!("Client IP is in ")).list(value),
+            "region" => self.text(tr!("Client is in region ")).list(value),
+            "scheme" => self.text(tr!("Scheme is ")).value(value),
+            "port" => self.text(tr!("Port is ")).list(value),
+            "sni" => self.text(tr!("SNI is ")).list(value),
+            "uri" => self.text(tr!("Path and query")).comparison(value),
+            "variable" => self.text(tr!("Variable ")).value(&value["name"]).comparison(value),
             "client_certificate" => self.certificate(value),
             "pool_down" => {
-                self.say("Pool ", "服务器池 ").value(&value["pool"]);
+                self.text(tr!("Pool ")).value(&value["pool"]);
                 match value["min_members"].as_u64().filter(|it| *it > 1) {
-                    Some(min) => self.text(say!(
-                        " has fewer than {min} available members",
-                        " 的可用成员少于 {min} 个"
-                    )),
-                    None => self.say(" is down", " 不可用"),
+                    Some(min) => self.text(say!(" has fewer than {min} available members", min)),
+                    None => self.text(tr!(" is down")),
                 }
             }
             _ => self.value(when),
@@ -133,9 +124,9 @@ impl Line {
         let field = test["field"].as_str().or(is_compared.then_some("fingerprint"));
         match field {
             Some(field) => {
-                self.say("Client certificate ", "客户端证书 ").value(&field.into()).comparison(test)
+                self.text(tr!("Client certificate ")).value(&field.into()).comparison(test)
             }
-            None => self.say("Client certificate is verified", "客户端证书已验证"),
+            None => self.text(tr!("Client certificate is verified")),
         }
     }
 
@@ -148,53 +139,53 @@ impl Line {
     }
 
     fn comparison(&mut self, test: &Value) -> &mut Self {
-        let starts = either(" starts with ", "前缀为 ");
+        let starts = tr!(" starts with ");
         let comparisons = [
-            ("exact", either(" is ", "为 "), ""),
-            ("equals", either(" is ", "为 "), ""),
+            ("exact", tr!(" is "), ""),
+            ("equals", tr!(" is "), ""),
             ("prefix", starts, ""),
-            ("prefix_ignore_case", starts, either(" (case-insensitive)", "（忽略大小写）")),
-            ("regex", either(" matches ", "匹配正则 "), ""),
+            ("prefix_ignore_case", starts, tr!(" (case-insensitive)")),
+            ("regex", tr!(" matches "), ""),
         ];
         match comparisons.into_iter().find(|(field, ..)| !test[*field].is_null()) {
             Some(("equals", verb, _)) => self.text(verb).literal(&test["equals"], false),
             Some((field, verb, note)) => self.text(verb).value(&test[field]).text(note),
-            None => self.say(" is present", "存在"),
+            None => self.text(tr!(" is present")),
         };
         match test["count"].as_u64() {
-            Some(1) => self.say(" exactly once", "（恰好 1 次）"),
-            Some(count) => self.text(say!(" exactly {count} times", "（恰好 {count} 次）")),
+            Some(1) => self.text(tr!(" exactly once")),
+            Some(count) => self.text(say!(" exactly {count} times", count)),
             None => self,
         }
     }
 
     fn checks(&mut self, rule: &Value) {
         if is_set(&rule["allow_sources"]) {
-            self.step("Allow only ", "仅允许 ").list(&rule["allow_sources"]);
+            self.step(tr!("Allow only ")).list(&rule["allow_sources"]);
         }
         if is_set(&rule["deny_regions"]) {
-            self.step("Deny regions ", "拒绝地区 ").list(&rule["deny_regions"]);
+            self.step(tr!("Deny regions ")).list(&rule["deny_regions"]);
         }
         let jwt = &rule["require_jwt"];
         if is_set(jwt) {
-            self.step("Require JWT from ", "要求 JWT，签发方 ").value(&jwt["provider"]);
-            for (place, english, chinese) in [
-                ("header", " in header ", "，位于请求头 "),
-                ("query", " in query parameter ", "，位于查询参数 "),
-                ("cookie", " in cookie ", "，位于 Cookie "),
+            self.step(tr!("Require JWT from ")).value(&jwt["provider"]);
+            for (place, text) in [
+                ("header", tr!(" in header ")),
+                ("query", tr!(" in query parameter ")),
+                ("cookie", tr!(" in cookie ")),
             ] {
                 if is_set(&jwt["token_from"][place]) {
-                    self.say(english, chinese).value(&jwt["token_from"][place]);
+                    self.text(text).value(&jwt["token_from"][place]);
                 }
             }
             if is_set(&jwt["scopes"]) {
-                self.say(", scope ", "，权限范围 ").list(&jwt["scopes"]);
+                self.text(tr!(", scope ")).list(&jwt["scopes"]);
             }
             for (name, test) in jwt["claims"].as_object().into_iter().flatten() {
-                self.say(", claim ", "，声明 ").value(&Value::from(name.as_str()));
+                self.text(tr!(", claim ")).value(&Value::from(name.as_str()));
                 match test.get("contains") {
-                    Some(value) => self.say(" contains ", " 包含 ").literal(value, true),
-                    None => self.say(" is ", " 为 ").literal(&test["equals"], true),
+                    Some(value) => self.text(tr!(" contains ")).literal(value, true),
+                    None => self.text(tr!(" is " @ "after a name")).literal(&test["equals"], true),
                 };
             }
         }
@@ -204,14 +195,14 @@ impl Line {
                 1 => format!("{requests}/s"),
                 seconds => format!("{requests}/{seconds} s"),
             };
-            self.step("Rate limit ", "限速 ").value(&Value::from(rate)).say(" per ", "，按");
+            self.step(tr!("Rate limit ")).value(&Value::from(rate)).text(tr!(" per "));
             let address = [Value::from("address")];
             let key = Some(entries(&limit["key"])).filter(|key| !key.is_empty());
             for (at, part) in key.unwrap_or(&address).iter().enumerate() {
                 self.text(if at == 0 { "" } else { " + " }).key(part);
             }
             if is_set(&limit["zone"]) {
-                self.say(", zone ", "，共享计数器 ").value(&limit["zone"]);
+                self.text(tr!(", zone ")).value(&limit["zone"]);
             }
         }
     }
@@ -220,12 +211,12 @@ impl Line {
     fn key(&mut self, part: &Value) -> &mut Self {
         let named = part.as_object().and_then(|it| it.iter().next());
         match (part.as_str(), named.map(|(kind, name)| (kind.as_str(), name))) {
-            (Some("address" | "source"), _) => self.say("client IP", "客户端 IP"),
-            (Some("host"), _) => self.say("host", "主机"),
-            (Some("path"), _) => self.say("path", "路径"),
-            (_, Some(("header", name))) => self.say("header ", "请求头 ").value(name),
-            (_, Some(("cookie", name))) => self.say("cookie ", " Cookie ").value(name),
-            (_, Some(("claim", name))) => self.say("claim ", "声明 ").value(name),
+            (Some("address" | "source"), _) => self.text(tr!("client IP")),
+            (Some("host"), _) => self.text(tr!("host")),
+            (Some("path"), _) => self.text(tr!("path")),
+            (_, Some(("header", name))) => self.text(tr!("header ")).value(name),
+            (_, Some(("cookie", name))) => self.text(tr!("cookie ")).value(name),
+            (_, Some(("claim", name))) => self.text(tr!("claim ")).value(name),
             _ => self.value(part),
         }
     }
@@ -233,79 +224,69 @@ impl Line {
     fn modifications(&mut self, rule: &Value) {
         if is_set(&rule["variables"]) {
             let names = entries(&rule["variables"]).iter().map(|it| it["name"].clone());
-            self.step("Set variables ", "设置变量 ").list(&names.collect());
+            self.step(tr!("Set variables ")).list(&names.collect());
         }
         if is_set(&rule["rewrite"]) {
-            self.step("Rewrite ", "改写 ").target(&rule["rewrite"]);
+            self.step(tr!("Rewrite ")).target(&rule["rewrite"]);
         }
-        for (field, [modify, modify_zh], [remove, remove_zh]) in [
-            (
-                "request_headers",
-                ["Modify request headers ", "修改请求头 "],
-                ["Remove request headers ", "移除请求头 "],
-            ),
-            (
-                "response_headers",
-                ["Modify response headers ", "修改响应头 "],
-                ["Remove response headers ", "移除响应头 "],
-            ),
+        for (field, modify, remove) in [
+            ("request_headers", tr!("Modify request headers "), tr!("Remove request headers ")),
+            ("response_headers", tr!("Modify response headers "), tr!("Remove response headers ")),
         ] {
             let (edits, length) = (&rule[field], self.0.len());
             if is_set(&edits["remove"]) {
-                self.step(remove, remove_zh).list(&edits["remove"]);
+                self.step(remove).list(&edits["remove"]);
             }
             let written = ["set", "add"].into_iter().filter_map(|it| edits[it].as_object());
             let written = written.flat_map(|it| it.keys()).map(String::as_str);
             let replaced = entries(&edits["replace"]).iter().filter_map(|it| it["name"].as_str());
             let names: Value = replaced.chain(written).collect();
             if is_set(&names) {
-                self.step(modify, modify_zh).list(&names);
+                self.step(modify).list(&names);
             }
             if is_set(&edits["expires_s"]) {
-                self.step("Expires in ", "有效期 ").value(&edits["expires_s"]).say(" s", " 秒");
+                self.step(tr!("Expires in ")).value(&edits["expires_s"]).text(tr!(" s"));
             }
             let statuses =
                 entries(&edits["statuses"]).iter().chain(entries(&edits["status_ranges"]));
             let statuses: Value = statuses.cloned().collect();
             if is_set(&statuses) && self.0.len() > length {
-                self.say(" for status ", "，限状态码 ").list(&statuses);
+                self.text(tr!(" for status ")).list(&statuses);
             }
             if is_set(&edits["content_types"]) && self.0.len() > length {
-                self.say(" for type ", "，限类型 ").list(&edits["content_types"]);
+                self.text(tr!(" for type ")).list(&edits["content_types"]);
             }
             if is_set(&edits["except_content_types"]) && self.0.len() > length {
-                self.say(" except for type ", "，排除类型 ").list(&edits["except_content_types"]);
+                self.text(tr!(" except for type ")).list(&edits["except_content_types"]);
             }
         }
         let mirror = &rule["mirror"];
         if is_set(mirror) {
             let percent = mirror["percent"].as_u64().unwrap_or(100);
-            self.step("Mirror to ", "镜像到 ").value(&mirror["pool"]).text(format!(" {percent}%"));
+            self.step(tr!("Mirror to ")).value(&mirror["pool"]).text(format!(" {percent}%"));
         }
         if is_set(&rule["persistence"]) {
-            self.step("Session persistence ", "会话保持 ").value(&rule["persistence"]["type"]);
+            self.step(tr!("Session persistence ")).value(&rule["persistence"]["type"]);
         }
         if rule["timeouts"].as_object().is_some_and(|it| !it.is_empty()) {
-            self.step("Override timeouts", "覆盖超时");
+            self.step(tr!("Override timeouts"));
         }
         if is_set(&rule["queue_priority"]) {
-            self.step("Queue priority ", "排队优先级 ").value(&rule["queue_priority"]);
+            self.step(tr!("Queue priority ")).value(&rule["queue_priority"]);
         }
     }
 
     /// Settings that replace those of the virtual server.
     fn overrides(&mut self, rule: &Value) {
         if is_set(&rule["body_max_bytes"]) {
-            self.step("Body limit ", "请求体上限 ")
-                .value(&rule["body_max_bytes"])
-                .say(" bytes", " 字节");
+            self.step(tr!("Body limit ")).value(&rule["body_max_bytes"]).text(tr!(" bytes"));
         }
-        for (field, english, chinese) in
-            [("access_log", "Access log ", "访问日志"), ("keep_alive", "Keep-alive ", "长连接")]
+        for (field, text) in
+            [("access_log", tr!("Access log ")), ("keep_alive", tr!("Keep-alive "))]
         {
             match rule[field].as_bool() {
-                Some(true) => self.step(english, chinese).say("on", "开启"),
-                Some(false) => self.step(english, chinese).say("off", "关闭"),
+                Some(true) => self.step(text).text(tr!("on")),
+                Some(false) => self.step(text).text(tr!("off")),
                 None => self,
             };
         }
@@ -316,7 +297,7 @@ impl Line {
         let configured = filters.as_object().into_iter().flatten().filter(|(_, it)| it.is_object());
         for (at, (name, settings)) in configured.enumerate() {
             if at == 0 {
-                self.step("Filters ", "过滤器 ")
+                self.step(tr!("Filters "))
             } else {
                 self.text(", ")
             };
@@ -329,32 +310,32 @@ impl Line {
             }
         }
         if is_set(&filters["disable"]) {
-            self.step("Disable filters ", "停用过滤器 ").list(&filters["disable"]);
+            self.step(tr!("Disable filters ")).list(&filters["disable"]);
         }
     }
 
     fn action(&mut self, action: &Value) {
         if action == "stop" {
-            self.step("Stop evaluating rules", "停止匹配规则");
+            self.step(tr!("Stop evaluating rules"));
             return;
         }
         if action == "close" {
-            self.step("Close without a response", "关闭连接，不返回响应");
+            self.step(tr!("Close without a response"));
             return;
         }
         let Some((kind, value)) = action.as_object().and_then(|it| it.iter().next()) else {
-            self.step("Continue", "继续");
+            self.step(tr!("Continue"));
             return;
         };
         match kind.as_str() {
-            "pool" => self.step("Forward to ", "转发到 ").value(value),
-            "split" => self.step("Split ", "分流 ").shares(value),
+            "pool" => self.step(tr!("Forward to ")).value(value),
+            "split" => self.step(tr!("Split ")).shares(value),
             "redirect" => {
                 let status = value["status"].as_u64().unwrap_or(302);
-                self.step("Redirect ", "重定向 ").text(format!("({status}) ")).target(value)
+                self.step(tr!("Redirect ")).text(format!("({status}) ")).target(value)
             }
-            "respond" => self.step("Respond with ", "直接响应 ").value(&value["status"]),
-            _ => self.step("", "").value(action),
+            "respond" => self.step(tr!("Respond with ")).value(&value["status"]),
+            _ => self.step("").value(action),
         };
     }
 
@@ -365,7 +346,7 @@ impl Line {
             self.text(format!(" {percent}%"));
         }
         if is_set(&split["stable_by"]) {
-            self.say(" by ", "，按").key(&split["stable_by"]);
+            self.text(tr!(" by ")).key(&split["stable_by"]);
         }
         self
     }
@@ -375,13 +356,13 @@ impl Line {
         let (path, query) = (&target["path"], &target["query"]);
         let (prefix, regex, unchanged) = (&path["prefix"], &path["regex"], &Value::Null);
         let changes = [
-            (either("scheme ", "协议 "), unchanged, &target["scheme"]),
-            (either("host ", "主机 "), unchanged, &target["host"]),
-            (either("port ", "端口 "), unchanged, &target["port"]),
-            (either("path ", "路径 "), unchanged, &path["set"]),
-            (either("prefix ", "前缀 "), &prefix["from"], &prefix["to"]),
-            (either("path ", "路径 "), &regex["pattern"], &regex["to"]),
-            (either("query ", "查询字符串 "), unchanged, &query["set"]),
+            (tr!("scheme "), unchanged, &target["scheme"]),
+            (tr!("host "), unchanged, &target["host"]),
+            (tr!("port "), unchanged, &target["port"]),
+            (tr!("path "), unchanged, &path["set"]),
+            (tr!("prefix "), &prefix["from"], &prefix["to"]),
+            (tr!("path "), &regex["pattern"], &regex["to"]),
+            (tr!("query "), unchanged, &query["set"]),
         ];
         let mut separator = "";
         for (part, from, to) in changes.into_iter().filter(|(.., to)| !to.is_null()) {
@@ -393,7 +374,7 @@ impl Line {
             separator = ", ";
         }
         if query == "drop" {
-            self.text(separator).say("drop query", "去除查询字符串");
+            self.text(separator).text(tr!("drop query"));
         }
         self
     }

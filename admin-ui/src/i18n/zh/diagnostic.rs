@@ -21,7 +21,7 @@ use ballast_model::diagnostic::{
 };
 
 use super::plane_name;
-use crate::i18n::catalog;
+use crate::i18n::translated;
 
 /// Most virtual servers that a sentence names.
 const NAME_MAX_COUNT: usize = 5;
@@ -37,7 +37,7 @@ pub(crate) fn text(diagnostic: &Diagnostic) -> Option<String> {
 
 /// Replaces the `error` parameter with its translation, if it has a key that is known here.
 fn with_translated_error(diagnostic: &Diagnostic) -> Cow<'_, Diagnostic> {
-    let Some(error) = catalog::translate(diagnostic.error_key().as_ref()) else {
+    let Some(error) = translated(diagnostic.error_key().as_ref()) else {
         return Cow::Borrowed(diagnostic);
     };
     let mut translated = diagnostic.clone();
@@ -66,7 +66,7 @@ fn sentence(diagnostic: &Diagnostic) -> Option<String> {
         .or_else(|| by(diagnostic, ha::fault))
         .or_else(|| by(diagnostic, ha::hindrance))
         .or_else(|| by(diagnostic, transition::reason))
-        .or_else(|| catalog::translate(diagnostic.message_key.as_deref()))
+        .or_else(|| translated(diagnostic.message_key.as_deref()))
 }
 
 /// The sentence of a cause, in English where its code is not known here.

@@ -14,32 +14,12 @@ use qrcodegen::{QrCode, QrCodeEcc};
 
 use super::OwnAccount;
 use crate::components::{Button, Copyable, Failure, Look, TextField, Toasts};
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::clock;
 use crate::session::{Session, explain};
 
 /// The blank margin that scanners need around a QR code, in modules (ISO/IEC 18004 §5.3.8).
 const QUIET_ZONE: i32 = 4;
-
-words! {
-    /// UI strings of the 2FA forms.
-    Words {
-        begin: "Continue", "继续";
-        code: "Verification code", "验证码";
-        codes_hint: "Store these recovery codes somewhere other than your phone. If you lose the phone, each code signs you in once.", "请将这些恢复码保存在手机以外的地方。手机丢失时，每个恢复码可登录一次。";
-        confirm: "Enable 2FA", "启用双因素认证";
-        disable: "Disable 2FA", "停用双因素认证";
-        disabled: "2FA is disabled", "双因素认证已停用";
-        enabled: "2FA is enabled", "双因素认证已启用";
-        kept: "I have saved these codes", "我已保存这些恢复码";
-        not_done: "Could not update 2FA", "未能更新双因素认证";
-        or_type: "Or enter this key in the app:", "或在应用中输入此密钥：";
-        password_hint: "Enter your password to confirm that it's you.", "请输入密码以确认身份。";
-        picture: "QR code for your authenticator app", "供验证器应用扫描的二维码";
-        scan: "Scan this code with an authenticator app, such as Aegis, Google Authenticator or 1Password.", "请使用验证器应用（如 Aegis、Google Authenticator 或 1Password）扫描此二维码。";
-        why: "With 2FA, a stolen password is not enough to sign in as you.", "启用双因素认证后，即使密码被盗，他人也无法登录您的账户。";
-    }
-}
 
 /// The current step of 2FA enrollment.
 #[derive(Clone)]
@@ -92,7 +72,7 @@ impl Attempt {
 
     fn failure(self) -> impl Fn() -> Option<AnyView> + Copy + Send + 'static {
         move || {
-            let (title, problem) = (Words::chosen().not_done, self.problem.get()?);
+            let (title, problem) = (tr!("Could not update 2FA"), self.problem.get()?);
             Some(view! { <Failure title problem /> }.into_any())
         }
     }
@@ -102,24 +82,21 @@ impl Attempt {
 #[component]
 pub(super) fn FactorCard(own: OwnAccount, info: AccountInfo) -> impl IntoView {
     let title = match info.second_factor_since_ms {
-        Some(_) => either("Two-factor authentication (2FA)", "双因素认证（2FA）"),
-        None => either("Set up 2FA", "设置双因素认证"),
+        Some(_) => tr!("Two-factor authentication (2FA)"),
+        None => tr!("Set up 2FA"),
     };
     let content = match info.second_factor_since_ms {
         None => {
             let done = Callback::new(move |()| own.refresh());
             view! {
-                <p class="quiet">{Words::chosen().why}</p>
+                <p class="quiet">{tr!("With 2FA, a stolen password is not enough to sign in as you.")}</p>
                 <Enrol done />
             }
             .into_any()
         }
         Some(at_ms) => {
             let (since, count) = (clock(at_ms), info.recovery_code_count);
-            let text = say!(
-                "Enabled on {since}. Recovery codes left: {count}",
-                "启用于 {since}。剩余恢复码：{count}"
-            );
+            let text = say!("Enabled on {since}. Recovery codes left: {count}", since, count);
             view! {
                 <p>{text}</p>
                 <Disable own />
@@ -140,7 +117,7 @@ pub(super) fn FactorCard(own: OwnAccount, info: AccountInfo) -> impl IntoView {
 /// The 2FA enrollment wizard. Calls `done` once the user has saved the recovery codes.
 #[component]
 pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
-    let (words, attempt) = (Words::chosen(), Attempt::new());
+    let attempt = Attempt::new();
     let stage = RwSignal::new(Stage::EnterPassword);
     let (password, code) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let begin = move |event: SubmitEvent| {
@@ -153,20 +130,21 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
             stage.try_set(Stage::VerifyCode(offer));
         });
     };
-    move || match stage.get() {
+    move || {
+        match stage.get() {
         Stage::EnterPassword => view! {
             <form class="stack" on:submit=begin>
                 <TextField
-                    label=texts().password
+                    label=tr!("Password")
                     value=password
                     kind="password"
                     autocomplete="current-password"
                     required=true
-                    hint=words.password_hint
+                    hint=tr!("Enter your password to confirm that it's you.")
                 />
                 {attempt.failure()}
                 <div class="button-row start">
-                    <Button look=Look::Primary submit=true busy=attempt.busy text=words.begin />
+                    <Button look=Look::Primary submit=true busy=attempt.busy text=tr!("Continue") />
                 </div>
             </form>
         }
@@ -187,14 +165,14 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
             let secret = offer.secret.clone();
             view! {
                 <form class="stack" on:submit=confirm>
-                    <p>{words.scan}</p>
+                    <p>{tr!("Scan this code with an authenticator app, such as Aegis, Google Authenticator or 1Password.")}</p>
                     {picture(&offer.otpauth_uri)}
                     <div>
-                        <p class="quiet small">{words.or_type}</p>
+                        <p class="quiet small">{tr!("Or enter this key in the app:")}</p>
                         <Copyable text=Signal::derive(move || secret.clone()) />
                     </div>
                     <TextField
-                        label=words.code
+                        label=tr!("Verification code")
                         value=code
                         autocomplete="one-time-code"
                         numeric=true
@@ -203,7 +181,7 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
                     />
                     {attempt.failure()}
                     <div class="button-row start">
-                        <Button look=Look::Primary submit=true busy=attempt.busy text=words.confirm />
+                        <Button look=Look::Primary submit=true busy=attempt.busy text=tr!("Enable 2FA") />
                     </div>
                 </form>
             }
@@ -212,23 +190,24 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
         Stage::SaveRecoveryCodes(codes) => view! {
             <div class="stack">
                 <p role="status">
-                    <strong>{words.enabled}</strong>
+                    <strong>{tr!("2FA is enabled")}</strong>
                 </p>
-                <p>{words.codes_hint}</p>
+                <p>{tr!("Store these recovery codes somewhere other than your phone. If you lose the phone, each code signs you in once.")}</p>
                 <Copyable text=Signal::derive(move || codes.clone()) />
                 <div class="button-row start">
-                    <Button look=Look::Primary text=words.kept press=done />
+                    <Button look=Look::Primary text=tr!("I have saved these codes") press=done />
                 </div>
             </div>
         }
         .into_any(),
+    }
     }
 }
 
 /// The form that disables 2FA.
 #[component]
 fn Disable(own: OwnAccount) -> impl IntoView {
-    let (words, attempt, toasts) = (Words::chosen(), Attempt::new(), Toasts::here());
+    let (attempt, toasts) = (Attempt::new(), Toasts::here());
     let (password, code) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
@@ -237,31 +216,31 @@ fn Disable(own: OwnAccount) -> impl IntoView {
         let client = attempt.session.client();
         let call = async move { client.disable_second_factor(&request).await };
         attempt.run(call, move |()| {
-            toasts.good(words.disabled);
+            toasts.good(tr!("2FA is disabled"));
             own.refresh();
         });
     };
     view! {
         <details class="fold">
-            <summary>{words.disable}</summary>
+            <summary>{tr!("Disable 2FA")}</summary>
             <form class="stack" on:submit=submit>
                 <TextField
-                    label=texts().password
+                    label=tr!("Password")
                     value=password
                     kind="password"
                     autocomplete="current-password"
                     required=true
                 />
                 <TextField
-                    label=texts().second_factor_code
+                    label=tr!("Code")
                     value=code
                     autocomplete="one-time-code"
                     required=true
-                    hint=either("You can also enter a recovery code.", "也可以输入恢复码。")
+                    hint=tr!("You can also enter a recovery code.")
                 />
                 {attempt.failure()}
                 <div class="button-row start">
-                    <Button look=Look::Danger submit=true busy=attempt.busy text=words.disable />
+                    <Button look=Look::Danger submit=true busy=attempt.busy text=tr!("Disable 2FA") />
                 </div>
             </form>
         </details>
@@ -283,7 +262,7 @@ fn picture(text: &str) -> Option<AnyView> {
             class="qr-code"
             viewBox=format!("0 0 {width} {width}")
             role="img"
-            aria-label=Words::chosen().picture
+            aria-label=tr!("QR code for your authenticator app")
             shape-rendering="crispEdges"
         >
             <rect width=width.to_string() height=width.to_string() fill="#fff" />

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 
 use crate::components::{Button, Dialog, Look, Symbol, Toasts};
-use crate::i18n::{either, texts};
+use crate::i18n::tr;
 use crate::live::Live;
 use crate::parts::{ClusterPage, Deferred, LazyView};
 use crate::session::Session;
@@ -28,15 +28,9 @@ pub(crate) fn MustEnrol() -> impl IntoView {
         open.set(false);
         live.refresh();
     });
-    let title = Signal::derive(|| {
-        either("Set up two-factor authentication", "请先设置双因素认证").to_owned()
-    });
-    let hint = || {
-        either(
-            "Your administrator requires 2FA. You need an authenticator app on your phone.",
-            "管理员要求启用双因素认证。您需要手机上的验证器应用。",
-        )
-    };
+    let title = Signal::derive(|| tr!("Set up two-factor authentication").to_owned());
+    let hint =
+        || tr!("Your administrator requires 2FA. You need an authenticator app on your phone.");
     view! {
         <Dialog title open>
             <div class="stack">
@@ -45,7 +39,7 @@ pub(crate) fn MustEnrol() -> impl IntoView {
                 <Button
                     look=Look::Quiet
                     symbol=Symbol::SignOut
-                    text=texts().sign_out
+                    text=tr!("Sign out")
                     press=move || session.sign_out(toasts)
                 />
             </div>

@@ -8,23 +8,13 @@ use leptos::task::spawn_local;
 
 use crate::components::{Button, Failure, TextField, Toasts, focus_first_fault};
 use crate::document::messages_at;
-use crate::i18n::{either, texts, words};
+use crate::i18n::tr;
 use crate::session::{Session, explain_write};
-
-words! {
-    /// What the card says.
-    Words {
-        change: "Change password", "更改密码";
-        changed: "Password changed. Your other sessions were signed out", "密码已更改，其他会话已结束";
-        present: "Current password", "当前密码";
-        wrong: "Incorrect password", "密码不正确";
-    }
-}
 
 /// The card.
 #[component]
 pub(super) fn PasswordCard(session: Session) -> impl IntoView {
-    let (t, words, toasts) = (texts(), Words::chosen(), Toasts::here());
+    let toasts = Toasts::here();
     let [old, new, repeated] = [(); 3].map(|()| RwSignal::new(String::new()));
     let busy = RwSignal::new(false);
     let problem = RwSignal::new(None::<Problem>);
@@ -50,7 +40,7 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
             match changed {
                 Ok(info) => {
                     session.opened(info);
-                    toasts.good(words.changed);
+                    toasts.good(tr!("Password changed. Your other sessions were signed out"));
                     for field in [old, new, repeated] {
                         field.try_set(String::new());
                     }
@@ -60,7 +50,7 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
                     faults.try_set(vec![FieldError {
                         pointer: "/old_password".to_owned(),
                         code: "password_wrong".to_owned(),
-                        message: words.wrong.to_owned(),
+                        message: tr!("Incorrect password").to_owned(),
                         message_key: None,
                         resource: None,
                     }]);
@@ -82,15 +72,15 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
         Signal::derive(move || faults.with(|faults| messages_at(faults, pointer)))
     };
     let repeated_error =
-        Signal::derive(move || differs.get().then(|| t.passwords_differ.to_owned()));
+        Signal::derive(move || differs.get().then(|| tr!("Passwords do not match").to_owned()));
     view! {
         <section class="card" aria-labelledby="password-head">
             <div class="card-head">
-                <h2 id="password-head">{t.password}</h2>
+                <h2 id="password-head">{tr!("Password")}</h2>
             </div>
             <form class="stack narrow" on:submit=submit>
                 <TextField
-                    label=words.present
+                    label=tr!("Current password")
                     value=old
                     kind="password"
                     autocomplete="current-password"
@@ -98,16 +88,16 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
                     error=fault("/old_password")
                 />
                 <TextField
-                    label=t.new_password
+                    label=tr!("New password")
                     value=new
                     kind="password"
                     autocomplete="new-password"
                     required=true
-                    hint=t.new_password_hint
+                    hint=tr!("Use at least 10 characters.")
                     error=fault("/new_password")
                 />
                 <TextField
-                    label=t.repeat_password
+                    label=tr!("Confirm password")
                     value=repeated
                     kind="password"
                     autocomplete="new-password"
@@ -115,11 +105,11 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
                     error=repeated_error
                 />
                 {move || {
-                    let title = either("Your password may not have been changed", "无法确认密码是否已更改");
+                    let title = tr!("Your password may not have been changed");
                     problem.get().map(|problem| view! { <Failure title problem /> })
                 }}
                 <div class="button-row start">
-                    <Button submit=true busy text=words.change />
+                    <Button submit=true busy text=tr!("Change password") />
                 </div>
             </form>
         </section>

@@ -8,22 +8,12 @@ use serde_json::Value;
 use super::{Read, role_text};
 use crate::accounts::SignInSecurity;
 use crate::components::{Button, Failure, Look, SelectField};
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::session::Session;
 use crate::writing::Writer;
 
 /// Maximum number of users listed by name.
 const NAMED_MAX_COUNT: usize = 8;
-
-words! {
-    /// UI strings of the card.
-    Words {
-        hint: "Codes come from an authenticator app. This applies only to local users, not to LDAP users, OpenID Connect users or tokens.", "验证码由验证器应用生成。此要求仅适用于本地用户，不适用于 LDAP 用户、OpenID Connect 用户和令牌。";
-        nobody: "Individually selected users", "仅限逐个指定的用户";
-        title: "Two-factor authentication (2FA)", "双因素认证（2FA）";
-        whom: "Required for", "适用范围";
-    }
-}
 
 /// The card with the 2FA requirement. Shown only to administrators.
 #[component]
@@ -31,7 +21,7 @@ pub(super) fn RulesCard(
     read: RwSignal<Read>,
     required_from: RwSignal<Option<Role>>,
 ) -> impl IntoView {
-    let (words, writer, session) = (Words::chosen(), Writer::here(), Session::here());
+    let (writer, session) = (Writer::here(), Session::here());
     let chosen = RwSignal::new(None::<Role>);
     // Show the saved setting until the user selects another value.
     Effect::new(move |_| chosen.set(required_from.get()));
@@ -39,11 +29,11 @@ pub(super) fn RulesCard(
     let problem = RwSignal::new(None::<Problem>);
     let from = |role: Role| {
         let name = role_text(role);
-        (Some(role), say!("{name} and above", "{name}及以上"))
+        (Some(role), say!("{name} and above", name))
     };
     let choices = vec![
-        (None, words.nobody.to_owned()),
-        (Some(Role::Viewer), either("Everyone", "所有人").to_owned()),
+        (None, tr!("Individually selected users").to_owned()),
+        (Some(Role::Viewer), tr!("Everyone").to_owned()),
         from(Role::Operator),
         from(Role::Editor),
         (Some(Role::Admin), role_text(Role::Admin).to_owned()),
@@ -64,13 +54,13 @@ pub(super) fn RulesCard(
         let shown = names.iter().take(NAMED_MAX_COUNT).cloned().collect::<Vec<_>>().join(", ");
         let text = match (names.len(), more) {
             (0, _) => return None,
-            (_, 0) => say!(
-                "These users must set up 2FA before they can do anything else: {shown}",
-                "以下用户必须先设置双因素认证，才能进行其他操作：{shown}"
-            ),
+            (_, 0) => {
+                say!("These users must set up 2FA before they can do anything else: {shown}", shown)
+            }
             _ => say!(
                 "These users must set up 2FA before they can do anything else: {shown} and {more} more",
-                "以下用户必须先设置双因素认证，才能进行其他操作：{shown} 及另外 {more} 名用户"
+                shown,
+                more
             ),
         };
         Some(view! { <p class="hint">{text}</p> })
@@ -97,19 +87,19 @@ pub(super) fn RulesCard(
         <Show when=move || session.may(Role::Admin)>
             <section class="card" aria-labelledby="rules-head">
                 <div class="card-head">
-                    <h2 id="rules-head">{words.title}</h2>
+                    <h2 id="rules-head">{tr!("Two-factor authentication (2FA)")}</h2>
                 </div>
                 <div class="stack narrow">
-                    <SelectField label=words.whom value=chosen choices=choices.clone() hint=words.hint />
+                    <SelectField label=tr!("Required for") value=chosen choices=choices.clone() hint=tr!("Codes come from an authenticator app. This applies only to local users, not to LDAP users, OpenID Connect users or tokens.") />
                     {consequence}
                     {move || {
                         problem.get().map(|problem| {
-                            view! { <Failure title=texts().not_saved problem /> }
+                            view! { <Failure title=tr!("Could not save") problem /> }
                         })
                     }}
                     <Show when=move || is_changed.get()>
                         <div class="button-row start">
-                            <Button look=Look::Primary text=texts().save busy press=save />
+                            <Button look=Look::Primary text=tr!("Save") busy press=save />
                         </div>
                     </Show>
                 </div>

@@ -6,10 +6,10 @@ use leptos::task::spawn_local;
 use leptos_router::hooks::use_params_map;
 use serde_json::Value;
 
-use super::{Words, read_all, required_from, role_text};
+use super::{read_all, required_from, role_text};
 use crate::accounts::{SignInSecurity, role_of, scope_of};
 use crate::components::{Button, Dialog, Empty, Failure, Look, Symbol};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::list::Cell;
 use crate::live::clock;
@@ -54,7 +54,7 @@ fn Named(name: String) -> impl IntoView {
     });
     let gone = move || {
         let title = kind::title(Kind::User, &stored.read_value());
-        let title = say!("Could not find {title}", "找不到{title}");
+        let title = say!("Could not find {title}", title);
         view! { <Empty symbol=Symbol::Users title /> }
     };
     view! {
@@ -62,7 +62,7 @@ fn Named(name: String) -> impl IntoView {
         <ObjectHead kind=Kind::User name=name.clone() />
         <ObjectTabs kind=Kind::User name>
             <Show when=move || is_there.get()>
-                <section class="card" aria-label=texts().summary>
+                <section class="card" aria-label=tr!("Summary")>
                     <dl class="facts-list">{facts}</dl>
                     <Buttons name=stored asking has_factor />
                 </section>
@@ -74,24 +74,21 @@ fn Named(name: String) -> impl IntoView {
 }
 
 fn facts(user: &Value, required_from: Option<Role>) -> AnyView {
-    let words = Words::chosen();
     let guard = match SignInSecurity::of(user, required_from).cell() {
         Cell::State { text, .. } => text,
         _ => String::new(),
     };
     let since = user.pointer("/spec/second_factor/enrolled_at_ms").and_then(Value::as_u64);
-    let since = since.map(|at_ms| {
-        pair(either("2FA enabled since", "双因素认证启用于"), clock(at_ms).into_any())
-    });
+    let since = since.map(|at_ms| pair(tr!("2FA enabled since"), clock(at_ms).into_any()));
     let labels = match scope_of(user) {
-        labels if labels.is_empty() => either("all resources", "全部资源").to_owned(),
+        labels if labels.is_empty() => tr!("all resources").to_owned(),
         labels => labels,
     };
     view! {
-        {pair(words.guard, guard.into_any())}
+        {pair(tr!("Sign-in method"), guard.into_any())}
         {since}
-        {pair(words.role, role_text(role_of(user)).into_any())}
-        {pair(words.labels, labels.into_any())}
+        {pair(tr!("Role"), role_text(role_of(user)).into_any())}
+        {pair(tr!("Scope"), labels.into_any())}
     }
     .into_any()
 }
@@ -113,13 +110,13 @@ fn Buttons(
             <div class="button-row start user-actions">
                 <Button
                     symbol=Symbol::SignOut
-                    text=either("End sessions", "结束会话")
+                    text=tr!("End sessions")
                     press=end
                 />
                 <Show when=move || has_factor.get()>
                     <Button
                         symbol=Symbol::Remove
-                        text=either("Reset 2FA…", "重置双因素认证…")
+                        text=tr!("Reset 2FA…")
                         press=reset
                     />
                 </Show>
@@ -158,14 +155,14 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
     };
     let title = Signal::derive(move || {
         let names = asking.with(|it| it.as_ref().map(|it| it.users.join(", ")).unwrap_or_default());
-        say!("Reset 2FA for {names}?", "重置 {names} 的双因素认证？")
+        say!("Reset 2FA for {names}?", names)
     });
     let open = Memo::new(move |_| asking.with(Option::is_some));
     let failure = move || {
         let problem = problem.get()?;
         let title = match may_be_done(&problem) {
-            true => either("2FA may have been reset", "无法确认是否已重置"),
-            false => texts().not_saved,
+            true => tr!("2FA may have been reset"),
+            false => tr!("Could not save"),
         };
         Some(view! { <Failure title problem /> })
     };
@@ -173,17 +170,14 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
         <Dialog title open dismiss>
             <div class="stack">
                 <p>
-                    {either(
-                        "Use this when a user has lost their phone. Until they set up 2FA again, anyone who knows the password can sign in.",
-                        "适用于用户丢失手机的情况。在重新设置双因素认证之前，任何知道密码的人都可以登录。",
-                    )}
+                    {tr!("Use this when a user has lost their phone. Until they set up 2FA again, anyone who knows the password can sign in.")}
                 </p>
                 {failure}
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button
                         look=Look::Danger
-                        text=either("Reset 2FA", "重置")
+                        text=tr!("Reset 2FA")
                         busy
                         press=confirm
                     />

@@ -7,7 +7,7 @@ use ballast_model::simulation::{
 use leptos::prelude::*;
 
 use crate::components::Table;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// The plot area of the latency curve, in the units of its view box.
 const LEFT: f64 = 56.0;
@@ -55,8 +55,8 @@ fn sides<'a>(
     before: &'a Forecast,
     after: Option<&'a Forecast>,
 ) -> Vec<(&'static str, &'static str, &'a Forecast)> {
-    let after = after.map(|after| (either("After", "之后"), "after", after));
-    [(either("Now", "当前"), "before", before)].into_iter().chain(after).collect()
+    let after = after.map(|after| (tr!("After"), "after", after));
+    [(tr!("Now"), "before", before)].into_iter().chain(after).collect()
 }
 
 /// p50, p99 and errors as pairs of bars, beside the latency at each percentile.
@@ -69,7 +69,7 @@ pub(super) fn figures(before: &Forecast, after: Option<&Forecast>) -> AnyView {
             sides.iter().filter(|it| !it.2.overloaded).map(|it| of(it.2).high).fold(1.0, f64::max);
         let bars = sides.iter().map(|(label, tone, forecast)| {
             let bar = match forecast.overloaded {
-                true => bar(1.0, "bad", either("Overloaded", "过载").to_owned()),
+                true => bar(1.0, "bad", tr!("Overloaded").to_owned()),
                 false => ranged_bar(scaled(of(forecast), top), tone, text(of(forecast))),
             };
             view! { <dd><span class="quiet">{*label}</span> {bar}</dd> }
@@ -81,7 +81,7 @@ pub(super) fn figures(before: &Forecast, after: Option<&Forecast>) -> AnyView {
             <dl class="twin-figures">
                 {figure("p50", |it| it.p50_ms, time)}
                 {figure("p99", |it| it.p99_ms, time)}
-                {figure(either("Errors", "错误率"), |it| it.error_percent, percent)}
+                {figure(tr!("Errors" @ "rate"), |it| it.error_percent, percent)}
             </dl>
             {curve(&sides)}
         </div>
@@ -124,7 +124,7 @@ fn curve(sides: &[(&'static str, &'static str, &Forecast)]) -> Option<AnyView> {
             .collect();
         view! { <polyline class=*tone points=points.join(" ")></polyline> }
     });
-    let title = either("Time to first byte by percentile", "各百分位的首字节时间");
+    let title = tr!("Time to first byte by percentile");
     let legend = shown()
         .map(|(label, tone, _)| view! { <span class=format!("twin-key {tone}")>{*label}</span> });
     let chart = view! {
@@ -148,7 +148,7 @@ pub(super) fn members(
         let capacity = capacity.filter(|it| it.request_count > 0);
         let rate = capacity.map(|it| {
             let rate = it.capacity_per_s.round();
-            if it.is_known { format!("{rate}/s") } else { say!("at least {rate}/s", "至少 {rate}/s") }
+            if it.is_known { format!("{rate}/s") } else { say!("at least {rate}/s", rate) }
         });
         view! {
             <tr>
@@ -161,14 +161,10 @@ pub(super) fn members(
         }
     });
     let rows = rows.collect_view();
-    let mut heads = vec![(either("Member", "成员"), ""), (either("Load now", "当前负载"), "")];
-    heads.extend(after.map(|_| (either("Load after", "之后的负载"), "")));
-    heads.extend([
-        (either("Service time", "处理时间"), "number"),
-        (either("Capacity", "容量"), "number"),
-    ]);
-    view! { <Table caption=either("Load of the members", "各成员的负载") heads>{rows}</Table> }
-        .into_any()
+    let mut heads = vec![(tr!("Member"), ""), (tr!("Load now"), "")];
+    heads.extend(after.map(|_| (tr!("Load after"), "")));
+    heads.extend([(tr!("Service time"), "number"), (tr!("Capacity"), "number")]);
+    view! { <Table caption=tr!("Load of the members") heads>{rows}</Table> }.into_any()
 }
 
 fn load(load: Option<&MemberLoad>, tone: &'static str) -> AnyView {
@@ -177,9 +173,9 @@ fn load(load: Option<&MemberLoad>, tone: &'static str) -> AnyView {
     };
     let share = percent_text(load.share_percent.value);
     let Some(it) = load.utilization_percent else {
-        return say!("{share}% of the requests", "占请求的 {share}%").into_any();
+        return say!("{share}% of the requests", share).into_any();
     };
     let busy = it.value.round();
-    let text = say!("{busy}% busy, {share}% of the requests", "利用率 {busy}%，占请求的 {share}%");
+    let text = say!("{busy}% busy, {share}% of the requests", busy, share);
     ranged_bar(scaled(it, 100.0), if it.value >= 90.0 { "bad" } else { tone }, text)
 }

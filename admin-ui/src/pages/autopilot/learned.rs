@@ -11,10 +11,10 @@ use super::charts::bar;
 use super::{Page, said};
 use crate::components::{Button, Look, Table, clock_to_s};
 use crate::format;
-use crate::i18n::either;
+use crate::i18n::tr;
 
 pub(super) fn card(page: Page) -> AnyView {
-    let title = either("Learned weights", "学习权重");
+    let title = tr!("Learned weights");
     let is_adaptive = Memo::new(move |_| page.has(|spec| spec.algorithm == Algorithm::Adaptive));
     let nodes = Memo::new(move |_| {
         page.live.status.with(|status| {
@@ -42,17 +42,12 @@ pub(super) fn card(page: Page) -> AnyView {
                     .collect_view()
                     .into_any();
             }
-            (true, true) if page.has(|spec| spec.adaptive.is_some_and(|it| it.frozen)) => either(
-                "Learning is frozen, and the configured weights are in use.",
-                "学习已冻结，正在使用配置的权重。",
-            ),
-            (true, true) => either(
-                "No node has had enough recent requests to learn from.",
-                "各节点近期的请求还不足以学习权重。",
-            ),
-            (false, _) => either(
-                "With the Adaptive algorithm, the pool learns each member's latency and error rate, and sends less traffic to slow or failing members.",
-                "使用自适应算法后，服务器池会学习各成员的延迟和错误率，并减少发往缓慢或出错成员的流量。",
+            (true, true) if page.has(|spec| spec.adaptive.is_some_and(|it| it.frozen)) => {
+                tr!("Learning is frozen, and the configured weights are in use.")
+            }
+            (true, true) => tr!("No node has had enough recent requests to learn from."),
+            (false, _) => tr!(
+                "With the Adaptive algorithm, the pool learns each member's latency and error rate, and sends less traffic to slow or failing members."
             ),
         };
         view! { <p class="quiet">{text}</p> }.into_any()
@@ -68,20 +63,16 @@ pub(super) fn card(page: Page) -> AnyView {
             view! { <Button text look press=move || page.change(edit) /> }
         };
         let mode = match settings.mode {
-            AdaptiveMode::Advise => {
-                button(either("Use the weights", "启用学习权重"), Look::Primary, |it| {
-                    it["adaptive"]["mode"] = "auto".into()
-                })
-            }
-            AdaptiveMode::Auto => {
-                button(either("Advise only", "仅提供建议"), Look::default(), |it| {
-                    it["adaptive"]["mode"] = "advise".into()
-                })
-            }
+            AdaptiveMode::Advise => button(tr!("Use the weights"), Look::Primary, |it| {
+                it["adaptive"]["mode"] = "auto".into()
+            }),
+            AdaptiveMode::Auto => button(tr!("Advise only"), Look::default(), |it| {
+                it["adaptive"]["mode"] = "advise".into()
+            }),
         };
         let (text, look) = match settings.frozen {
-            true => (either("Resume learning", "恢复学习"), Look::Primary),
-            false => (either("Freeze", "冻结"), Look::default()),
+            true => (tr!("Resume learning"), Look::Primary),
+            false => (tr!("Freeze"), Look::default()),
         };
         let freeze = view! { <Button text look press=move || page.set_frozen(!settings.frozen) /> };
         Some(view! { <div class="button-row">{is_editable.get().then_some(mode)} {freeze}</div> })
@@ -99,20 +90,18 @@ fn node(name: &str, pool: &AdaptivePool) -> AnyView {
     let top = pool.members.iter().map(|it| it.weight).fold(1.0, f64::max);
     let rows = pool.members.iter().map(|member| row(member, pool.state, top)).collect_view();
     let heads = vec![
-        (either("Member", "成员"), ""),
-        (either("Learned weight", "学习权重"), ""),
-        (either("Latency", "延迟"), "number"),
-        (either("Errors", "错误率"), "number"),
-        (either("Why", "原因"), ""),
+        (tr!("Member"), ""),
+        (tr!("Learned weight"), ""),
+        (tr!("Latency"), "number"),
+        (tr!("Errors" @ "rate"), "number"),
+        (tr!("Why"), ""),
     ];
-    let arms = [
-        (either("Learned weights", "学习权重"), pool.adaptive),
-        (either("Plain P2C (control group)", "普通 P2C（对照组）"), pool.holdout),
-    ];
+    let arms =
+        [(tr!("Learned weights"), pool.adaptive), (tr!("Plain P2C (control group)"), pool.holdout)];
     let arms = arms.iter().all(|(_, it)| it.request_count > 0).then(|| comparison(arms));
     view! {
         <p><strong>{name.to_owned()}</strong> " · " {said(&pool.sentence())}</p>
-        <Table caption=either("Weights of the members", "各成员的权重") heads>{rows}</Table>
+        <Table caption=tr!("Weights of the members") heads>{rows}</Table>
         {arms}
     }
     .into_any()
@@ -153,11 +142,11 @@ fn comparison(arms: [(&'static str, ArmResult); 2]) -> AnyView {
     };
     let rows = arms.into_iter().zip(["after", "before"]).map(row).collect_view();
     let heads = vec![
-        (either("Balanced by", "均衡方式"), ""),
+        (tr!("Balanced by"), ""),
         ("p50", "number"),
         ("p99", ""),
-        (either("Errors", "错误率"), "number"),
-        (either("Recent requests", "近期请求数"), "number"),
+        (tr!("Errors" @ "rate"), "number"),
+        (tr!("Recent requests"), "number"),
     ];
-    view! { <Table caption=either("Measured gain", "实测收益") heads>{rows}</Table> }.into_any()
+    view! { <Table caption=tr!("Measured gain") heads>{rows}</Table> }.into_any()
 }

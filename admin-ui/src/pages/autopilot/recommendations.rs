@@ -8,13 +8,13 @@ use leptos::prelude::*;
 
 use super::{Asked, Page, charts, said, verdict};
 use crate::components::{Button, Look};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// Requests that a verification should see, so that it lasts longer on a quiet pool.
 const VERIFY_COUNT: f64 = 1_000.0;
 
 pub(super) fn card(page: Page) -> AnyView {
-    let (title, asked) = (either("Recommendations", "优化建议"), Asked::new());
+    let (title, asked) = (tr!("Recommendations"), Asked::new());
     let search = move || {
         let (client, name) = (page.session.client(), page.name.get_value());
         asked.start(page, async move { client.recommend(&name).await });
@@ -23,9 +23,9 @@ pub(super) fn card(page: Page) -> AnyView {
         <section class="card stack" aria-label=title>
             <div class="twin-head">
                 <h2>{title}</h2>
-                <Button busy=asked.is_busy text=either("Search for better settings", "搜索更优设置") press=search />
+                <Button busy=asked.is_busy text=tr!("Search for better settings") press=search />
             </div>
-            {asked.view(either("The search failed", "搜索失败"), move |found| results(page, found))}
+            {asked.view(tr!("The search failed"), move |found| results(page, found))}
         </section>
     }
     .into_any()
@@ -69,18 +69,18 @@ pub(super) fn apply_button(page: Page, settings: PoolTuning, rate_per_s: f64) ->
     let is_applied = Signal::derive(move || asked.result.with(|it| matches!(it, Some(Ok(())))));
     let hint = say!(
         "Ballast measures the result for {verify_s} s. It then confirms the change by itself, or rolls it back if it is worse than predicted.",
-        "Ballast 将实测 {verify_s} 秒，随后自动确认更改；如果结果比预测差，则自动回滚。"
+        verify_s
     );
     let applied = |(): &()| {
-        view! { <p role="status">{either("Applied. You do not need to confirm it; the outcome appears under Track record.", "已应用，无需手动确认；结果将显示在“预测记录”中。")}</p> }.into_any()
+        view! { <p role="status">{tr!("Applied. You do not need to confirm it; the outcome appears under Track record.")}</p> }.into_any()
     };
     page.may(Role::Editor).then(|| {
         view! {
             <div class="twin-apply">
-                <Button look=Look::Primary busy=asked.is_busy disabled=is_applied text=either("Apply and verify", "应用并验证") press=apply />
+                <Button look=Look::Primary busy=asked.is_busy disabled=is_applied text=tr!("Apply and verify") press=apply />
                 <span class="quiet small">{hint}</span>
             </div>
-            {asked.view(either("The change was not applied", "更改未应用"), applied)}
+            {asked.view(tr!("The change was not applied"), applied)}
         }
         .into_any()
     })

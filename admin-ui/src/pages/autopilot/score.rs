@@ -5,13 +5,13 @@ use leptos::prelude::*;
 
 use super::{Asked, Page, charts, said};
 use crate::components::{Badge, Table, Tone, clock_to_s};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// How often the score is read again, in ms.
 const REFRESH_MS: u64 = 5_000;
 
 pub(super) fn card(page: Page) -> AnyView {
-    let (title, asked) = (either("Track record", "预测记录"), Asked::new());
+    let (title, asked) = (tr!("Track record"), Asked::new());
     let round =
         Memo::new(move |_| (page.live.now_ms.get() / REFRESH_MS, page.prediction_count.get()));
     Effect::new(move |_| {
@@ -23,7 +23,7 @@ pub(super) fn card(page: Page) -> AnyView {
     view! {
         <section class="card stack twin-score" aria-label=title>
             <h2>{title}</h2>
-            {asked.view(either("Could not load the predictions", "无法读取预测记录"), table)}
+            {asked.view(tr!("Could not load the predictions"), table)}
         </section>
     }
     .into_any()
@@ -33,36 +33,36 @@ fn table(score: &Scorecard) -> AnyView {
     let (hits, count) = (score.within_range_count, score.scored_count);
     let summary = match score.p50_error_percent.zip(score.p99_error_percent) {
         Some((p50, p99)) => say!(
-            "{hits} of {count} measured results were in the predicted range. The median error was {p50:.0}% for p50 and {p99:.0}% for p99.",
-            "{count} 个实测结果中有 {hits} 个在预测范围内。p50 的误差中位数为 {p50:.0}%，p99 为 {p99:.0}%。"
+            "{hits} of {count} measured results were in the predicted range. The median error was {p50}% for p50 and {p99}% for p99.",
+            hits,
+            count,
+            p50 = format!("{p50:.0}"),
+            p99 = format!("{p99:.0}")
         ),
-        None => either(
-            "A prediction is scored once the pool has run as its question described.",
-            "服务器池按问题所描述的状态运行后，对应的预测会被评分。",
-        )
-        .to_owned(),
+        None => tr!("A prediction is scored once the pool has run as its question described.")
+            .to_owned(),
     };
     let rows = score.predictions.iter().map(row).collect_view();
     let heads = vec![
-        (either("Time", "时间"), ""),
-        (either("Question", "问题"), ""),
-        (either("Predicted p99", "预测 p99"), "number"),
-        (either("Measured p99", "实测 p99"), "number"),
-        (either("Result", "结果"), ""),
+        (tr!("Time"), ""),
+        (tr!("Question"), ""),
+        (tr!("Predicted p99"), "number"),
+        (tr!("Measured p99"), "number"),
+        (tr!("Result"), ""),
     ];
     let table = (!score.predictions.is_empty())
-        .then(|| view! { <Table caption=either("Predictions", "预测") heads>{rows}</Table> });
+        .then(|| view! { <Table caption=tr!("Predictions") heads>{rows}</Table> });
     view! { <p class="quiet">{summary}</p> {table} }.into_any()
 }
 
 fn row(it: &Prediction) -> AnyView {
     let (tone, text) = match (it.state, it.is_within_range()) {
-        (PredictionState::Pending, _) => (Tone::Neutral, either("Has not happened", "尚未发生")),
-        (PredictionState::Verifying, _) => (Tone::Accent, either("Verifying", "验证中")),
-        (PredictionState::Confirmed, _) => (Tone::Good, either("Confirmed", "已确认")),
-        (PredictionState::RolledBack, _) => (Tone::Bad, either("Rolled back", "已回滚")),
-        (PredictionState::Scored, Some(true)) => (Tone::Good, either("In range", "在范围内")),
-        (PredictionState::Scored, _) => (Tone::Warning, either("Out of range", "超出范围")),
+        (PredictionState::Pending, _) => (Tone::Neutral, tr!("Has not happened")),
+        (PredictionState::Verifying, _) => (Tone::Accent, tr!("Verifying")),
+        (PredictionState::Confirmed, _) => (Tone::Good, tr!("Confirmed")),
+        (PredictionState::RolledBack, _) => (Tone::Bad, tr!("Rolled back")),
+        (PredictionState::Scored, Some(true)) => (Tone::Good, tr!("In range")),
+        (PredictionState::Scored, _) => (Tone::Warning, tr!("Out of range")),
     };
     view! {
         <tr>

@@ -13,7 +13,7 @@ use leptos::prelude::*;
 use super::{Asked, Page, charts, recommendations, said, verdict};
 use crate::components::{Button, Look, SelectField, TextField};
 use crate::format;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::pages::algorithm_text;
 
 /// Algorithms that do not depend on keys, which are not recorded.
@@ -53,7 +53,7 @@ struct Form {
 }
 
 pub(super) fn card(page: Page) -> AnyView {
-    let (title, form, asked) = (either("What if", "假设分析"), Form::new(), Asked::new());
+    let (title, form, asked) = (tr!("What if"), Form::new(), Asked::new());
     let ask = move |headroom: bool| {
         let Some(request) = form.request().map(|it| SimulationRequest { headroom, ..it }) else {
             return;
@@ -69,16 +69,16 @@ pub(super) fn card(page: Page) -> AnyView {
         event.prevent_default();
         ask(false);
     };
-    let unchanged = either("As now", "保持不变");
+    let unchanged = tr!("As now");
     let algorithms: Vec<_> = [(None, unchanged)]
         .into_iter()
         .chain(ALGORITHMS.map(|it| (Some(it), algorithm_text(it))))
         .collect();
     let retries = vec![
         (None, unchanged),
-        (Some(1), either("None", "不重试")),
-        (Some(2), either("1, also on 502–504", "1 次，含 502–504")),
-        (Some(3), either("2, also on 502–504", "2 次，含 502–504")),
+        (Some(1), tr!("None" @ "retries")),
+        (Some(2), tr!("1, also on 502–504")),
+        (Some(3), tr!("2, also on 502–504")),
     ];
     // Any input clears the answer, which belongs to the earlier question.
     view! {
@@ -87,19 +87,19 @@ pub(super) fn card(page: Page) -> AnyView {
             <form class="stack" on:submit=submit on:input=move |_| asked.result.set(None) novalidate>
                 {members(page, form)}
                 <div class="twin-form">
-                    {form.traffic.field(either("Traffic (multiple)", "流量倍数"), "1")}
-                    {form.add_count.field(either("Members to add", "新增成员数"), "0")}
-                    <SelectField label=either("Algorithm", "算法") value=form.algorithm choices=algorithms />
-                    <SelectField label=either("Retries", "重试") value=form.attempt_count choices=retries />
-                    {form.connection_limit.field(either("Connection limit", "成员连接上限"), unchanged)}
-                    {form.timeout.field(either("Response timeout (ms)", "响应超时（毫秒）"), unchanged)}
+                    {form.traffic.field(tr!("Traffic (multiple)"), "1")}
+                    {form.add_count.field(tr!("Members to add"), "0")}
+                    <SelectField label=tr!("Algorithm") value=form.algorithm choices=algorithms />
+                    <SelectField label=tr!("Retries") value=form.attempt_count choices=retries />
+                    {form.connection_limit.field(tr!("Connection limit"), unchanged)}
+                    {form.timeout.field(tr!("Response timeout (ms)"), unchanged)}
                 </div>
                 <div class="button-row">
-                    <Button look=Look::Primary submit=true busy=asked.is_busy text=either("Simulate", "模拟") />
-                    <Button disabled=asked.is_busy text=either("Find headroom", "计算余量") press=move || ask(true) />
+                    <Button look=Look::Primary submit=true busy=asked.is_busy text=tr!("Simulate") />
+                    <Button disabled=asked.is_busy text=tr!("Find headroom") press=move || ask(true) />
                 </div>
             </form>
-            {asked.view(either("The simulation failed", "模拟失败"), move |(request, report)| answer(page, request, report))}
+            {asked.view(tr!("The simulation failed"), move |(request, report)| answer(page, request, report))}
         </section>
     }
     .into_any()
@@ -129,9 +129,9 @@ fn members(page: Page, form: Form) -> AnyView {
             form.fates.update_untracked(|fates| fates.insert(name.clone(), fate.get()));
         });
         let choices = vec![
-            (Fate::Keep, either("Keep", "保留")),
-            (Fate::Drain, either("Drain", "排空")),
-            (Fate::Lose, either("Crash", "宕机")),
+            (Fate::Keep, tr!("Keep")),
+            (Fate::Drain, tr!("Drain")),
+            (Fate::Lose, tr!("Crash")),
         ];
         view! { <SelectField label value=fate choices /> }
     };
@@ -140,7 +140,7 @@ fn members(page: Page, form: Form) -> AnyView {
         form.fates.update_untracked(|fates| fates.retain(|name, _| names.contains(name)));
         names.into_iter().map(field).collect_view()
     };
-    view! { <div class="twin-form twin-members" role="group" aria-label=either("Members", "成员")>{fields}</div> }.into_any()
+    view! { <div class="twin-form twin-members" role="group" aria-label=tr!("Members")>{fields}</div> }.into_any()
 }
 
 fn answer(page: Page, request: &SimulationRequest, report: &SimulationReport) -> AnyView {
@@ -148,10 +148,7 @@ fn answer(page: Page, request: &SimulationRequest, report: &SimulationReport) ->
     let basis = report.recorded.map(|it| {
         let (count, rate) = (format::count(it.request_count), it.rate_per_s().round());
         let (p50, p99) = (milliseconds_text(it.p50_ms), milliseconds_text(it.p99_ms));
-        say!(
-            "Based on {count} recorded requests at {rate}/s, with a measured p50 of {p50} ms and p99 of {p99} ms",
-            "基于 {count} 个已记录的请求（{rate}/s），实测 p50 为 {p50} ms，p99 为 {p99} ms"
-        )
+        say!("Based on {count} recorded requests at {rate}/s, with a measured p50 of {p50} ms and p99 of {p99} ms", count, rate, p50, p99)
     });
     let notes = basis
         .into_iter()
@@ -242,9 +239,8 @@ impl Number {
         } else {
             text.parse().ok().filter(|it| *it >= min && *it <= max).map(Some)
         };
-        self.error.set(value.is_none().then(|| {
-            say!("Enter a number from {min} to {max}.", "请输入 {min} 至 {max} 之间的数字。")
-        }));
+        self.error
+            .set(value.is_none().then(|| say!("Enter a number from {min} to {max}.", min, max)));
         value
     }
 }

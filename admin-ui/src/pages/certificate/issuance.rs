@@ -6,26 +6,13 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{Button, Foreign, ObjectLink, Symbol, clock_to_s};
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::live::Live;
 use crate::pages::object::pair;
 use crate::session::Session;
 use crate::subscribe::subscribe;
 use crate::writing::Writer;
-
-words! {
-    /// UI strings of the issuance status.
-    Words {
-        by: "ACME account", "ACME 账户";
-        next: "Next renewal", "下次续期";
-        next_try: "Next attempt", "下次尝试";
-        renew: "Renew now", "立即续期";
-        retry: "Retry now", "立即重试";
-        status: "Order", "申请";
-        state: "Renewal", "续期";
-    }
-}
 
 /// The issuance status. Reloaded whenever the cluster's log index advances.
 #[component]
@@ -56,37 +43,35 @@ pub(crate) fn Issuance(
 }
 
 fn facts(report: &IssuanceReport) -> AnyView {
-    let words = Words::chosen();
     let account = reference(Kind::AcmeAccount, &report.account);
     let state = match report.state {
-        IssuanceState::Current => either("automatic", "自动"),
-        IssuanceState::Due => either("due", "即将申请"),
-        IssuanceState::Failed => either("failed", "失败"),
-        IssuanceState::Ordered => either("ordered", "已申请"),
+        IssuanceState::Current => tr!("automatic"),
+        IssuanceState::Due => tr!("due"),
+        IssuanceState::Failed => tr!("failed"),
+        IssuanceState::Ordered => tr!("ordered"),
     };
     let next = match report.state {
-        IssuanceState::Current => Some(pair(words.next, super::day(report.next_at_ms).into_any())),
+        IssuanceState::Current => {
+            Some(pair(tr!("Next renewal"), super::day(report.next_at_ms).into_any()))
+        }
         IssuanceState::Failed => {
-            Some(pair(words.next_try, clock_to_s(report.next_at_ms).into_any()))
+            Some(pair(tr!("Next attempt"), clock_to_s(report.next_at_ms).into_any()))
         }
         IssuanceState::Due | IssuanceState::Ordered => None,
     };
-    let heading = if report.obtained_at_ms.is_some() { words.state } else { words.status };
+    let heading = if report.obtained_at_ms.is_some() { tr!("Renewal") } else { tr!("Order") };
     let failure = report.failure.as_ref().map(|failure| {
-        let (title, text) = (either("Last error: ", "最近一次错误："), failure.to_message());
+        let (title, text) = (tr!("Last error: "), failure.to_message());
         let account = &report.account;
         let hint = is_untrusted(&text).then(|| {
-            let hint = say!(
-                "The CA's TLS certificate is not trusted. Edit ACME account {account}, and add the CA's root under CA certificates.",
-                "CA 的 TLS 证书不受信任。请编辑 ACME 账户 {account}，在“CA 证书”中添加其根证书。"
-            );
+            let hint = say!("The CA's TLS certificate is not trusted. Edit ACME account {account}, and add the CA's root under CA certificates.", account);
             view! { <p>{hint}</p> }
         });
         view! { <p class="reason">{title}<Foreign text /></p> {hint} }
     });
     view! {
         <dl class="facts-list">
-            {pair(words.by, view! { <ObjectLink resource=account /> }.into_any())}
+            {pair(tr!("ACME account"), view! { <ObjectLink resource=account /> }.into_any())}
             {pair(heading, state.into_any())}
             {next}
         </dl>
@@ -113,7 +98,7 @@ pub(crate) fn RenewButton(
     is_first: bool,
 ) -> impl IntoView {
     let (session, writer) = (Session::here(), Writer::here());
-    let text = if is_first { Words::chosen().retry } else { Words::chosen().renew };
+    let text = if is_first { tr!("Retry now") } else { tr!("Renew now") };
     let busy = RwSignal::new(false);
     let press = Callback::new(move |()| {
         let name = name.clone();

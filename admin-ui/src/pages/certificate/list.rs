@@ -13,7 +13,7 @@ use crate::certificate::state::{DAY_MS, Validity};
 use crate::components::{Column, List};
 use crate::facts::listed;
 use crate::format::f64_of;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::index::Index;
 use crate::kind;
 use crate::list::{Cell, Row};
@@ -34,14 +34,14 @@ struct Listed {
 /// The table of the certificate `documents`.
 #[component]
 pub(crate) fn CertificateTable(documents: Signal<Arc<Vec<Value>>>) -> impl IntoView {
-    let (t, live) = (texts(), Live::here());
+    let live = Live::here();
     let columns = vec![
-        Column { title: t.state, class: "state" },
-        Column { title: either("Domains", "域名"), class: "" },
-        Column { title: either("Expires", "到期时间"), class: "expiry" },
-        Column { title: either("Issuer", "颁发者"), class: "spare" },
-        Column { title: either("Renewal", "续期"), class: "spare" },
-        Column { title: t.used_by, class: "spare" },
+        Column { title: tr!("State"), class: "state" },
+        Column { title: tr!("Domains"), class: "" },
+        Column { title: tr!("Expires"), class: "expiry" },
+        Column { title: tr!("Issuer"), class: "spare" },
+        Column { title: tr!("Renewal"), class: "spare" },
+        Column { title: tr!("Used by"), class: "spare" },
     ];
     let all = Memo::new(move |_| documents.get().iter().map(Listed::new).collect::<Vec<_>>());
     let rows = Memo::new(move |_| {
@@ -81,8 +81,8 @@ impl Listed {
         let users = index.used_by(Kind::Certificate, &self.name);
         let users: Vec<_> = users.into_iter().map(|user| user.name).collect();
         let renewal = match self.validity.is_acme {
-            true => either("Automatic", "自动"),
-            false => either("Manual", "手动"),
+            true => tr!("Automatic"),
+            false => tr!("Manual"),
         };
         let cells = vec![
             self.validity.state(problems, now_ms),
@@ -107,9 +107,9 @@ pub(crate) fn expiry(at_ms: u64, now_ms: u64) -> Cell {
     let date = day(at_ms);
     let text = match at_ms.checked_sub(now_ms).map(|left_ms| left_ms / DAY_MS) {
         None => date,
-        Some(0) => say!("{date} (less than a day left)", "{date}（剩余不足 1 天）"),
-        Some(1) => say!("{date} (1 day left)", "{date}（剩余 1 天）"),
-        Some(days) => say!("{date} ({days} days left)", "{date}（剩余 {days} 天）"),
+        Some(0) => say!("{date} (less than a day left)", date),
+        Some(1) => say!("{date} (1 day left)", date),
+        Some(days) => say!("{date} ({days} days left)", date, days),
     };
     Cell::Number(f64_of(at_ms), text)
 }

@@ -13,7 +13,7 @@ use leptos_router::hooks::{use_navigate, use_params_map};
 use super::items::Items;
 use super::review::ReviewDialog;
 use crate::components::{Button, Failure, Icon, Loading, SelectField, Symbol};
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::clock;
 use crate::pages::{NotFound, name_page};
 use crate::past::{ChangeSelector, Line, What, who};
@@ -22,26 +22,6 @@ use crate::writing::BulkChange;
 
 /// Number of recent changes offered for comparison.
 const CHOICE_COUNT: u32 = 100;
-
-words! {
-    /// UI strings of the page.
-    Words {
-        all: "All changes", "所有更改";
-        back: "Roll back to this change…", "回滚到此更改…";
-        compare: "Compare", "比较";
-        compare_with: "Compare with", "比较对象";
-        differences: "What changed", "更改内容";
-        from: "Source", "来源";
-        now: "now", "当前配置";
-        request: "Request ID", "请求 ID";
-        undo: "Undo…", "撤销…";
-        unreadable: "Could not load the change", "无法加载该更改";
-        what: "Action", "操作";
-        when: "Time", "时间";
-        who: "User", "用户";
-        why: "Comment", "备注";
-    }
-}
 
 /// The data that the page shows.
 #[derive(Clone)]
@@ -70,12 +50,12 @@ pub(crate) fn Change() -> impl IntoView {
 #[component]
 fn Named(about: ChangeSelector) -> impl IntoView {
     let title = match about {
-        ChangeSelector::Change(index) => say!("Change {index}", "更改 {index}"),
+        ChangeSelector::Change(index) => say!("Change {index}", index),
         ChangeSelector::Between(from, Some(to)) => {
-            say!("From change {from} to {to}", "从更改 {from} 到 {to}")
+            say!("From change {from} to {to}", from, to)
         }
         ChangeSelector::Between(from, None) => {
-            say!("From change {from} until now", "从更改 {from} 至今")
+            say!("From change {from} until now", from)
         }
     };
     name_page(&title);
@@ -93,7 +73,7 @@ fn Named(about: ChangeSelector) -> impl IntoView {
     let content = move || match found.get() {
         None => view! { <Loading /> }.into_any(),
         Some(Err(problem)) => {
-            view! { <Failure title=Words::chosen().unreadable problem /> }.into_any()
+            view! { <Failure title=tr!("Could not load the change") problem /> }.into_any()
         }
         Some(Ok(found)) => view! { <Details found wanted /> }.into_any(),
     };
@@ -114,7 +94,7 @@ fn Named(about: ChangeSelector) -> impl IntoView {
         <p class="back">
             <A href="/changes">
                 <Icon symbol=Symbol::Back />
-                {Words::chosen().all}
+                {tr!("All changes")}
             </A>
         </p>
         <header class="page-head">
@@ -147,26 +127,24 @@ fn RollbackButtons(
     wanted: RwSignal<Option<BulkChange>>,
     undo: bool,
 ) -> impl IntoView {
-    let words = Words::chosen();
     let (ChangeSelector::Change(to) | ChangeSelector::Between(to, _)) = about;
     let undo = undo.then(|| {
         let press = move || wanted.set(Some(BulkChange::Undo { change: to }));
-        view! { <Button symbol=Symbol::Undo text=words.undo press /> }
+        view! { <Button symbol=Symbol::Undo text=tr!("Undo…") press /> }
     });
     let back = move || wanted.set(Some(BulkChange::Back { to, resources: Vec::new() }));
-    let text = words.back;
-    let label = say!("{text} (to the state after change {to})", "{text}（更改 {to} 之后的配置）");
+    let text = tr!("Roll back to this change…");
+    let label = say!("{text} (to the state after change {to})", text, to);
     view! {
         <div class="button-row">
             {undo}
-            <Button symbol=Symbol::Waiting text=words.back label press=back />
+            <Button symbol=Symbol::Waiting text=tr!("Roll back to this change…") label press=back />
         </div>
     }
 }
 
 #[component]
 fn Details(found: ChangeData, wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
-    let words = Words::chosen();
     let ChangeData { about, entry, items, others } = found;
     // The state before a change is the state after the preceding index.
     let to = match about {
@@ -182,7 +160,7 @@ fn Details(found: ChangeData, wanted: RwSignal<Option<BulkChange>>) -> impl Into
         {entry.as_ref().map(facts)}
         <section class="card" aria-labelledby="differences-head">
             <div class="card-head">
-                <h2 id="differences-head">{words.differences}</h2>
+                <h2 id="differences-head">{tr!("What changed")}</h2>
                 <Compare about others />
             </div>
             <Items items back />
@@ -192,14 +170,14 @@ fn Details(found: ChangeData, wanted: RwSignal<Option<BulkChange>>) -> impl Into
 
 /// Who made a change, when and why.
 fn facts(entry: &HistoryEntry) -> AnyView {
-    let (words, line) = (Words::chosen(), Line::of_change(entry));
+    let line = Line::of_change(entry);
     let told = [
-        (words.who, who(&line.actor)),
-        (words.when, clock(line.at_ms)),
-        (words.what, line.title()),
-        (words.why, line.note),
-        (words.from, line.source),
-        (words.request, entry.origin.request_id.clone()),
+        (tr!("User"), who(&line.actor)),
+        (tr!("Time"), clock(line.at_ms)),
+        (tr!("Action"), line.title()),
+        (tr!("Comment"), line.note),
+        (tr!("Source"), line.source),
+        (tr!("Request ID"), entry.origin.request_id.clone()),
     ];
     let told = told.into_iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| {
         view! {
@@ -210,7 +188,7 @@ fn facts(entry: &HistoryEntry) -> AnyView {
         }
     });
     view! {
-        <section class="card" aria-label=texts().summary>
+        <section class="card" aria-label=tr!("Summary")>
             <dl class="facts-list">{told.collect_view()}</dl>
         </section>
     }
@@ -220,7 +198,6 @@ fn facts(entry: &HistoryEntry) -> AnyView {
 /// Opens the diff between this change and a selected one.
 #[component]
 fn Compare(about: ChangeSelector, others: Vec<HistoryEntry>) -> impl IntoView {
-    let words = Words::chosen();
     let (ChangeSelector::Change(from) | ChangeSelector::Between(from, _)) = about;
     let now = ChangeSelector::Between(from, None);
     let value = RwSignal::new(if about == ChangeSelector::Change(from) { now } else { about });
@@ -228,7 +205,7 @@ fn Compare(about: ChangeSelector, others: Vec<HistoryEntry>) -> impl IntoView {
         let (index, actor, at) = (other.index, who(&other.origin.actor), clock(other.at_ms));
         (ChangeSelector::Between(from, Some(index)), format!("{index} · {actor} · {at}"))
     });
-    let choices: Vec<_> = once((now, words.now.to_owned())).chain(others).collect();
+    let choices: Vec<_> = once((now, tr!("now").to_owned())).chain(others).collect();
     let navigate = StoredValue::new_local(use_navigate());
     let go = move || {
         let path = value.get_untracked().path();
@@ -236,8 +213,8 @@ fn Compare(about: ChangeSelector, others: Vec<HistoryEntry>) -> impl IntoView {
     };
     view! {
         <div class="compare">
-            <SelectField label=words.compare_with value choices />
-            <Button text=words.compare press=go />
+            <SelectField label=tr!("Compare with") value choices />
+            <Button text=tr!("Compare") press=go />
         </div>
     }
 }

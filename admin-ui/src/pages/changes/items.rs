@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::components::{Badge, Button, ObjectLink, Symbol, Tone};
 use crate::editor::forms;
 use crate::forms::Forms;
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::session::Session;
 
@@ -20,21 +20,6 @@ const SHOWN_COUNT: usize = 50;
 const FIELD_MAX_COUNT: usize = 100;
 /// The API's placeholder for a secret value.
 const SECRET: &str = "(secret)";
-
-words! {
-    /// UI strings of the diff.
-    Words {
-        after: "After", "更改后";
-        before: "Before", "更改前";
-        changed: "Changed", "更改";
-        deleted: "Deleted", "删除";
-        field: "Field", "字段";
-        new: "New", "新建";
-        no_difference: "No differences", "没有差异";
-        secret: "secret", "机密";
-        take_back: "Restore only this…", "仅恢复此项…";
-    }
-}
 
 /// The diff. `back` rolls back a single resource to its earlier state.
 #[component]
@@ -52,11 +37,10 @@ pub(super) fn Items(items: Vec<PlanItem>, back: Option<Callback<ResourceRef>>) -
     };
     let more = move || {
         let hidden = count.saturating_sub(SHOWN_COUNT);
-        let text = say!("Show {hidden} more", "再显示 {hidden} 项");
+        let text = say!("Show {hidden} more", hidden);
         view! { <Button text press=move || is_whole.set(true) /> }
     };
-    let nothing =
-        (count == 0).then(|| view! { <p class="quiet">{Words::chosen().no_difference}</p> });
+    let nothing = (count == 0).then(|| view! { <p class="quiet">{tr!("No differences")}</p> });
     view! {
         {nothing}
         <ul class="differences">{drawn}</ul>
@@ -82,24 +66,25 @@ fn Item(
     back: Option<Callback<ResourceRef>>,
 ) -> impl IntoView {
     let PlanItem { action, resource, fields } = item;
-    let words = Words::chosen();
     let (tone, symbol, text) = match action {
-        PlanAction::Create => (Tone::Good, Symbol::Add, words.new),
-        PlanAction::Delete => (Tone::Bad, Symbol::Remove, words.deleted),
-        PlanAction::Unchanged | PlanAction::Update => (Tone::Accent, Symbol::Edit, words.changed),
+        PlanAction::Create => (Tone::Good, Symbol::Add, tr!("New")),
+        PlanAction::Delete => (Tone::Bad, Symbol::Remove, tr!("Deleted" @ "change list")),
+        PlanAction::Unchanged | PlanAction::Update => {
+            (Tone::Accent, Symbol::Edit, tr!("Changed" @ "change list"))
+        }
     };
     let title = kind::title(resource.kind, &resource.name);
     let back = back.filter(|_| resource.kind.is_declarable()).map(|back| {
         let (resource, title) = (resource.clone(), title.clone());
-        let label = format!("{} {title}", words.take_back);
+        let label = format!("{} {title}", tr!("Restore only this…"));
         let press = move || back.run(resource.clone());
-        view! { <Button symbol=Symbol::Undo text=words.take_back label press /> }
+        view! { <Button symbol=Symbol::Undo text=tr!("Restore only this…") label press /> }
     });
     let kind = resource.kind;
     let table = (!fields.is_empty()).then(|| {
         let hidden = fields.len().saturating_sub(FIELD_MAX_COUNT);
         let hidden = (hidden > 0).then(|| {
-            let text = say!("{hidden} more fields changed", "另有 {hidden} 个字段已更改");
+            let text = say!("{hidden} more fields changed", hidden);
             view! { <p class="quiet small">{text}</p> }
         });
         let rows = fields.into_iter().take(FIELD_MAX_COUNT).map(|field| row(kind, field, names));
@@ -109,9 +94,9 @@ fn Item(
                 <table class="difference">
                     <thead>
                         <tr>
-                            <th scope="col">{words.field}</th>
-                            <th scope="col">{words.before}</th>
-                            <th scope="col">{words.after}</th>
+                            <th scope="col">{tr!("Field")}</th>
+                            <th scope="col">{tr!("Before")}</th>
+                            <th scope="col">{tr!("After" @ "change")}</th>
                         </tr>
                     </thead>
                     <tbody>{rows}</tbody>
@@ -173,11 +158,11 @@ fn shown(value: &Value) -> String {
 
 fn in_full(value: &Value) -> String {
     match value {
-        Value::String(text) if text == SECRET => Words::chosen().secret.to_owned(),
+        Value::String(text) if text == SECRET => tr!("secret").to_owned(),
         Value::String(text) => text.clone(),
-        Value::Bool(true) => either("yes", "是").to_owned(),
-        Value::Bool(false) => either("no", "否").to_owned(),
-        Value::Array(list) if list.is_empty() => either("none", "无").to_owned(),
+        Value::Bool(true) => tr!("yes").to_owned(),
+        Value::Bool(false) => tr!("no").to_owned(),
+        Value::Array(list) if list.is_empty() => tr!("none").to_owned(),
         Value::Array(_) | Value::Object(_) => yaml::write(value).trim_end().to_owned(),
         other => other.to_string(),
     }

@@ -9,7 +9,7 @@ use super::times::{Span, hour};
 use crate::components::{
     Badge, Button, Empty, Failure, Finder, Loading, ObjectLink, Said, SelectField, Symbol, Tone,
 };
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 use crate::live::clock;
 use crate::measured::marks;
 use crate::past::digest::Digest;
@@ -18,37 +18,23 @@ use crate::past::{ChangeSelector, Line, What, who};
 /// Maximum number of resources listed in one entry.
 const NAMED_MAX_COUNT: usize = 6;
 
-words! {
-    /// UI strings of the list.
-    Words {
-        all_resources: "Show all resources", "显示所有资源";
-        more: "Show older", "显示更早的记录";
-        nothing: "No matching entries", "没有找到记录";
-        only_refused: "Denied only", "仅显示被拒绝的操作";
-        search_hint: "Search by user, resource or comment ( / )", "按用户、资源或备注搜索（ / ）";
-        undo: "Undo…", "撤销…";
-        unreadable: "Could not load the history", "无法读取历史记录";
-        when: "Time range", "时间范围";
-        with_seen: "Include member failures and failovers", "包括成员故障和故障切换";
-    }
-}
-
 /// The list of entries. If `undo` is set, changes that can be undone get an Undo button.
 #[component]
 pub(crate) fn HistoryList(reader: HistoryReader, undo: Option<Callback<u64>>) -> impl IntoView {
-    let words = Words::chosen();
     let is_read = Memo::new(move |_| reader.feed.with(Option::is_some));
     let is_empty = Memo::new(move |_| reader.count().0 == 0);
     let problem = move || {
         let problem = reader.problem.get()?;
-        Some(view! { <Failure title=words.unreadable problem /> })
+        Some(view! { <Failure title=tr!("Could not load the history") problem /> })
     };
     let key =
         |dated: &DatedLine| (dated.line.key.clone(), dated.line.actor.clone(), dated.day.clone());
     let content = move || match (is_read.get(), is_empty.get()) {
         (false, _) if reader.problem.with(Option::is_some) => ().into_any(),
         (false, _) => view! { <Loading /> }.into_any(),
-        (true, true) => view! { <Empty symbol=Symbol::Search title=words.nothing /> }.into_any(),
+        (true, true) => {
+            view! { <Empty symbol=Symbol::Search title=tr!("No matching entries") /> }.into_any()
+        }
         (true, false) => view! {
             <ol class="past">
                 <For
@@ -66,7 +52,7 @@ pub(crate) fn HistoryList(reader: HistoryReader, undo: Option<Callback<u64>>) ->
         {content}
         <Show when=move || is_read.get() && reader.has_more()>
             <div class="button-row">
-                <Button text=words.more busy=reader.is_reading press=move || reader.more() />
+                <Button text=tr!("Show older") busy=reader.is_reading press=move || reader.more() />
             </div>
         </Show>
     }
@@ -75,14 +61,13 @@ pub(crate) fn HistoryList(reader: HistoryReader, undo: Option<Callback<u64>>) ->
 /// The search box and filter controls.
 #[component]
 fn Filter(reader: HistoryReader) -> impl IntoView {
-    let words = Words::chosen();
     let count = move || {
         let (count, has_older) = reader.count();
         if has_older { format!("{count}+") } else { count.to_string() }
     };
     let special = match reader.source {
-        Source::Changes => words.with_seen,
-        Source::Trail => words.only_refused,
+        Source::Changes => tr!("Include member failures and failovers"),
+        Source::Trail => tr!("Denied only"),
     };
     let one_resource = move || {
         let resource = reader.resource.get();
@@ -93,16 +78,16 @@ fn Filter(reader: HistoryReader) -> impl IntoView {
         (!resource.is_empty()).then(|| {
             view! {
                 <p class="past-of">
-                    {say!("Only {resource}", "仅 {resource}")} " "
-                    <A href=here>{words.all_resources}</A>
+                    {say!("Only {resource}", resource)} " "
+                    <A href=here>{tr!("Show all resources")}</A>
                 </p>
             }
         })
     };
     view! {
         <div class="past-filter">
-            <Finder text=reader.search hint=words.search_hint count=Signal::derive(count) />
-            <SelectField label=words.when value=reader.span choices=Span::choices() bare=true />
+            <Finder text=reader.search hint=tr!("Search by user, resource or comment ( / )") count=Signal::derive(count) />
+            <SelectField label=tr!("Time range") value=reader.span choices=Span::choices() bare=true />
             <label class="check">
                 <input type="checkbox" bind:checked=reader.is_special />
                 <span>{special}</span>
@@ -124,13 +109,13 @@ fn PastLine(reader: HistoryReader, dated: DatedLine, undo: Option<Callback<u64>>
     });
     let undo = undo.filter(|_| matches!(line.what, What::Done { can_roll_back: true, .. }));
     let undo = undo.map(|undo| {
-        let label = say!("Undo change {index}", "撤销更改 {index}");
+        let label = say!("Undo change {index}", index);
         let press = move || undo.run(index);
-        view! { <Button symbol=Symbol::Undo text=Words::chosen().undo label press /> }
+        view! { <Button symbol=Symbol::Undo text=tr!("Undo…") label press /> }
     });
     let source = (!line.source.is_empty()).then(|| {
         let source = &line.source;
-        view! { <span class="quiet small">{say!("from {source}", "来自 {source}")}</span> }
+        view! { <span class="quiet small">{say!("from {source}", source)}</span> }
     });
     let note = (!line.note.is_empty()).then(|| {
         let note = match line.cause.clone() {
@@ -215,9 +200,9 @@ pub(super) fn links(resources: &[ResourceRef], count: usize) -> AnyView {
     }
     let more = count.saturating_sub(links.len());
     let more = (more > 0).then(|| {
-        let text = say!("and {more} more", "及另外 {more} 项");
+        let text = say!("and {more} more", more);
         view! { <li class="quiet">{text}</li> }
     });
-    let label = either("Resources", "资源");
+    let label = tr!("Resources");
     view! { <ul class="objects" aria-label=label>{links} {more}</ul> }.into_any()
 }

@@ -12,7 +12,7 @@ use super::lines::links;
 use crate::components::{Button, Icon, Look, Said, Symbol};
 use crate::drafts::Drafts;
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::past::{ChangeSelector, who};
 use crate::session::Session;
@@ -23,17 +23,6 @@ const UNCONFIRMED: &str = "change_unconfirmed";
 const ROLLBACK_FAILED: &str = "change_not_undone";
 /// Interval between countdown updates, in ms. The server's time is updated half as often.
 const SECOND_MS: u32 = 1_000;
-
-words! {
-    /// UI strings of the notices.
-    Words {
-        also: "These later changes by other users would also be rolled back:", "以下内容此后已被他人更改，也将一并回滚：";
-        details: "What changed", "更改内容";
-        keep: "Confirm change", "确认更改";
-        review: "Review", "查看草稿";
-        undo: "Roll back now", "立即回滚";
-    }
-}
 
 /// A change that awaits confirmation.
 #[derive(Clone, Debug, PartialEq)]
@@ -116,22 +105,24 @@ fn seconds() -> Signal<u64> {
 
 #[component]
 fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let (session, writer) = (Session::here(), Writer::here());
     let PendingChange { change, until_ms } = waiting;
     let (index, actor) = (change.change, who(&change.actor));
     let title = move || match until_ms.saturating_sub(now_ms.get()) {
-        0 => say!("Rolling back change {index} by {actor}", "正在回滚 {actor} 的更改 {index}"),
+        0 => say!("Rolling back change {index} by {actor}", index, actor),
         left_ms => {
-            let left = format::span(texts(), left_ms);
+            let left = format::span(left_ms);
             say!(
                 "Change {index} by {actor} will be rolled back in {left} unless confirmed",
-                "若无人确认，{actor} 的更改 {index} 将在 {left}后回滚"
+                index,
+                actor,
+                left
             )
         }
     };
     let also = (!change.changed_since.is_empty()).then(
-        || view! { <p>{words.also}</p> {links(&change.changed_since, change.changed_since.len())} },
+        || view! { <p>{tr!("These later changes by other users would also be rolled back:")}</p> {links(&change.changed_since, change.changed_since.len())} },
     );
     let busy = RwSignal::new(false);
     let decide = move |stays: bool| {
@@ -157,18 +148,18 @@ fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
                         <Button
                             look=Look::Primary
                             symbol=Symbol::Up
-                            text=words.keep
+                            text=tr!("Confirm change")
                             busy
                             press=move || decide(true)
                         />
                         <Button
                             symbol=Symbol::Undo
-                            text=words.undo
+                            text=tr!("Roll back now")
                             busy
                             press=move || decide(false)
                         />
                     </Show>
-                    <A href=ChangeSelector::Change(index).path()>{words.details}</A>
+                    <A href=ChangeSelector::Change(index).path()>{tr!("What changed")}</A>
                 </div>
             </div>
         </div>
@@ -194,9 +185,9 @@ fn DraftNotice() -> impl IntoView {
     let count = Memo::new(move |_| drafts.count());
     let is_shown = move || count.get() > 0 && here.with(|here| here != "/changes");
     let title = move || match count.get() {
-        1 => either("1 draft has not been applied", "1 项草稿尚未应用").to_owned(),
+        1 => tr!("1 draft has not been applied").to_owned(),
         count => {
-            say!("{count} drafts have not been applied", "{count} 项草稿尚未应用")
+            say!("{count} drafts have not been applied", count)
         }
     };
     view! {
@@ -205,7 +196,7 @@ fn DraftNotice() -> impl IntoView {
                 <Icon symbol=Symbol::Edit />
                 <div class="line-head">
                     <span>{title}</span>
-                    <A href="/changes">{Words::chosen().review}</A>
+                    <A href="/changes">{tr!("Review")}</A>
                 </div>
             </div>
         </Show>

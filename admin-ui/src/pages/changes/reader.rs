@@ -11,7 +11,7 @@ use leptos_router::hooks::use_query_map;
 use super::times::{Days, Span};
 use crate::components::recalled;
 use crate::editor::forms;
-use crate::i18n::{Language, language};
+use crate::i18n;
 use crate::live::Live;
 use crate::past::digest::Digest;
 use crate::past::{Feed, Line, What, seen, together};
@@ -272,10 +272,7 @@ impl HistoryReader {
             let client = self.session.client();
             spawn_local(async move {
                 // The API's field names are English words; other languages use the labels of the forms.
-                let labels = match language() {
-                    Language::English => None,
-                    Language::Chinese => forms(&client).await.ok(),
-                };
+                let labels = if i18n::is_english() { None } else { forms(&client).await.ok() };
                 let digest = match client.change(index).await {
                     Ok(detail) => Digest::new(&detail.items, labels),
                     // The line is shown without a summary; its own page reports the error.

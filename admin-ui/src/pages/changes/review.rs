@@ -10,7 +10,7 @@ use crate::components::{
     Button, Concerns, Dialog, Failure, Icon, Loading, Look, SelectField, Symbol, TextField,
 };
 use crate::drafts::Drafts;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{self, say, tr};
 use crate::impact::Impact;
 use crate::past::{Line, who};
 use crate::session::{Session, may_be_done};
@@ -20,25 +20,6 @@ use crate::writing::{BulkChange, Preview, Writer};
 const WITHIN_MIN: [u64; 4] = [1, 5, 15, 60];
 /// The problem code for a configuration that has changed since the preview.
 const CHANGED: &str = "configuration_changed";
-
-words! {
-    /// UI strings of the dialog.
-    Words {
-        also_lost: "These later changes will also be lost", "以下后续更改也将丢失";
-        always: "Never", "不自动回滚";
-        anyway: "Apply anyway", "仍然应用";
-        changed_again: "The configuration changed during your review. This preview has been updated.", "在您查看期间配置发生了变化，预览已更新。";
-        do_it: "Apply", "应用";
-        may_be_done: "The changes may have been applied", "无法确认更改是否已应用";
-        meanwhile: "Concurrent changes", "并发更改";
-        not_done: "Could not apply the changes", "未能应用更改";
-        not_possible: "These changes cannot be applied", "无法应用这些更改";
-        note: "Comment", "备注";
-        note_hint: "The comment appears in the change history.", "备注将显示在更改记录中。";
-        nothing: "The configuration already matches. There is nothing to apply.", "当前配置已经一致，无需应用。";
-        within: "Roll back automatically unless confirmed", "若无人确认则自动回滚";
-    }
-}
 
 /// The change under review and the state of the dialog. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -156,60 +137,71 @@ impl Review {
 fn title(wanted: &BulkChange) -> String {
     match wanted {
         BulkChange::Back { to, resources } if resources.is_empty() => {
-            say!("Roll back to change {to}", "回滚到更改 {to} 之后的配置")
+            say!("Roll back to change {to}", to)
         }
         BulkChange::Back { to, resources } => {
             let names: Vec<_> = resources.iter().map(|it| it.name.as_str()).collect();
             let names = names.join(", ");
-            say!("Roll back {names} to change {to}", "将 {names} 回滚到更改 {to} 之后的状态")
+            say!("Roll back {names} to change {to}", names, to)
         }
         BulkChange::Backup { options, .. } => match options.only.as_slice() {
             [resource] => {
                 let name = &resource.name;
-                say!("Restore {name} from the backup", "从备份恢复 {name}")
+                say!("Restore {name} from the backup", name)
             }
-            _ => either("Restore backup", "恢复备份").to_owned(),
+            _ => tr!("Restore backup").to_owned(),
         },
-        BulkChange::Declaration(_) => either("Import configuration", "导入配置").to_owned(),
-        BulkChange::Drafts => either("Review and apply", "应用草稿").to_owned(),
-        BulkChange::Undo { change } => say!("Undo change {change}", "撤销更改 {change}"),
+        BulkChange::Declaration(_) => tr!("Import configuration").to_owned(),
+        BulkChange::Drafts => tr!("Review and apply").to_owned(),
+        BulkChange::Undo { change } => say!("Undo change {change}", change),
     }
 }
 
 /// The preview: the diff, its effects, and the Apply button.
 #[component]
 fn Outcome(review: Review, preview: Preview) -> impl IntoView {
-    let words = Words::chosen();
     if preview.plan.is_empty() {
         return view! {
-            <p>{words.nothing}</p>
+            <p>{tr!("The configuration already matches. There is nothing to apply.")}</p>
             <div class="dialog-foot">
-                <Button text=texts().close press=move || review.leave() />
+                <Button text=tr!("Close") press=move || review.leave() />
             </div>
         }
         .into_any();
     }
     let impact = Impact::new(&preview.plan);
     let (look, text) = match impact.is_grave() {
-        true => (Look::Danger, words.anyway),
-        false => (Look::Primary, words.do_it),
+        true => (Look::Danger, tr!("Apply anyway")),
+        false => (Look::Primary, tr!("Apply")),
     };
-    let renewed = review
-        .is_renewed
-        .get_untracked()
-        .then(|| notice("notice warning", None, vec![words.changed_again.into_any()]));
+    let renewed = review.is_renewed.get_untracked().then(|| {
+        notice(
+            "notice warning",
+            None,
+            vec![
+                tr!("The configuration changed during your review. This preview has been updated.")
+                    .into_any(),
+            ],
+        )
+    });
     let news: Vec<_> = preview.news.iter().map(|news| news.clone().into_any()).collect();
     let later: Vec<_> = preview.later.iter().map(lost).collect();
     let problem = move || {
         let problem = review.problem.get()?;
-        let title = if may_be_done(&problem) { words.may_be_done } else { words.not_done };
+        let title = if may_be_done(&problem) {
+            tr!("The changes may have been applied")
+        } else {
+            tr!("Could not apply the changes")
+        };
         Some(view! { <Failure title problem /> })
     };
     let within = WITHIN_MIN.map(|minutes| {
-        let text = say!("within {minutes} min", "{minutes} 分钟内");
+        let text = say!("within {minutes} min", minutes);
         (Some(minutes * 60_000), text)
     });
-    let within = std::iter::once((None, words.always.to_owned())).chain(within).collect::<Vec<_>>();
+    let within = std::iter::once((None, tr!("Never" @ "rollback").to_owned()))
+        .chain(within)
+        .collect::<Vec<_>>();
     let items = preview.plan.items.clone();
     let supports_confirmation = preview.supports_confirmation();
     let wanted = review.wanted;
@@ -225,21 +217,21 @@ fn Outcome(review: Review, preview: Preview) -> impl IntoView {
     view! {
         {renewed}
         <Concerns impact />
-        {(!later.is_empty()).then(|| notice("notice warning", Some(words.also_lost), later))}
-        {(!news.is_empty()).then(|| notice("notice warning", Some(words.meanwhile), news))}
+        {(!later.is_empty()).then(|| notice("notice warning", Some(tr!("These later changes will also be lost")), later))}
+        {(!news.is_empty()).then(|| notice("notice warning", Some(tr!("Concurrent changes")), news))}
         <Items items back />
         <div class="grid">
-            <TextField label=words.note value=review.note hint=words.note_hint />
+            <TextField label=tr!("Comment") value=review.note hint=tr!("The comment appears in the change history.") />
             {supports_confirmation
                 .then(|| {
                     view! {
-                        <SelectField label=words.within value=review.within_ms choices=within />
+                        <SelectField label=tr!("Roll back automatically unless confirmed") value=review.within_ms choices=within />
                     }
                 })}
         </div>
         {problem}
         <div class="dialog-foot">
-            <Button text=texts().cancel press=move || review.leave() />
+            <Button text=tr!("Cancel") press=move || review.leave() />
             <Button look text busy=review.busy press=move || review.make(preview.get_value()) />
         </div>
     }
@@ -265,7 +257,7 @@ fn refused(problem: &Problem) -> AnyView {
         whole.detail.clear();
     }
     view! {
-        <Failure title=Words::chosen().not_possible problem=whole />
+        <Failure title=tr!("These changes cannot be applied") problem=whole />
         {faults(problem)}
         {links(&problem.referrers, problem.referrers.len())}
     }
@@ -275,7 +267,7 @@ fn refused(problem: &Problem) -> AnyView {
 /// The validation errors, each with its resource and field.
 fn faults(problem: &Problem) -> Option<AnyView> {
     let line = |fault: &FieldError| {
-        let text = (texts().fault)(fault);
+        let text = i18n::fault(fault);
         let place = match &fault.resource {
             Some(resource) => format!("{resource} {}", fault.pointer),
             None => fault.pointer.clone(),

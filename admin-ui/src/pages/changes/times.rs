@@ -3,7 +3,7 @@
 use web_sys::js_sys::Date;
 
 use crate::format::f64_of;
-use crate::i18n::either;
+use crate::i18n::tr;
 
 /// An hour, in ms.
 const HOUR_MS: u64 = 60 * 60 * 1_000;
@@ -30,11 +30,11 @@ impl Span {
     /// All ranges with their labels.
     pub(super) fn choices() -> Vec<(Self, &'static str)> {
         vec![
-            (Self::All, either("Any time", "全部时间")),
-            (Self::Hour, either("Last hour", "最近一小时")),
-            (Self::Today, either("Today", "今天")),
-            (Self::Yesterday, either("Yesterday", "昨天")),
-            (Self::Week, either("Last 7 days", "最近 7 天")),
+            (Self::All, tr!("Any time")),
+            (Self::Hour, tr!("Last hour")),
+            (Self::Today, tr!("Today")),
+            (Self::Yesterday, tr!("Yesterday")),
+            (Self::Week, tr!("Last 7 days")),
         ]
     }
 
@@ -59,8 +59,8 @@ impl Days {
     /// The day of a timestamp: "Today", "Yesterday" or the date.
     pub(super) fn name(self, at_ms: u64) -> String {
         match at_ms {
-            at_ms if at_ms >= self.today_ms => either("Today", "今天").to_owned(),
-            at_ms if at_ms >= self.yesterday_ms => either("Yesterday", "昨天").to_owned(),
+            at_ms if at_ms >= self.today_ms => tr!("Today").to_owned(),
+            at_ms if at_ms >= self.yesterday_ms => tr!("Yesterday").to_owned(),
             _ => {
                 let at = Date::new(&f64_of(at_ms).into());
                 let (year, month, day) = (at.get_full_year(), at.get_month() + 1, at.get_date());

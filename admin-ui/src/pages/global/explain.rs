@@ -7,20 +7,19 @@ use leptos::task::spawn_local;
 
 use super::{share_bar, state_badge};
 use crate::components::{Button, Failure, Look, SelectField, Table, TextField};
-use crate::i18n::{either, say};
+use crate::i18n::{self, say, tr};
 use crate::session::{self, Session};
-use crate::{format, kind, routing};
+use crate::{format, kind};
 
 pub(super) fn card(names: Vec<String>) -> AnyView {
-    let (session, title) = (Session::here(), either("Explain a response", "解释 DNS 响应"));
+    let (session, title) = (Session::here(), tr!("Explain a response"));
     let name = RwSignal::new(names.first().cloned().unwrap_or_default());
     let (source, record) = (RwSignal::new(String::new()), RwSignal::new("A".to_owned()));
     let (error, result) = (RwSignal::new(None), RwSignal::new(None));
     let submit = move |event: leptos::ev::SubmitEvent| {
         event.prevent_default();
         let parsed = source.get_untracked().trim().parse::<Cidr>().ok();
-        let invalid =
-            || either("Enter an IP address or a network.", "请输入 IP 地址或网段。").to_owned();
+        let invalid = || tr!("Enter an IP address or a network.").to_owned();
         error.set(parsed.is_none().then(invalid));
         let Some(network) = parsed else { return };
         let request =
@@ -45,9 +44,9 @@ pub(super) fn card(names: Vec<String>) -> AnyView {
             <h2>{title}</h2>
             <form class="security-form" on:submit=submit novalidate>
                 <SelectField label=format::sentence(kind::one(Kind::GlobalName)) value=name choices=names />
-                <TextField label=either("Resolver or client subnet", "解析器地址或客户端网段") value=source error />
-                <SelectField label=either("Record type", "记录类型") value=record choices=records />
-                <Button look=Look::Primary submit=true text=either("Explain", "解释") />
+                <TextField label=tr!("Resolver or client subnet") value=source error />
+                <SelectField label=tr!("Record type") value=record choices=records />
+                <Button look=Look::Primary submit=true text=tr!("Explain") />
             </form>
             <div class="stack" role="status">{outcome}</div>
         </section>
@@ -57,16 +56,18 @@ pub(super) fn card(names: Vec<String>) -> AnyView {
 
 fn outcome(explanation: &DnsExplanation) -> AnyView {
     let addresses: Vec<_> = explanation.addresses.iter().map(ToString::to_string).collect();
-    let (addresses, why) = (addresses.join(", "), routing::choice_reason(explanation.reason));
+    let (addresses, why) = (addresses.join(", "), i18n::phrase(explanation.reason.describe()));
     let sentence = match &explanation.site {
         Some(site) => say!(
             "The resolver gets {addresses} at site {site}, because {why}.",
-            "解析器得到站点 {site} 的 {addresses}，因为{why}。"
+            addresses,
+            site,
+            why
         ),
         None if addresses.is_empty() => {
-            say!("The resolver gets no address: {why}.", "解析器得不到地址：{why}。")
+            say!("The resolver gets no address: {why}.", why)
         }
-        None => say!("The resolver gets {addresses}: {why}.", "解析器得到 {addresses}：{why}。"),
+        None => say!("The resolver gets {addresses}: {why}.", addresses, why),
     };
     let row = |target: &ExplainedTarget| {
         view! {
@@ -82,12 +83,13 @@ fn outcome(explanation: &DnsExplanation) -> AnyView {
     };
     let rows = explanation.targets.iter().map(row).collect_view();
     let heads = vec![
-        (either("Site", "站点"), ""),
-        (either("State", "状态"), ""),
-        (either("Region", "地区"), ""),
-        (either("Distance", "距离"), "number"),
-        (either("Round-trip time", "往返时间"), "number"),
-        (either("Share of such queries", "此类查询的占比"), ""),
+        (tr!("Site"), ""),
+        (tr!("State"), ""),
+        (tr!("Region"), ""),
+        (tr!("Distance"), "number"),
+        (tr!("Round-trip time"), "number"),
+        (tr!("Share of such queries"), ""),
     ];
-    view! { <p>{sentence}</p> <Table caption=either("Ranking of the sites", "站点排名") heads>{rows}</Table> }.into_any()
+    view! { <p>{sentence}</p> <Table caption=tr!("Ranking of the sites") heads>{rows}</Table> }
+        .into_any()
 }

@@ -13,7 +13,7 @@ use super::preview::{Answer, PreviewPane};
 use crate::components::{Button, Dialog, Failure, Foreign, Icon, Look, Symbol, Toasts};
 use crate::format;
 use crate::ha;
-use crate::i18n::texts;
+use crate::i18n::{self, say, tr};
 use crate::session::explain;
 
 /// What is done to a node.
@@ -28,22 +28,28 @@ pub(super) enum NodeAction {
 impl NodeAction {
     /// What its button says.
     pub(super) fn text(self) -> &'static str {
-        let t = texts();
         match self {
-            Self::Standby => t.ha.standby,
-            Self::Set(Availability::Available) => t.ha.make_available,
-            Self::Set(Availability::Maintenance) => t.ha.maintain,
-            Self::Set(Availability::Offline) => t.ha.make_offline,
+            Self::Standby => tr!("Force standby…"),
+            Self::Set(Availability::Available) => tr!("Return to service"),
+            Self::Set(Availability::Maintenance) => tr!("Maintenance…"),
+            Self::Set(Availability::Offline) => tr!("Take offline…"),
         }
     }
 
     fn hint(self) -> &'static str {
-        let t = texts();
         match self {
-            Self::Standby => t.ha.standby_hint,
-            Self::Set(Availability::Available) => t.ha.make_available_hint,
-            Self::Set(Availability::Maintenance) => t.ha.maintain_hint,
-            Self::Set(Availability::Offline) => t.ha.make_offline_hint,
+            Self::Standby => tr!(
+                "The node's traffic groups fail over now, one at a time, without interrupting requests. The node stays in service and can take over again."
+            ),
+            Self::Set(Availability::Available) => tr!(
+                "The node can own traffic groups again. Groups with failback enabled return automatically; fail over the others manually."
+            ),
+            Self::Set(Availability::Maintenance) => tr!(
+                "The node hands its traffic groups to other nodes. Until you return it to service, it owns a group only if no other node can."
+            ),
+            Self::Set(Availability::Offline) => tr!(
+                "Until you return it to service, the node owns no traffic group, even if no other node can take over."
+            ),
         }
     }
 
@@ -63,11 +69,10 @@ impl NodeAction {
 /// Asks whether it is to be done; there while something is about to be.
 #[component]
 pub(super) fn ActionDialog(desk: Desk) -> impl IntoView {
-    let t = texts();
     let dismiss = Callback::new(move |()| desk.asking.set(None));
     let title = Signal::derive(move || {
         let asking = desk.asking.get();
-        asking.map(|(node, action)| (t.ha.action_title)(&node, action.text())).unwrap_or_default()
+        asking.map(|(node, action)| i18n::action_title(&node, action.text())).unwrap_or_default()
     });
     let open = Memo::new(move |_| desk.asking.with(Option::is_some));
     let content =
@@ -81,7 +86,6 @@ pub(super) fn ActionDialog(desk: Desk) -> impl IntoView {
 
 #[component]
 fn Asking(desk: Desk, node: String, action: NodeAction) -> impl IntoView {
-    let t = texts();
     let node = StoredValue::new(node);
     let busy = RwSignal::new(false);
     let problem = RwSignal::new(None::<Problem>);
@@ -100,13 +104,13 @@ fn Asking(desk: Desk, node: String, action: NodeAction) -> impl IntoView {
                     report.try_set(Some(moved));
                 }
                 Ok(Done::Set { availability, not_applied }) => {
-                    let title = (t.ha.action_done)(&node, availability_text(availability));
+                    let title = i18n::state_changed(&node, availability_text(availability));
                     toasts.taken(title, &not_applied);
                     if !is_left {
                         desk.asking.try_set(None);
                     }
                 }
-                Err(found) if is_left => toasts.bad((t.ha.node_failed)(&node), &found),
+                Err(found) if is_left => toasts.bad(say!("{node} was not changed", node), &found),
                 Err(found) => {
                     problem.try_set(Some(found));
                 }
@@ -115,14 +119,14 @@ fn Asking(desk: Desk, node: String, action: NodeAction) -> impl IntoView {
         });
     });
     let dismiss = Callback::new(move |()| desk.asking.set(None));
-    let title = move || (t.ha.node_failed)(&node.read_value());
+    let title = move || say!("{node} was not changed", node = node.read_value());
     move || {
         if let Some(report) = report.get() {
             return view! {
                 <div class="stack">
                     <Moves report />
                     <div class="dialog-foot">
-                        <Button look=Look::Primary text=t.close press=dismiss />
+                        <Button look=Look::Primary text=tr!("Close") press=dismiss />
                     </div>
                 </div>
             }
@@ -136,7 +140,7 @@ fn Asking(desk: Desk, node: String, action: NodeAction) -> impl IntoView {
                     .then(|| view! { <Emptied desk node=node.get_value() action /> })}
                 {move || problem.get().map(|problem| view! { <Failure title=title() problem /> })}
                 <div class="dialog-foot">
-                    <Button text=t.cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button
                         look=action.look()
                         text=action.text().trim_end_matches('…').to_owned()
@@ -188,9 +192,8 @@ fn Emptied(desk: Desk, node: String, action: NodeAction) -> impl IntoView {
 /// What was moved, and what was not.
 #[component]
 pub(super) fn Moves(report: FailoverReport) -> impl IntoView {
-    let t = texts();
     if report.moves.is_empty() {
-        return view! { <p>{t.ha.nothing_moves}</p> }.into_any();
+        return view! { <p>{tr!("No traffic group would fail over")}</p> }.into_any();
     }
     let lines = report.moves.iter().map(line);
     view! {
@@ -202,16 +205,15 @@ pub(super) fn Moves(report: FailoverReport) -> impl IntoView {
 }
 
 fn line(moved: &MoveReport) -> AnyView {
-    let t = texts();
     let group = &moved.group;
     if let Some(error) = &moved.error {
         let error = ballast_model::Message::from_parts(error, moved.error_key.clone());
-        let from = moved.from.as_deref().unwrap_or(t.ha.nobody);
+        let from = moved.from.as_deref().unwrap_or(tr!("no owner"));
         return view! {
             <li class="bad">
                 <Icon symbol=Symbol::Warning />
                 <strong>{group.clone()}</strong>
-                <span>{(t.ha.stays_on)(from)}</span>
+                <span>{say!("stays on {node}", node = from)}</span>
                 <p class="reason">
                     <Foreign text=error />
                 </p>
@@ -222,13 +224,17 @@ fn line(moved: &MoveReport) -> AnyView {
     let to = &moved.to;
     let ms = |ms: u64| format::duration(ms * 1_000);
     let (title, note) = match &moved.from {
-        Some(from) if from == to => ((t.ha.has_it_already)(group, to), None),
+        Some(from) if from == to => (say!("{node} already owns {group}", group, node = to), None),
         Some(from) => {
-            let path = (t.ha.took_from)(from, to);
-            let note = (moved.quiesced_ms > 0).then(|| (t.ha.quiesced)(&ms(moved.quiesced_ms)));
-            ((t.ha.moved_in)(group, &path, &ms(moved.moved_ms)), note)
+            let path = say!("{from} → {to}", from, to);
+            let note = (moved.quiesced_ms > 0).then(|| {
+                say!("idle connections were given {time} to close", time = ms(moved.quiesced_ms))
+            });
+            (say!("{group}: {path} in {time}", group, path, time = ms(moved.moved_ms)), note)
         }
-        None => ((t.ha.moved_in)(group, to, &ms(moved.moved_ms)), None),
+        None => {
+            (say!("{group}: {path} in {time}", group, path = to, time = ms(moved.moved_ms)), None)
+        }
     };
     view! {
         <li class="good">

@@ -7,11 +7,10 @@ use ballast_model::bgp::{
 use leptos::prelude::*;
 
 use crate::components::{Badge, Table, Tone};
-use crate::i18n::either;
+use crate::i18n::tr;
 use crate::kind;
 use crate::live::Live;
 use crate::pages::problems_where;
-use crate::routing::route_reason;
 
 /// Whether the cluster uses BGP.
 pub(super) fn is_used(live: Live) -> bool {
@@ -80,7 +79,7 @@ pub(super) fn BgpCard() -> impl IntoView {
         };
         groups.get().into_iter().map(row).collect_view()
     };
-    let heads = |first| vec![(first, "by-node-head"), (either("Nodes", "节点"), "")];
+    let heads = |first| vec![(first, "by-node-head"), (tr!("Nodes"), "")];
     view! {
         <section class="card stack" aria-labelledby="bgp-head">
             <div class="card-head">
@@ -88,8 +87,8 @@ pub(super) fn BgpCard() -> impl IntoView {
                 <a href=kind::list_path(Kind::BgpPeer)>{kind::many(Kind::BgpPeer)}</a>
             </div>
             {problems_where(|it| it.code.starts_with("bgp_") || it.code.starts_with("bfd_"))}
-            <Table caption=either("BGP sessions", "BGP 会话") heads=heads(either("Peer", "对等体"))>{sessions}</Table>
-            <Table caption=either("Announced routes", "已通告的路由") heads=heads(either("Address", "地址"))>{routes}</Table>
+            <Table caption=tr!("BGP sessions") heads=heads(tr!("Peer"))>{sessions}</Table>
+            <Table caption=tr!("Announced routes") heads=heads(tr!("Address"))>{routes}</Table>
         </section>
     }
 }
@@ -103,30 +102,25 @@ fn reports(live: Live) -> Vec<(String, BgpStatus)> {
 
 fn session(node: &str, session: &BgpSessionStatus) -> AnyView {
     let (tone, text) = match session.state {
-        BgpState::Established => (Tone::Good, either("Established", "已建立")),
-        _ => (Tone::Bad, either("Down", "已断开")),
+        BgpState::Established => (Tone::Good, tr!("Established")),
+        _ => (Tone::Bad, tr!("Down" @ "BGP")),
     };
-    let bfd = session.bfd.map(|it| {
-        if it == BfdState::Up {
-            either("BFD up", "BFD 正常")
-        } else {
-            either("BFD down", "BFD 已断开")
-        }
-    });
+    let bfd =
+        session.bfd.map(|it| if it == BfdState::Up { tr!("BFD up") } else { tr!("BFD down") });
     cell(node, tone, text, bfd)
 }
 
 fn route(node: &str, route: &BgpRouteStatus, is_sent: bool) -> AnyView {
     let (tone, text) = match route.state {
         RouteState::Withdrawn if route.reason.is_some_and(RouteReason::is_failure) => {
-            (Tone::Bad, either("Withdrawn", "已撤回"))
+            (Tone::Bad, tr!("Withdrawn"))
         }
-        RouteState::Withdrawn => (Tone::Neutral, either("Withdrawn", "已撤回")),
-        _ if !is_sent => (Tone::Bad, either("No session", "无会话")),
-        RouteState::Announced => (Tone::Good, either("Announced", "已通告")),
-        RouteState::Draining => (Tone::Warning, either("Least preferred", "最低优先级")),
+        RouteState::Withdrawn => (Tone::Neutral, tr!("Withdrawn")),
+        _ if !is_sent => (Tone::Bad, tr!("No session")),
+        RouteState::Announced => (Tone::Good, tr!("Announced")),
+        RouteState::Draining => (Tone::Warning, tr!("Least preferred")),
     };
-    cell(node, tone, text, route.reason.map(route_reason))
+    cell(node, tone, text, route.reason.map(|it| crate::i18n::phrase(it.describe())))
 }
 
 fn cell(node: &str, tone: Tone, text: &'static str, detail: Option<&'static str>) -> AnyView {

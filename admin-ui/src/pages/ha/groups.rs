@@ -13,13 +13,12 @@ use crate::components::{Badge, Button, Foreign, Icon, Look, Said, Symbol, Tone};
 use crate::editor::Editor;
 use crate::format;
 use crate::ha::{Cell, GroupRow, Ownership, Standing};
-use crate::i18n::texts;
+use crate::i18n::{self, say, tr};
 use crate::live::Live;
 
 /// The grid.
 #[component]
 pub(super) fn Groups(desk: Desk) -> impl IntoView {
-    let t = texts();
     let names = Memo::new(move |_| {
         desk.groups.with(|rows| rows.iter().map(|row| row.name.clone()).collect::<Vec<_>>())
     });
@@ -36,12 +35,12 @@ pub(super) fn Groups(desk: Desk) -> impl IntoView {
     // The roles are said again because a narrow window lays the table out as cards, which would
     // otherwise cost it its meaning.
     view! {
-        <div class="table-frame" role="group" aria-label=t.ha.groups tabindex="0">
-            <table class="ha-grid" role="table" aria-label=t.ha.groups>
+        <div class="table-frame" role="group" aria-label=tr!("Traffic groups") tabindex="0">
+            <table class="ha-grid" role="table" aria-label=tr!("Traffic groups")>
                 <thead role="rowgroup">
                     <tr role="row">
                         <th scope="col" role="columnheader">
-                            {t.ha.group}
+                            {tr!("Traffic group")}
                         </th>
                         {heads}
                         <td role="cell"></td>
@@ -93,7 +92,6 @@ fn Group(name: String, desk: Desk) -> impl IntoView {
 
 #[component]
 fn Actions(name: String, desk: Desk, row: Memo<Option<GroupRow>>) -> impl IntoView {
-    let t = texts();
     let (name, editor) = (StoredValue::new(name), Editor::here());
     let label = move |text: &str| format!("{} {}", text.trim_end_matches('…'), name.get_value());
     let is_off = Signal::derive(move || {
@@ -104,8 +102,8 @@ fn Actions(name: String, desk: Desk, row: Memo<Option<GroupRow>>) -> impl IntoVi
             <Show when=move || desk.session.may(Role::Operator)>
                 <Button
                     symbol=Symbol::Move
-                    text=t.ha.move_group
-                    label=label(t.ha.move_group)
+                    text=tr!("Fail over…")
+                    label=label(tr!("Fail over…"))
                     disabled=is_off
                     press=move || desk.moving.set(Some(name.get_value()))
                 />
@@ -115,16 +113,16 @@ fn Actions(name: String, desk: Desk, row: Memo<Option<GroupRow>>) -> impl IntoVi
                     look=Look::Quiet
                     symbol=Symbol::Edit
                     icon_only=true
-                    text=t.ha.edit
-                    label=label(t.ha.edit)
+                    text=tr!("Edit")
+                    label=label(tr!("Edit"))
                     press=move || editor.edit(Kind::TrafficGroup, &name.read_value())
                 />
                 <Button
                     look=Look::Quiet
                     symbol=Symbol::Remove
                     icon_only=true
-                    text=t.delete
-                    label=label(t.delete)
+                    text=tr!("Delete")
+                    label=label(tr!("Delete"))
                     press=move || editor.delete(Kind::TrafficGroup, vec![name.get_value()])
                 />
             </Show>
@@ -153,48 +151,51 @@ fn about(row: &GroupRow) -> AnyView {
 
 /// VRID, interval, order, failback, in a line.
 fn facts(spec: &TrafficGroupSpec) -> String {
-    let t = texts();
-    let mut facts =
-        vec![(t.ha.vrid_is)(spec.virtual_router_id), (t.ha.adverts)(spec.advert_interval_ms)];
+    let mut facts = vec![
+        say!("VRID {vrid}", vrid = spec.virtual_router_id),
+        say!("every {ms} ms", ms = spec.advert_interval_ms),
+    ];
     if spec.placement == Placement::Load {
-        facts.push(t.ha.by_load.to_lowercase());
+        facts.push(tr!("Least loaded node, relative to capacity").to_lowercase());
     } else if !spec.nodes.is_empty() {
-        facts.push((t.ha.ordered)(&spec.nodes.join(" → ")));
+        facts.push(say!("order {nodes}", nodes = spec.nodes.join(" → ")));
     }
     if spec.failback.enabled {
-        let delay = format::span(t, u64::from(spec.failback.delay_s) * 1_000);
-        facts.push((t.ha.failback_after)(&delay));
+        let delay = format::span(u64::from(spec.failback.delay_s) * 1_000);
+        facts.push(say!("fails back after {span}", span = delay));
     }
     facts.join(" · ")
 }
 
 /// A badge where nobody, or more than one, owns a group; else one with the owner if `always`.
 fn ownership_badge(ownership: &Ownership, always: bool) -> Option<AnyView> {
-    let t = texts();
     let (tone, symbol, text) = match ownership {
         Ownership::One(owner) if always => (Tone::Good, Symbol::Up, owner.clone()),
         Ownership::One(_) => return None,
-        Ownership::Off => (Tone::Neutral, Symbol::Disabled, t.disabled.to_owned()),
-        Ownership::Unknown => (Tone::Neutral, Symbol::Checking, t.ha.not_known.to_owned()),
-        Ownership::Several(_) => (Tone::Bad, Symbol::Warning, t.ha.several_owners.to_owned()),
-        Ownership::Elsewhere(_) => (Tone::Warning, Symbol::Warning, t.ha.owner_silent.to_owned()),
-        Ownership::Nobody => (Tone::Bad, Symbol::Down, t.ha.no_owner.to_owned()),
+        Ownership::Off => (Tone::Neutral, Symbol::Disabled, tr!("Disabled").to_owned()),
+        Ownership::Unknown => (Tone::Neutral, Symbol::Checking, tr!("Unknown").to_owned()),
+        Ownership::Several(_) => (Tone::Bad, Symbol::Warning, tr!("Multiple owners").to_owned()),
+        Ownership::Elsewhere(_) => {
+            (Tone::Warning, Symbol::Warning, tr!("Owner not responding").to_owned())
+        }
+        Ownership::Nobody => (Tone::Bad, Symbol::Down, tr!("No owner").to_owned()),
     };
     Some(view! { <Badge tone symbol text /> }.into_any())
 }
 
 /// What a node is in a group, and why.
 fn draw(cell: &Cell, is_next: bool, now_ms: u64) -> AnyView {
-    let t = texts();
     let (tone, symbol, text) = look(cell);
     // What an operator holds back is not found wanting; the reason stands below.
     let degraded = cell.is_degraded() && (!cell.held_back || cell.standing == Standing::Active);
     let status = cell.status.as_ref().filter(|_| cell.standing != Standing::NotMeant);
-    let priority = status.filter(|s| s.priority > 0).map(|s| (t.ha.priority)(s.priority));
+    let priority = status
+        .filter(|s| s.priority > 0)
+        .map(|s| say!("priority {priority}", priority = s.priority));
     let manual = status.is_some_and(|status| status.manual);
-    let since = status
-        .filter(|status| status.since_ms > 0)
-        .map(|status| (t.since)(&format::span(t, now_ms.saturating_sub(status.since_ms))));
+    let since = status.filter(|status| status.since_ms > 0).map(|status| {
+        say!("for {span}", span = format::span(now_ms.saturating_sub(status.since_ms)))
+    });
     let facts: Vec<_> = priority.into_iter().chain(since).collect();
     let reason =
         status.filter(|_| cell.hindrances.is_empty()).map(|status| reason(&status.reason, None));
@@ -215,14 +216,14 @@ fn draw(cell: &Cell, is_next: bool, now_ms: u64) -> AnyView {
             </div>
             <div class="badges">
                 <Badge tone symbol text />
-                {is_next.then(|| view! { <Badge tone=Tone::Accent text=t.ha.next /> })}
+                {is_next.then(|| view! { <Badge tone=Tone::Accent text=tr!("next") /> })}
                 {degraded
                     .then(|| {
                         view! {
-                            <Badge tone=Tone::Warning symbol=Symbol::Partial text=t.ha.degraded />
+                            <Badge tone=Tone::Warning symbol=Symbol::Partial text=tr!("Degraded") />
                         }
                     })}
-                {manual.then(|| view! { <Badge tone=Tone::Neutral text=t.ha.manual /> })}
+                {manual.then(|| view! { <Badge tone=Tone::Neutral text=tr!("manual failover") /> })}
             </div>
             <p class="small">{facts.join(" · ")}</p>
             {reason.map(|reason| view! { <p class="quiet small">{reason}</p> })}
@@ -235,16 +236,15 @@ fn draw(cell: &Cell, is_next: bool, now_ms: u64) -> AnyView {
 
 /// Something that the group tracks, as the node finds it; why stands among the hindrances.
 fn tracked(tracked: &TrackedStatus) -> AnyView {
-    let t = texts();
     let kind = match tracked.kind {
-        TrackedKind::Gateway => t.ha.gateway,
-        TrackedKind::Network => t.ha.network,
-        TrackedKind::Pool => t.pool,
+        TrackedKind::Gateway => tr!("Gateway"),
+        TrackedKind::Network => tr!("Network"),
+        TrackedKind::Pool => tr!("Pool"),
     };
     let (class, symbol, word) = match tracked.state {
-        TrackedState::Failed => ("legend bad", Symbol::Down, t.down),
-        TrackedState::Unknown => ("legend neutral", Symbol::Checking, t.unknown),
-        TrackedState::Well => ("legend good", Symbol::Up, t.up),
+        TrackedState::Failed => ("legend bad", Symbol::Down, tr!("Down")),
+        TrackedState::Unknown => ("legend neutral", Symbol::Checking, tr!("Unknown")),
+        TrackedState::Well => ("legend good", Symbol::Up, tr!("Up")),
     };
     view! {
         <li class=class title=word>
@@ -257,21 +257,22 @@ fn tracked(tracked: &TrackedStatus) -> AnyView {
 }
 
 fn look(cell: &Cell) -> (Tone, Symbol, &'static str) {
-    let t = texts();
     match cell.standing {
-        Standing::Active => (Tone::Good, Symbol::Up, t.ha.active),
-        Standing::Backup => (Tone::Neutral, Symbol::Waiting, t.ha.backup),
-        Standing::Out if cell.held_back => (Tone::Neutral, Symbol::Offline, t.ha.out),
-        Standing::Out => (Tone::Bad, Symbol::Offline, t.ha.out),
-        Standing::NotMeant => (Tone::Neutral, Symbol::Offline, t.ha.not_in_order),
-        Standing::Silent => (Tone::Bad, Symbol::Down, t.not_answering),
-        Standing::Unknown => (Tone::Neutral, Symbol::Checking, t.ha.not_known),
+        Standing::Active => (Tone::Good, Symbol::Up, tr!("Active")),
+        Standing::Backup => (Tone::Neutral, Symbol::Waiting, tr!("Backup")),
+        Standing::Out if cell.held_back => {
+            (Tone::Neutral, Symbol::Offline, tr!("Not participating"))
+        }
+        Standing::Out => (Tone::Bad, Symbol::Offline, tr!("Not participating")),
+        Standing::NotMeant => (Tone::Neutral, Symbol::Offline, tr!("Not in the node list")),
+        Standing::Silent => (Tone::Bad, Symbol::Down, tr!("Not responding")),
+        Standing::Unknown => (Tone::Neutral, Symbol::Checking, tr!("Unknown")),
     }
 }
 
 /// A reason, in the language that was chosen where its code is known; else in the cluster's words.
 pub(super) fn reason(code: &str, sentence: Option<&str>) -> AnyView {
-    match (texts().ha.reason)(code) {
+    match i18n::failover_reason(code) {
         Some(text) => view! { <span>{format::sentence(text)}</span> }.into_any(),
         None => {
             let text = sentence.map_or_else(|| code.replace('_', " "), str::to_owned);
@@ -283,7 +284,6 @@ pub(super) fn reason(code: &str, sentence: Option<&str>) -> AnyView {
 /// Every group with its owner, in a line each: for the overview.
 #[component]
 pub(crate) fn GroupLines() -> impl IntoView {
-    let t = texts();
     let groups = groups_of(Live::here());
     let is_empty = Memo::new(move |_| groups.with(Vec::is_empty));
     let lines = move || groups.with(|rows| rows.iter().map(line).collect_view());
@@ -291,8 +291,8 @@ pub(crate) fn GroupLines() -> impl IntoView {
         <Show when=move || !is_empty.get()>
             <section class="card" aria-labelledby="ha-head">
                 <div class="card-head">
-                    <h2 id="ha-head">{t.ha.title}</h2>
-                    <A href="/ha">{t.details}</A>
+                    <h2 id="ha-head">{tr!("High availability")}</h2>
+                    <A href="/ha">{tr!("Details")}</A>
                 </div>
                 <ul class="group-lines">{lines}</ul>
             </section>
@@ -301,12 +301,11 @@ pub(crate) fn GroupLines() -> impl IntoView {
 }
 
 fn line(row: &GroupRow) -> AnyView {
-    let t = texts();
     let addresses: Vec<_> = row.spec.addresses.iter().map(|a| a.address.to_string()).collect();
-    let next = row.next.clone().map(|next| format!("{} {next}", t.ha.next));
+    let next = row.next.clone().map(|next| format!("{} {next}", tr!("next")));
     let concerns = row.concerns().into_iter().map(|concern| {
         let class = if concern.is_grave() { "reason" } else { "quiet small" };
-        view! { <p class=class>{(t.ha.concern)(&concern)}</p> }
+        view! { <p class=class>{i18n::concern(&concern)}</p> }
     });
     view! {
         <li>

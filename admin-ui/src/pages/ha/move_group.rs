@@ -12,7 +12,7 @@ use super::preview::{Answer, PreviewPane};
 use super::timeline::Steps;
 use crate::components::{Badge, Button, Dialog, Empty, Failure, Look, Said, Symbol, Tone};
 use crate::ha::{self, Cell, GroupRow, Standing};
-use crate::i18n::texts;
+use crate::i18n::{say, tr};
 use crate::live::now_ms;
 use crate::session::explain;
 
@@ -22,10 +22,12 @@ const CLOCK_SLACK_MS: u64 = 2_000;
 /// The dialog; there while a group is about to be moved.
 #[component]
 pub(super) fn MoveDialog(desk: Desk) -> impl IntoView {
-    let t = texts();
     let dismiss = Callback::new(move |()| desk.moving.set(None));
     let title = Signal::derive(move || {
-        desk.moving.get().map(|g| (t.ha.move_title)(&g)).unwrap_or_default()
+        desk.moving
+            .get()
+            .map(|g| say!("Fail over traffic group {group}", group = g))
+            .unwrap_or_default()
     });
     let open = Memo::new(move |_| desk.moving.with(Option::is_some));
     let content = move || {
@@ -43,7 +45,6 @@ pub(super) fn MoveDialog(desk: Desk) -> impl IntoView {
 /// The group as it was when the dialog was opened: choices don't change under the pointer.
 #[component]
 fn Form(desk: Desk, row: GroupRow) -> impl IntoView {
-    let t = texts();
     let fit = |node: &String| row.cell(node).is_some_and(is_fit);
     let to = RwSignal::new(row.next.clone().filter(fit));
     let busy = RwSignal::new(false);
@@ -82,28 +83,28 @@ fn Form(desk: Desk, row: GroupRow) -> impl IntoView {
             return view! { <Done desk report asked_ms dismiss /> }.into_any();
         }
         if row.with_value(|row| targets(row).next().is_none()) {
-            return view! { <Empty symbol=Symbol::Nodes title=t.ha.no_other_node /> }.into_any();
+            return view! { <Empty symbol=Symbol::Nodes title=tr!("There is no other traffic node to fail over to. Add a node to the cluster.") /> }.into_any();
         }
         let none = Signal::derive(move || to.with(Option::is_none));
         view! {
             <form class="stack" on:submit=submit>
                 <fieldset class="targets">
-                    <legend>{t.ha.choose_node}</legend>
+                    <legend>{tr!("Select the new owner.")}</legend>
                     {row.with_value(|row| targets(row).map(|cell| target(cell, row, to)).collect_view())}
                 </fieldset>
                 <Then desk row to />
                 {move || {
-                    problem.get().map(|problem| view! { <Failure title=t.ha.not_moved problem /> })
+                    problem.get().map(|problem| view! { <Failure title=tr!("Could not fail over") problem /> })
                 }}
                 <div class="dialog-foot">
-                    <Button text=t.cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button
                         look=Look::Primary
                         symbol=Symbol::Move
                         submit=true
                         busy
                         disabled=none
-                        text=t.ha.move_now
+                        text=tr!("Fail over")
                     />
                 </div>
             </form>
@@ -124,7 +125,6 @@ fn is_fit(cell: &Cell) -> bool {
 }
 
 fn target(cell: &Cell, row: &GroupRow, to: RwSignal<Option<String>>) -> AnyView {
-    let t = texts();
     let node = cell.node.clone();
     let chosen = {
         let node = node.clone();
@@ -137,7 +137,7 @@ fn target(cell: &Cell, row: &GroupRow, to: RwSignal<Option<String>>) -> AnyView 
     let is_fit = is_fit(cell);
     let is_next = is_fit && row.next.as_ref() == Some(&node);
     let priority = cell.status.as_ref().filter(|status| status.priority > 0);
-    let priority = priority.map(|status| (t.ha.priority)(status.priority));
+    let priority = priority.map(|status| say!("priority {priority}", priority = status.priority));
     let hindrances = cell.hindrances.iter().cloned().map(|diagnostic| {
         view! {
             <span class="reason">
@@ -145,9 +145,9 @@ fn target(cell: &Cell, row: &GroupRow, to: RwSignal<Option<String>>) -> AnyView 
             </span>
         }
     });
-    let silent = (cell.standing == Standing::Silent).then_some(t.not_answering);
-    let out = (cell.standing == Standing::Out).then_some(t.ha.out);
-    let held_back = (cell.held_back && cell.is_able()).then_some(t.ha.maintenance);
+    let silent = (cell.standing == Standing::Silent).then_some(tr!("Not responding"));
+    let out = (cell.standing == Standing::Out).then_some(tr!("Not participating"));
+    let held_back = (cell.held_back && cell.is_able()).then_some(tr!("Maintenance"));
     view! {
         <label class="target" class:unable=!is_fit>
             <input
@@ -161,11 +161,11 @@ fn target(cell: &Cell, row: &GroupRow, to: RwSignal<Option<String>>) -> AnyView 
             <span class="target-text">
                 <span class="line-head">
                     <strong>{node}</strong>
-                    {is_next.then(|| view! { <Badge tone=Tone::Accent text=t.ha.next /> })}
+                    {is_next.then(|| view! { <Badge tone=Tone::Accent text=tr!("next") /> })}
                     {(cell.is_degraded() && !cell.held_back)
                         .then(|| {
                             view! {
-                                <Badge tone=Tone::Warning symbol=Symbol::Partial text=t.ha.degraded />
+                                <Badge tone=Tone::Warning symbol=Symbol::Partial text=tr!("Degraded") />
                             }
                         })}
                     {silent
@@ -202,7 +202,6 @@ fn Then(desk: Desk, row: StoredValue<GroupRow>, to: RwSignal<Option<String>>) ->
 /// What was done; the new owner's steps follow as soon as it has told them.
 #[component]
 fn Done(desk: Desk, report: FailoverReport, asked_ms: u64, dismiss: Callback<()>) -> impl IntoView {
-    let t = texts();
     let moved = report.moves.first().cloned().unwrap_or_default();
     let steps = move || {
         desk.live.timeline.with(|timeline| {
@@ -220,7 +219,7 @@ fn Done(desk: Desk, report: FailoverReport, asked_ms: u64, dismiss: Callback<()>
             <Moves report />
             {steps}
             <div class="dialog-foot">
-                <Button look=Look::Primary text=t.close press=dismiss />
+                <Button look=Look::Primary text=tr!("Close") press=dismiss />
             </div>
         </div>
     }

@@ -10,12 +10,11 @@ use super::actions::NodeAction;
 use crate::components::{Badge, Button, Foreign, Icon, Said, Symbol, Tone};
 use crate::format;
 use crate::ha::{self, NodeRow};
-use crate::i18n::texts;
+use crate::i18n::{say, tr};
 
 /// A card for each.
 #[component]
 pub(super) fn NodeCards(desk: Desk) -> impl IntoView {
-    let t = texts();
     let names = Memo::new(move |_| {
         desk.nodes.with(|nodes| nodes.iter().map(|node| node.name.clone()).collect::<Vec<_>>())
     });
@@ -26,7 +25,7 @@ pub(super) fn NodeCards(desk: Desk) -> impl IntoView {
             <For each=move || names.get() key=String::clone children=node />
         </ul>
         <Show when=move || alone.get()>
-            <p class="quiet small">{t.ha.no_other_node}</p>
+            <p class="quiet small">{tr!("There is no other traffic node to fail over to. Add a node to the cluster.")}</p>
         </Show>
     }
 }
@@ -78,16 +77,14 @@ fn Buttons(name: String, row: Memo<Option<NodeRow>>, desk: Desk) -> impl IntoVie
 
 /// The words for a node's availability.
 pub(super) fn availability_text(availability: Availability) -> &'static str {
-    let t = texts();
     match availability {
-        Availability::Available => t.ha.available,
-        Availability::Maintenance => t.ha.maintenance,
-        Availability::Offline => t.ha.offline,
+        Availability::Available => tr!("In service"),
+        Availability::Maintenance => tr!("Maintenance"),
+        Availability::Offline => tr!("Offline"),
     }
 }
 
 fn badges(row: &NodeRow) -> AnyView {
-    let t = texts();
     let (tone, symbol) = match row.availability {
         Availability::Available => (Tone::Good, Symbol::Up),
         Availability::Maintenance => (Tone::Warning, Symbol::Disabled),
@@ -99,17 +96,16 @@ fn badges(row: &NodeRow) -> AnyView {
     let is_shown = !silent || row.availability != Availability::Available;
     view! {
         {is_shown.then(|| view! { <Badge tone symbol text=availability_text(row.availability) /> })}
-        {silent.then(|| view! { <Badge tone=Tone::Bad symbol=Symbol::Down text=t.not_answering /> })}
-        {not_yet.then(|| view! { <span class="pending small">{(t.not_yet_on)(&row.name)}</span> })}
+        {silent.then(|| view! { <Badge tone=Tone::Bad symbol=Symbol::Down text=tr!("Not responding") /> })}
+        {not_yet.then(|| view! { <span class="pending small">{say!("not yet applied on {nodes}", nodes = row.name)}</span> })}
     }
     .into_any()
 }
 
 fn facts(desk: Desk, row: &NodeRow) -> AnyView {
-    let t = texts();
     let owned = match row.says {
-        None => t.unknown.to_owned(),
-        Some(_) if row.owned.is_empty() => t.none.to_owned(),
+        None => tr!("Unknown").to_owned(),
+        Some(_) if row.owned.is_empty() => tr!("none").to_owned(),
         Some(_) => row.owned.join(", "),
     };
     let pair = |name: &'static str, value: AnyView| {
@@ -121,21 +117,23 @@ fn facts(desk: Desk, row: &NodeRow) -> AnyView {
         }
     };
     let text = |text: String| view! { <span>{text}</span> }.into_any();
-    let load = row.says.is_some().then(|| (t.ha.carries)(&row.load.to_string(), row.capacity));
+    let load = row.says.is_some().then(|| {
+        say!("{load} of {capacity}", load = row.load.to_string(), capacity = row.capacity)
+    });
     let heartbeats = row.says.as_ref().filter(|says| !says.heartbeats.is_empty()).map(|says| {
         let lines = says.heartbeats.iter().map(heartbeat);
         let lines = view! { <ul>{lines.collect_view()}</ul> };
-        pair(t.ha.heartbeats, lines.into_any())
+        pair(tr!("Heartbeats"), lines.into_any())
     });
     let error = row.error.clone().filter(|error| !error.text.is_empty());
     view! {
         {error.map(|text| view! { <p class="reason"><Foreign text /></p> })}
         {row.says.as_ref().map(faults)}
         <dl class="facts-list">
-            {pair(t.ha.groups_now, text(owned))}
-            {load.map(|load| pair(t.ha.load, text(load)))}
+            {pair(tr!("Owns now"), text(owned))}
+            {load.map(|load| pair(tr!("Load"), text(load)))}
             {heartbeats}
-            {interfaces(desk, row).map(|devices| pair(t.ha.interfaces, devices))}
+            {interfaces(desk, row).map(|devices| pair(tr!("Interfaces"), devices))}
         </dl>
         {row.says.as_ref().map(thread)}
     }
@@ -155,12 +153,13 @@ fn faults(says: &HaStatus) -> AnyView {
 }
 
 fn heartbeat(heartbeat: &HeartbeatStatus) -> AnyView {
-    let t = texts();
     let node = &heartbeat.node;
     let text = match heartbeat.heard_before_ms {
-        Some(ms) if ms < 1_000 => (t.ha.heard_from)(node, &format::duration(ms * 1_000)),
-        Some(ms) => (t.ha.heard_from)(node, &format::span(t, ms)),
-        None => (t.ha.never_heard_from)(node),
+        Some(ms) if ms < 1_000 => {
+            format::spaced(&say!("{node}, {ago} ago", node, ago = format::duration(ms * 1_000)))
+        }
+        Some(ms) => format::spaced(&say!("{node}, {ago} ago", node, ago = format::span(ms))),
+        None => say!("{node}: none yet", node),
     };
     let (class, symbol) = match heartbeat.alive {
         true => ("legend good", Symbol::Up),
@@ -177,7 +176,6 @@ fn heartbeat(heartbeat: &HeartbeatStatus) -> AnyView {
 
 /// Its devices: those that are declared, else those that its groups are on.
 fn interfaces(desk: Desk, row: &NodeRow) -> Option<AnyView> {
-    let t = texts();
     if !row.interfaces.is_empty() {
         return Some(row.interfaces.iter().map(interface).collect_view().into_any());
     }
@@ -194,7 +192,7 @@ fn interfaces(desk: Desk, row: &NodeRow) -> Option<AnyView> {
     let found = view! {
         <code>{devices.join(", ")}</code>
         " "
-        <span class="quiet small">{t.ha.interfaces_found}</span>
+        <span class="quiet small">{tr!("detected from the traffic groups' subnets")}</span>
     };
     (!devices.is_empty()).then(|| found.into_any())
 }
@@ -214,8 +212,8 @@ fn interface(interface: &NodeInterface) -> AnyView {
 
 /// How well the thread that decides is shielded from the rest of the machine.
 fn thread(says: &HaStatus) -> AnyView {
-    let t = texts();
-    let realtime = if says.realtime { t.ha.realtime } else { t.ha.not_realtime };
-    let memory = if says.memory_locked { t.ha.memory_locked } else { t.ha.memory_not_locked };
+    let realtime =
+        if says.realtime { tr!("real-time priority") } else { tr!("no real-time priority") };
+    let memory = if says.memory_locked { tr!("memory locked") } else { tr!("memory not locked") };
     view! { <p class="quiet small">{format!("VRRP: {realtime} · {memory}")}</p> }.into_any()
 }

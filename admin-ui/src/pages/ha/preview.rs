@@ -7,7 +7,7 @@ use leptos::task::spawn_local;
 
 use crate::components::{Badge, Failure, Foreign, Icon, Loading, Symbol, Table, Tone};
 use crate::format;
-use crate::i18n::texts;
+use crate::i18n::{say, tr};
 use crate::session::{Session, explain};
 
 /// What the cluster answers to "what if these nodes died".
@@ -59,10 +59,10 @@ pub(crate) fn PreviewPane(
     answer: Answer,
     #[prop(into)] adapt: Callback<Preview, Preview>,
 ) -> impl IntoView {
-    let t = texts();
     move || {
         if let Some(problem) = answer.problem.get() {
-            return view! { <Failure title=t.ha.not_previewed problem /> }.into_any();
+            return view! { <Failure title=tr!("Could not load the preview") problem /> }
+                .into_any();
         }
         match answer.preview.get() {
             None => view! { <Loading /> }.into_any(),
@@ -73,7 +73,6 @@ pub(crate) fn PreviewPane(
 
 /// Moves, then loads.
 fn draw(preview: &Preview) -> AnyView {
-    let t = texts();
     let warnings = preview.warning_messages().into_iter().map(|mut text| {
         text.text = format::sentence(&text.text);
         warning(view! { <Foreign text /> }.into_any())
@@ -82,15 +81,20 @@ fn draw(preview: &Preview) -> AnyView {
     let said = !preview.warnings.is_empty();
     let over = preview.nodes.iter().filter(|node| !said && node.load_then > node.capacity);
     let over = over.map(|node| {
-        let text = (t.ha.over_capacity)(&node.node, node.load_then, node.capacity);
+        let text = say!(
+            "{node} would carry a load of {load}, over its capacity of {capacity}",
+            node = node.node,
+            load = node.load_then,
+            capacity = node.capacity
+        );
         warning(view! { <span>{text}</span> }.into_any())
     });
     let heads = vec![
-        (t.ha.node, ""),
-        (t.ha.groups_now, ""),
-        (t.ha.groups_then, ""),
-        (t.ha.load, "number"),
-        (t.connections, "number"),
+        (tr!("Node"), ""),
+        (tr!("Owns now"), ""),
+        (tr!("Would own"), ""),
+        (tr!("Load"), "number"),
+        (tr!("Connections"), "number"),
     ];
     let loads = preview.nodes.iter().map(load).collect_view();
     view! {
@@ -98,7 +102,7 @@ fn draw(preview: &Preview) -> AnyView {
             <ul class="moves">{preview.moves.iter().map(group_move).collect_view()}</ul>
             {warnings.collect_view()}
             {over.collect_view()}
-            <Table caption=t.ha.preview_title heads>
+            <Table caption=tr!("Preview") heads>
                 {loads}
             </Table>
         </div>
@@ -117,15 +121,14 @@ fn warning(text: AnyView) -> AnyView {
 }
 
 fn group_move(moved: &GroupMove) -> AnyView {
-    let t = texts();
-    let from = moved.from.clone().unwrap_or_else(|| t.ha.nobody.to_owned());
+    let from = moved.from.clone().unwrap_or_else(|| tr!("no owner").to_owned());
     let why = Message::from_parts(&moved.why, moved.why_key.clone());
     let (tone, symbol, to) = match &moved.to {
         Some(to) if moved.from.as_ref() == Some(to) => {
-            (Tone::Warning, Symbol::Partial, (t.ha.stays_on)(to))
+            (Tone::Warning, Symbol::Partial, say!("stays on {node}", node = to))
         }
-        Some(to) => (Tone::Good, Symbol::Move, (t.ha.took_from)(&from, to)),
-        None => (Tone::Bad, Symbol::Down, (t.ha.took_from)(&from, t.ha.nobody)),
+        Some(to) => (Tone::Good, Symbol::Move, say!("{from} → {to}", from, to)),
+        None => (Tone::Bad, Symbol::Down, say!("{from} → {to}", from, to = tr!("no owner"))),
     };
     view! {
         <li>
@@ -147,7 +150,7 @@ fn load(node: &NodeLoad) -> AnyView {
         if now == then { now } else { format!("{now} → {then}") }
     };
     let load = change(node.load.to_string(), node.load_then.to_string());
-    let load = (texts().ha.carries)(&load, node.capacity);
+    let load = say!("{load} of {capacity}", load, capacity = node.capacity);
     let connections = [node.connections, node.connections_then].map(format::count);
     let [now, then] = connections;
     view! {

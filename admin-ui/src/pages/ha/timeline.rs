@@ -11,13 +11,12 @@ use crate::components::{
 };
 use crate::format;
 use crate::ha;
-use crate::i18n::texts;
+use crate::i18n::{say, tr};
 use crate::live;
 
 /// The card.
 #[component]
 pub(super) fn TimelineCard(desk: Desk) -> impl IntoView {
-    let t = texts();
     // Events tell what this node did; what others did shows in the status, and is asked for then.
     let parts = Memo::new(move |_| {
         desk.groups.with(|rows| {
@@ -35,14 +34,14 @@ pub(super) fn TimelineCard(desk: Desk) -> impl IntoView {
         desk.groups.with(|rows| rows.iter().map(|row| row.name.clone()).collect::<Vec<_>>())
     });
     let select = move || {
-        let all = std::iter::once((String::new(), t.ha.all_groups.to_owned()));
+        let all = std::iter::once((String::new(), tr!("All groups").to_owned()));
         let choices: Vec<_> = all.chain(names.get().into_iter().map(|n| (n.clone(), n))).collect();
-        view! { <SelectField label=t.ha.group value=filter choices bare=true /> }
+        view! { <SelectField label=tr!("Traffic group") value=filter choices bare=true /> }
     };
     view! {
         <section class="card" aria-labelledby="timeline-head">
             <div class="card-head">
-                <h2 id="timeline-head">{t.ha.timeline}</h2>
+                <h2 id="timeline-head">{tr!("Timeline")}</h2>
                 <div class="filter">{select}</div>
             </div>
             <Transitions desk filter />
@@ -52,7 +51,6 @@ pub(super) fn TimelineCard(desk: Desk) -> impl IntoView {
 
 #[component]
 fn Transitions(desk: Desk, filter: RwSignal<String>) -> impl IntoView {
-    let t = texts();
     let live = desk.live;
     let items = Memo::new(move |_| {
         live.timeline.with(|timeline| {
@@ -72,7 +70,7 @@ fn Transitions(desk: Desk, filter: RwSignal<String>) -> impl IntoView {
                 view! {
                     <div class="notice warning">
                         <Icon symbol=Symbol::Warning />
-                        <p>{(t.ha.silent_nodes)(missing)}</p>
+                        <p>{say!("Incomplete: no response from {nodes}", nodes = missing)}</p>
                     </div>
                 }
             })
@@ -87,7 +85,7 @@ fn Transitions(desk: Desk, filter: RwSignal<String>) -> impl IntoView {
         {notice}
         {move || {
             let problem = live.timeline_problem.get();
-            problem.map(|problem| view! { <Failure title=t.ha.timeline_failed problem /> })
+            problem.map(|problem| view! { <Failure title=tr!("Could not load the timeline") problem /> })
         }}
         {move || {
             if !is_empty.get() {
@@ -100,7 +98,7 @@ fn Transitions(desk: Desk, filter: RwSignal<String>) -> impl IntoView {
             }
             match (is_read.get(), live.timeline_problem.with(Option::is_some)) {
                 (true, _) => {
-                    view! { <Empty symbol=Symbol::Waiting title=t.ha.nothing_happened /> }.into_any()
+                    view! { <Empty symbol=Symbol::Waiting title=tr!("No events yet") /> }.into_any()
                 }
                 (false, false) => view! { <Loading /> }.into_any(),
                 (false, true) => ().into_any(),
@@ -111,11 +109,10 @@ fn Transitions(desk: Desk, filter: RwSignal<String>) -> impl IntoView {
 
 #[component]
 fn Transition(item: HaTransition, live: live::Live) -> impl IntoView {
-    let t = texts();
     let at_ms = item.at_ms;
     let age = move || {
         let age_ms = live.now_ms.get().saturating_sub(at_ms);
-        (t.ha.ago)(&format::span(t, age_ms))
+        format::spaced(&say!("{span} ago", span = format::span(age_ms)))
     };
     let failed = item.steps.iter().any(|step| step.error.is_some());
     let (tone, symbol) = match item.to {
@@ -127,7 +124,7 @@ fn Transition(item: HaTransition, live: live::Live) -> impl IntoView {
         GroupState::Initialize => (Tone::Neutral, Symbol::Offline),
     };
     let gap = ha::gap_us(&item)
-        .map(|us| format!("{} {}", t.ha.silence.to_lowercase(), format::duration(us)));
+        .map(|us| format!("{} {}", tr!("Silence").to_lowercase(), format::duration(us)));
     view! {
         <li>
             <p class="when">
@@ -146,7 +143,7 @@ fn Transition(item: HaTransition, live: live::Live) -> impl IntoView {
                 </div>
                 <p>{reason(&item.reason, Some(&ha::why(&item).message))}</p>
                 <details>
-                    <summary>{t.details}</summary>
+                    <summary>{tr!("Details")}</summary>
                     <Steps item=item.clone() />
                 </details>
             </div>
@@ -155,32 +152,30 @@ fn Transition(item: HaTransition, live: live::Live) -> impl IntoView {
 }
 
 fn state_text(state: GroupState) -> &'static str {
-    let t = texts();
     match state {
-        GroupState::Active => t.ha.active,
-        GroupState::Backup => t.ha.backup,
-        GroupState::Initialize => t.ha.initialize,
+        GroupState::Active => tr!("Active"),
+        GroupState::Backup => tr!("Backup"),
+        GroupState::Initialize => tr!("Inactive"),
     }
 }
 
 /// What was known when it was decided, and what was done then.
 #[component]
 pub(super) fn Steps(item: HaTransition) -> impl IntoView {
-    let t = texts();
     let heard = item.heard.as_ref().map(|heard| match item.heard_priority {
-        Some(priority) => format!("{heard} ({})", (t.ha.priority)(priority)),
+        Some(priority) => format!("{heard} ({})", say!("priority {priority}", priority)),
         None => heard.clone(),
     });
     let heard = heard.map(|heard| match item.silence_us.filter(|us| *us > 0) {
-        Some(us) => (t.ha.since_heard)(&heard, &format::duration(us)),
+        Some(us) => say!("{node}, {time} earlier", node = heard, time = format::duration(us)),
         None => heard,
     });
     let took = item.steps.iter().map(|step| step.after_us).max();
     let facts = [
-        (t.ha.silence, ha::gap_us(&item).map(format::duration)),
-        (t.ha.heard, heard),
-        (t.ha.own_priority, (item.priority > 0).then(|| item.priority.to_string())),
-        (t.ha.decided_late, (item.late_us > 0).then(|| format::duration(item.late_us))),
+        (tr!("Silence"), ha::gap_us(&item).map(format::duration)),
+        (tr!("Last heard"), heard),
+        (tr!("Local priority"), (item.priority > 0).then(|| item.priority.to_string())),
+        (tr!("Decision delay"), (item.late_us > 0).then(|| format::duration(item.late_us))),
     ];
     let facts = facts.into_iter().filter_map(|(name, value)| {
         let value = value?;
@@ -195,7 +190,7 @@ pub(super) fn Steps(item: HaTransition) -> impl IntoView {
         let text = Message::from_parts(text, item.heartbeat_key.clone());
         view! {
             <p class="small">
-                <span class="quiet">{t.ha.second_path} ": "</span>
+                <span class="quiet">{tr!("Second path")} ": "</span>
                 <Foreign text />
             </p>
         }
@@ -204,7 +199,7 @@ pub(super) fn Steps(item: HaTransition) -> impl IntoView {
     view! {
         <div class="steps">
             <p class="small">
-                <span class="quiet">{t.ha.in_full} ": "</span>
+                <span class="quiet">{tr!("Full reason")} ": "</span>
                 <Said diagnostic=ha::why(&item) />
             </p>
             {heartbeat}
@@ -213,7 +208,7 @@ pub(super) fn Steps(item: HaTransition) -> impl IntoView {
                 .map(|took| {
                     view! {
                         <p class="quiet small">
-                            {(t.ha.steps_took)(&format::duration(took))}
+                            {say!("Steps, completed in {time}", time = format::duration(took))}
                         </p>
                         <ol>{steps}</ol>
                     }

@@ -5,12 +5,11 @@ use leptos::prelude::*;
 
 use super::Desk;
 use super::preview::{Answer, PreviewPane};
-use crate::i18n::texts;
+use crate::i18n::tr;
 
 /// The card.
 #[component]
 pub(super) fn WhatIfCard(desk: Desk) -> impl IntoView {
-    let t = texts();
     let down = RwSignal::new(Vec::<String>::new());
     let answer = Answer::new(desk.session);
     // The answer changes with what is declared and with who owns what, not with every poll.
@@ -58,17 +57,17 @@ pub(super) fn WhatIfCard(desk: Desk) -> impl IntoView {
     view! {
         <section class="card" aria-labelledby="what-if-head">
             <div class="card-head">
-                <h2 id="what-if-head">{t.ha.what_if}</h2>
+                <h2 id="what-if-head">{tr!("What if" @ "failover")}</h2>
             </div>
             <div class="stack">
                 <fieldset class="choices">
-                    <legend>{t.ha.what_if_nodes}</legend>
+                    <legend>{tr!("Failed nodes")}</legend>
                     <For each=move || names.get() key=String::clone children=choice />
                 </fieldset>
                 <div aria-live="polite">
                     {move || {
                         if none.get() {
-                            view! { <p class="quiet small">{t.ha.what_if_hint}</p> }.into_any()
+                            view! { <p class="quiet small">{tr!("Select nodes to simulate their failure and see the resulting owners and load.")}</p> }.into_any()
                         } else {
                             view! { <PreviewPane answer adapt=|preview: Preview| preview /> }
                                 .into_any()

@@ -6,28 +6,13 @@ use leptos::prelude::*;
 use serde::Deserialize;
 
 use crate::components::{Badge, Button, Icon, Symbol, Table, Tone};
-use crate::i18n::{either, say, words};
+use crate::i18n::{say, tr};
 
 /// Rows shown at first, and added by each click on "Show more".
 const PAGE_ROW_COUNT: usize = 100;
 /// Directives with the same notes share a row, which lists this many and folds the rest.
 const LISTED_COUNT: usize = 5;
 const FOLDED_MAX_COUNT: usize = 1_000;
-
-words! {
-    /// The report's text.
-    Words {
-        defaults: "Defaults that differ", "不同的默认行为";
-        directive: "Directives", "指令";
-        missing: "These files are missing. Add them above", "缺少以下文件，请在上方添加";
-        more: "Show more", "显示更多";
-        node: "Add this to node.toml on each traffic node", "请将以下内容添加到每个流量节点的 node.toml";
-        nothing: "No directives match the selection.", "没有符合所选条件的指令。";
-        outcome: "Result", "结果";
-        title: "Report", "报告";
-        visible: "Clients can notice: ", "客户端可察觉：";
-    }
-}
 
 /// What happened to each directive.
 #[derive(Clone, Deserialize)]
@@ -61,19 +46,18 @@ struct Note {
 /// The outcomes in the report's order, each with its tone and label.
 fn outcomes() -> [(&'static str, Tone, &'static str); 6] {
     [
-        ("denied", Tone::Bad, either("Denied", "拒绝流量")),
-        ("invalid", Tone::Bad, either("Error", "错误")),
-        ("unconverted", Tone::Warning, either("Not converted", "未转换")),
-        ("different", Tone::Accent, either("With a difference", "有差异")),
-        ("converted", Tone::Good, either("Converted", "已转换")),
-        ("not_needed", Tone::Neutral, either("Not needed", "无需转换")),
+        ("denied", Tone::Bad, tr!("Denied" @ "import")),
+        ("invalid", Tone::Bad, tr!("Error")),
+        ("unconverted", Tone::Warning, tr!("Not converted")),
+        ("different", Tone::Accent, tr!("With a difference")),
+        ("converted", Tone::Good, tr!("Converted")),
+        ("not_needed", Tone::Neutral, tr!("Not needed")),
     ]
 }
 
 /// The report.
 #[component]
 pub(super) fn ReportCard(report: Report) -> impl IntoView {
-    let words = Words::chosen();
     let overview = overview(&report);
     let Report { defaults, entries, missing_files, node_settings, .. } = report;
     let counts =
@@ -86,20 +70,20 @@ pub(super) fn ReportCard(report: Report) -> impl IntoView {
         let items = defaults.into_iter().map(|it| view! { <li>{note(it)}</li> }).collect_view();
         view! {
             <details class="fold" open>
-                <summary>{words.defaults}</summary>
+                <summary>{tr!("Defaults that differ")}</summary>
                 <ul class="import-list">{items}</ul>
             </details>
         }
     });
     let node = (!node_settings.is_empty()).then(|| {
         view! {
-            <strong>{words.node}</strong>
+            <strong>{tr!("Add this to node.toml on each traffic node")}</strong>
             <pre class="import-text" tabindex="0">{node_settings}</pre>
         }
     });
     view! {
         <section class="card stack">
-            <h2>{words.title}</h2>
+            <h2>{tr!("Report")}</h2>
             <p class="quiet">{overview}</p>
             {alerts(counts[0], counts[1], missing_files)}
             {shares(counts, shown)}
@@ -118,7 +102,10 @@ fn overview(report: &Report) -> String {
         (count("virtual_servers"), count("pools"), count("traffic_groups"));
     say!(
         "Read as {product}. Virtual servers: {servers}, pools: {pools}, traffic groups: {groups}",
-        "已按 {product} 配置读取。虚拟服务器 {servers} 个，服务器池 {pools} 个，流量组 {groups} 个"
+        product,
+        servers,
+        pools,
+        groups
     )
 }
 
@@ -139,19 +126,23 @@ fn alerts(denied: usize, invalid: usize, missing: Vec<String>) -> AnyView {
     if denied > 0 {
         let title = say!(
             "Access restrictions that could not be converted: {denied}. The result denies the traffic that they cover",
-            "有 {denied} 条访问限制无法转换，转换结果会拒绝它们所涵盖的流量"
+            denied
         );
         alerts.push(alert("notice bad", title, Vec::new()));
     }
     if invalid > 0 {
         let title = say!(
             "Errors in the original files: {invalid}. Fix them, and add the files again",
-            "原始文件中有 {invalid} 处错误，请修正后重新添加"
+            invalid
         );
         alerts.push(alert("notice bad", title, Vec::new()));
     }
     if !missing.is_empty() {
-        alerts.push(alert("notice warning", Words::chosen().missing.to_owned(), missing));
+        alerts.push(alert(
+            "notice warning",
+            tr!("These files are missing. Add them above").to_owned(),
+            missing,
+        ));
     }
     alerts.into_any()
 }
@@ -181,7 +172,7 @@ fn shares(counts: [usize; 6], shown: RwSignal<[bool; 6]>) -> AnyView {
 }
 
 fn table(entries: &[Entry], shown: [bool; 6], row_count: RwSignal<usize>) -> AnyView {
-    let (words, outcomes) = (Words::chosen(), outcomes());
+    let outcomes = outcomes();
     let (mut groups, mut positions) = (Vec::<(usize, Vec<&Entry>)>::new(), HashMap::new());
     for entry in entries {
         let outcome = outcomes.iter().position(|(name, ..)| *name == entry.outcome);
@@ -191,17 +182,18 @@ fn table(entries: &[Entry], shown: [bool; 6], row_count: RwSignal<usize>) -> Any
         groups[at].1.push(entry);
     }
     if groups.is_empty() {
-        return view! { <p class="quiet">{words.nothing}</p> }.into_any();
+        return view! { <p class="quiet">{tr!("No directives match the selection.")}</p> }
+            .into_any();
     }
     let rows = groups.iter().take(row_count.get());
     let rows: Vec<_> = rows.map(|(i, group)| row(group, outcomes[*i].1, outcomes[*i].2)).collect();
     let more = (rows.len() < groups.len()).then(|| {
         let press = move || row_count.update(|count| *count += PAGE_ROW_COUNT);
-        view! { <div class="button-row start"><Button text=words.more press /></div> }
+        view! { <div class="button-row start"><Button text=tr!("Show more") press /></div> }
     });
-    let heads = vec![(words.outcome, ""), (words.directive, "")];
+    let heads = vec![(tr!("Result"), ""), (tr!("Directives"), "")];
     view! {
-        <div class="import-entries"><Table caption=words.title heads>{rows}</Table></div>
+        <div class="import-entries"><Table caption=tr!("Report") heads>{rows}</Table></div>
         {more}
     }
     .into_any()
@@ -213,7 +205,7 @@ fn row(group: &[&Entry], tone: Tone, label: &'static str) -> AnyView {
     let (listed, rest) = group.split_at(group.len().min(LISTED_COUNT));
     let more = rest.len();
     let rest = (more > 0).then(|| {
-        let summary = say!("and {more} more", "另有 {more} 个");
+        let summary = say!("and {more} more" @ "names", more);
         view! { <details class="fold"><summary>{summary}</summary>{places(rest)}</details> }
     });
     view! {
@@ -234,7 +226,8 @@ fn places(entries: &[&Entry]) -> AnyView {
 }
 
 fn note(note: Note) -> AnyView {
-    let lead = note.clients_notice.then(|| view! { <strong>{Words::chosen().visible}</strong> });
+    let lead =
+        note.clients_notice.then(|| view! { <strong>{tr!("Clients can notice: ")}</strong> });
     let pieces =
         note.text.split('`').map(str::to_owned).enumerate().map(|(i, piece)| match i % 2 {
             0 => piece.into_any(),

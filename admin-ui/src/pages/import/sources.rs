@@ -9,7 +9,7 @@ use web_sys::js_sys::{Reflect, Uint8Array};
 use web_sys::{File, FileList, HtmlInputElement};
 
 use crate::components::{Button, Icon, Symbol};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 
 /// The API's limits on all files together.
 const TOTAL_MAX_BYTES: f64 = 8.0 * 1_048_576.0;
@@ -17,16 +17,6 @@ const FILE_MAX_COUNT: usize = 2_000;
 const ARCHIVES: [&str; 6] = [".gz", ".qkview", ".tar", ".tgz", ".ucs", ".zip"];
 /// More files than this are only counted.
 const LISTED_MAX_COUNT: usize = 24;
-
-words! {
-    /// The text of the drop zone.
-    Words {
-        choose: "Choose files…", "选择文件…";
-        clear: "Remove all", "全部移除";
-        directory: "Choose a directory…", "选择目录…";
-        prompt: "Drop the configuration here, with its includes, maps and certificates.", "将配置文件拖放到此处，包括它引用的文件、映射表和证书。";
-    }
-}
 
 /// A file, as the API takes it.
 #[derive(Clone, Serialize)]
@@ -38,7 +28,6 @@ pub(super) struct Source {
 /// The drop zone and the list of files.
 #[component]
 pub(super) fn Sources(files: RwSignal<Vec<Source>>) -> impl IntoView {
-    let words = Words::chosen();
     let error = RwSignal::new(None::<String>);
     let dropped = move |event: leptos::ev::DragEvent| {
         event.prevent_default();
@@ -62,14 +51,14 @@ pub(super) fn Sources(files: RwSignal<Vec<Source>>) -> impl IntoView {
             on:dragover=|event: leptos::ev::DragEvent| event.prevent_default()
             on:drop=dropped
         >
-            <p>{words.prompt}</p>
+            <p>{tr!("Drop the configuration here, with its includes, maps and certificates.")}</p>
             <div class="button-row start">
                 <label class="button file">
                     <input type="file" multiple=true class="visually-hidden" on:change=chosen />
                     <Icon symbol=Symbol::Add />
-                    {words.choose}
+                    {tr!("Choose files…")}
                 </label>
-                <label class="button file">{directory} {words.directory}</label>
+                <label class="button file">{directory} {tr!("Choose a directory…")}</label>
             </div>
             <p class="small" role="status">{fault}</p>
         </div>
@@ -84,13 +73,13 @@ fn list(files: RwSignal<Vec<Source>>) -> Option<AnyView> {
     });
     let more = count - names.len();
     let chips = names.into_iter().map(|name| view! { <li class="chip">{name}</li> }).collect_view();
-    let more = (more > 0).then(|| view! { <li>{say!("and {more} more", "另有 {more} 个")}</li> });
+    let more = (more > 0).then(|| view! { <li>{say!("and {more} more" @ "names", more)}</li> });
     let clear = move || files.set(Vec::new());
     (count > 0).then(|| {
         view! {
             <div class="import-files">
                 <ul class="chips">{chips} {more}</ul>
-                <Button text=Words::chosen().clear press=clear />
+                <Button text=tr!("Remove all") press=clear />
             </div>
         }
         .into_any()
@@ -108,10 +97,7 @@ fn add(list: Option<FileList>, files: RwSignal<Vec<Source>>, error: RwSignal<Opt
             files.try_update(|all| {
                 let is_new = |old: &Source| new.iter().any(|it| it.name == old.name);
                 if let Some(Source { name, .. }) = all.iter().find(|old| is_new(old)) {
-                    error.try_set(Some(say!(
-                        "Replaced the earlier {name}. To add files that have the same name, choose their directory",
-                        "已替换之前的 {name}。如需添加多个同名文件，请选择它们所在的目录"
-                    )));
+                    error.try_set(Some(say!("Replaced the earlier {name}. To add files that have the same name, choose their directory", name)));
                 }
                 all.retain(|old| !is_new(old));
                 all.extend(new);
@@ -125,17 +111,11 @@ async fn read(chosen: Vec<File>) -> Result<Vec<Source>, String> {
         && ARCHIVES.iter().any(|it| file.name().ends_with(it))
     {
         let name = file.name();
-        return Err(say!(
-            "{name} is an archive. Extract it, and choose the directory",
-            "{name} 是压缩包。请先解压，再选择解压后的目录"
-        ));
+        return Err(say!("{name} is an archive. Extract it, and choose the directory", name));
     }
     let bytes: f64 = chosen.iter().map(|file| file.size()).sum();
     if chosen.len() > FILE_MAX_COUNT || bytes > TOTAL_MAX_BYTES {
-        return Err(say!(
-            "The limit is 2,000 files and 8 MiB. Use ballastctl import for more",
-            "最多 2,000 个文件，共 8 MiB。更大的配置请使用 ballastctl import"
-        ));
+        return Err(say!("The limit is 2,000 files and 8 MiB. Use ballastctl import for more"));
     }
     let mut sources = Vec::new();
     for file in chosen {
@@ -145,7 +125,7 @@ async fn read(chosen: Vec<File>) -> Result<Vec<Source>, String> {
         let Ok(content) = JsFuture::from(file.array_buffer()).await else {
             return Err(say!(
                 "Could not read {name}. To add a directory, use Choose a directory",
-                "无法读取 {name}。如需添加目录，请使用“选择目录”"
+                name
             ));
         };
         let content = text_of(&Uint8Array::new(&content).to_vec()).into_owned();

@@ -9,7 +9,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{Button, Concerns, Dialog, Look, Said, SelectField, Symbol};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::impact::Impact;
 use crate::writing::{Refused, Step, Writer};
 
@@ -117,7 +117,7 @@ impl Actions {
             [one] => one.member.clone(),
             several => {
                 let count = several.len();
-                say!("{count} members", "{count} 个成员")
+                say!("{count} members", count)
             }
         })
     }
@@ -131,9 +131,8 @@ impl Actions {
 /// Asks for the drain deadline, after which a member's remaining sessions are closed.
 #[component]
 pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
-    let t = texts();
     let dismiss = Callback::new(move |()| actions.asked.set(Vec::new()));
-    let title = Signal::derive(move || (t.drain_title)(&actions.whom()));
+    let title = Signal::derive(move || say!("Drain {member}", member = actions.whom()));
     let content = move || {
         let deadline = RwSignal::new(Some(300_u64));
         let submit = move |event: SubmitEvent| {
@@ -146,22 +145,22 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
             crate::pages::autopilot::drain_preview(actions.pool.get_value(), members)
         });
         let choices = vec![
-            (Some(30), t.after_30_s),
-            (Some(60), t.after_1_min),
-            (Some(300), t.after_5_min),
-            (Some(900), t.after_15_min),
-            (Some(3_600), t.after_1_h),
-            (None, t.never),
+            (Some(30), tr!("after 30 seconds")),
+            (Some(60), tr!("after 1 minute")),
+            (Some(300), tr!("after 5 minutes")),
+            (Some(900), tr!("after 15 minutes")),
+            (Some(3_600), tr!("after 1 hour")),
+            (None, tr!("Never")),
         ];
         view! {
             <form class="stack" on:submit=submit>
-                <p>{t.drain_hint}</p>
+                <p>{tr!("New clients go to other members immediately. Persistent sessions stay on this member until the deadline that you choose.")}</p>
                 {preview}
                 <Concerns impact=actions.impact />
-                <SelectField label=t.drain_deadline value=deadline choices />
+                <SelectField label=tr!("Close remaining sessions") value=deadline choices />
                 <div class="dialog-foot">
-                    <Button text=t.cancel press=dismiss />
-                    <Button look=Look::Primary symbol=Symbol::Draining submit=true text=t.drain_now />
+                    <Button text=tr!("Cancel") press=dismiss />
+                    <Button look=Look::Primary symbol=Symbol::Draining submit=true text=tr!("Drain") />
                 </div>
             </form>
         }
@@ -178,14 +177,13 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
 /// member to serve clients.
 #[component]
 pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
-    let t = texts();
     let dismiss = Callback::new(move |()| actions.asked.set(Vec::new()));
     let is_offline = Memo::new(move |_| actions.action() == Some(MemberAction::ForceOffline));
     let title = Signal::derive(move || {
         let member = actions.whom();
         match is_offline.get() {
-            true => (t.offline_title)(&member),
-            false => say!("Disable {member}?", "停用 {member}？"),
+            true => say!("Force {member} offline?", member),
+            false => say!("Disable {member}?", member),
         }
     });
     let confirm = move || {
@@ -194,13 +192,13 @@ pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
         }
     };
     let content = move || {
-        let text = if is_offline.get() { t.force_offline } else { t.disable };
+        let text = if is_offline.get() { tr!("Force offline") } else { tr!("Disable") };
         view! {
             <div class="stack">
-                {is_offline.get().then(|| view! { <p>{t.offline_hint}</p> })}
+                {is_offline.get().then(|| view! { <p>{tr!("The member will receive no new requests. Requests in progress will finish, but tunnels and TCP connections will be closed.")}</p> })}
                 <Concerns impact=actions.impact />
                 <div class="dialog-foot">
-                    <Button text=t.cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button look=Look::Danger symbol=Symbol::Offline text press=confirm />
                 </div>
             </div>
@@ -221,9 +219,7 @@ pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
 #[component]
 pub(crate) fn LastMemberDialog(actions: Actions) -> impl IntoView {
     let dismiss = Callback::new(move |()| actions.refused.set(None));
-    let title = Signal::derive(|| {
-        either("Drain the last healthy member?", "排空最后一个正常成员？").to_owned()
-    });
+    let title = Signal::derive(|| tr!("Drain the last healthy member?").to_owned());
     let force = move || {
         if let Some(refused) = actions.refused.get_untracked() {
             actions.refused.set(None);
@@ -233,12 +229,12 @@ pub(crate) fn LastMemberDialog(actions: Actions) -> impl IntoView {
     let content = move || {
         let mut diagnostic = Diagnostic::text_only("");
         diagnostic.set_message(actions.refused.get()?.problem.to_message());
-        let text = either("Drain anyway", "仍然排空");
+        let text = tr!("Drain anyway");
         Some(view! {
             <div class="stack">
                 <p class="reason"><Said diagnostic /></p>
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button look=Look::Danger symbol=Symbol::Draining text press=force />
                 </div>
             </div>

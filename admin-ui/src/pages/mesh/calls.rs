@@ -8,20 +8,18 @@ use super::dialogs::Task;
 use super::{Listing, Page, cell};
 use crate::components::{Badge, Button, Symbol, Tone};
 use crate::format;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::mesh::{self, EdgeState};
 
 /// The shape, color and name of a state.
 pub(super) fn look(state: EdgeState) -> (Symbol, Tone, &'static str) {
     match state {
-        EdgeState::Denied => (Symbol::Disabled, Tone::Bad, either("Denied", "已拒绝")),
-        EdgeState::Failing => (Symbol::Down, Tone::Bad, either("Failing", "调用失败")),
-        EdgeState::Logged => (Symbol::Warning, Tone::Warning, either("Logged only", "仅记录")),
-        EdgeState::NoRule => {
-            (Symbol::Warning, Tone::Warning, either("No allow rule", "无允许规则"))
-        }
-        EdgeState::Active => (Symbol::Up, Tone::Good, either("Active", "正常")),
-        EdgeState::Idle => (Symbol::Waiting, Tone::Neutral, either("Idle", "空闲")),
+        EdgeState::Denied => (Symbol::Disabled, Tone::Bad, tr!("Denied")),
+        EdgeState::Failing => (Symbol::Down, Tone::Bad, tr!("Failing")),
+        EdgeState::Logged => (Symbol::Warning, Tone::Warning, tr!("Logged only")),
+        EdgeState::NoRule => (Symbol::Warning, Tone::Warning, tr!("No allow rule")),
+        EdgeState::Active => (Symbol::Up, Tone::Good, tr!("Active" @ "calls")),
+        EdgeState::Idle => (Symbol::Waiting, Tone::Neutral, tr!("Idle")),
     }
 }
 
@@ -53,16 +51,16 @@ pub(super) fn edges(page: Page) -> AnyView {
         .into_any()
     };
     let listing = Listing {
-        caption: either("Calls in the last 30 seconds", "最近 30 秒的调用"),
+        caption: tr!("Calls in the last 30 seconds"),
         heads: vec![
-            (either("Caller and service", "调用方和服务"), ""),
-            (texts().state, ""),
-            (either("Calls", "调用"), "number"),
-            (either("Errors", "错误率"), "number"),
-            (either("Not allowed", "未被允许"), "number"),
-            (either("Latency p50 / p99", "延迟 p50 / p99"), "number"),
+            (tr!("Caller and service"), ""),
+            (tr!("State"), ""),
+            (tr!("Calls"), "number"),
+            (tr!("Errors" @ "rate"), "number"),
+            (tr!("Not allowed"), "number"),
+            (tr!("Latency p50 / p99"), "number"),
         ],
-        empty: either("No calls in the last 30 seconds", "最近 30 秒没有调用"),
+        empty: tr!("No calls in the last 30 seconds"),
     };
     listing.draw(edges, |(_, it)| format!("{} {}", it.from, it.to), row)
 }
@@ -74,16 +72,16 @@ pub(super) fn denied(page: Page) -> AnyView {
         shown.cloned().collect::<Vec<_>>()
     });
     let listing = Listing {
-        caption: either("Calls that no rule allows", "没有规则允许的调用"),
+        caption: tr!("Calls that no rule allows"),
         heads: vec![
-            (either("Caller and service", "调用方和服务"), ""),
-            (either("Request", "请求"), ""),
-            (either("Result", "结果"), ""),
-            (either("Count", "次数"), "number"),
-            (either("Last seen", "最近一次"), "number"),
+            (tr!("Caller and service"), ""),
+            (tr!("Request"), ""),
+            (tr!("Result"), ""),
+            (tr!("Count"), "number"),
+            (tr!("Last seen"), "number"),
             ("", ""),
         ],
-        empty: either("No denied calls in the last hour", "最近一小时没有被拒绝的调用"),
+        empty: tr!("No denied calls in the last hour"),
     };
     let key = |it: &DeniedCall| format!("{} {} {}", it.from, it.to, request(it));
     listing.draw(calls, key, move |call| denied_row(page, call))
@@ -93,10 +91,10 @@ fn denied_row(page: Page, call: Memo<DeniedCall>) -> AnyView {
     let first = call.get_untracked();
     let (request, DeniedCall { from, to, .. }) = (request(&first), first);
     let ends = format!("{from} → {to}");
-    let label = say!("Allow {request} from {from} to {to}", "允许 {from} 对 {to} 的 {request}");
+    let label = say!("Allow {request} from {from} to {to}", request, from, to);
     let age = move |it: &DeniedCall| {
-        let age = format::span(texts(), page.live.now_ms.get().saturating_sub(it.last_at_ms));
-        Some(say!("{age} ago", "{age}前"))
+        let age = format::span(page.live.now_ms.get().saturating_sub(it.last_at_ms));
+        Some(say!("{age} ago", age))
     };
     view! {
         <tr>
@@ -107,7 +105,7 @@ fn denied_row(page: Page, call: Memo<DeniedCall>) -> AnyView {
             {cell(call, "number nowrap", age)}
             <td class="actions">
                 <Show when=move || page.may(Role::Editor, &to)>
-                    <Button text=either("Allow", "允许") label=label.clone() press=move || page.open(Task::Allow(call.get_untracked())) />
+                    <Button text=tr!("Allow") label=label.clone() press=move || page.open(Task::Allow(call.get_untracked())) />
                 </Show>
             </td>
         </tr>

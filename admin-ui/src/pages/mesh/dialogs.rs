@@ -9,7 +9,7 @@ use leptos::task::spawn_local;
 
 use super::{Page, tokens};
 use crate::components::{Button, Dialog, Failure, Look, SelectField, TextField};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::mesh;
 use crate::pages::change::{ChangeDialog, Edit};
 use crate::session::may_be_done;
@@ -42,15 +42,16 @@ impl Task {
 }
 
 fn allow(DeniedCall { from, to, method, path, .. }: DeniedCall) -> AnyView {
-    let title = say!("Allow calls from {from} to {to}", "允许 {from} 调用 {to}");
+    let title = say!("Allow calls from {from} to {to}", from, to);
     let effect = match from.as_str() {
         INGRESS => say!(
             "This adds an allow rule to {to}. It applies to every virtual server of the cluster.",
-            "这将为 {to} 添加一条允许规则，适用于集群的所有虚拟服务器。"
+            to
         ),
         _ => say!(
             "This adds an allow rule to {to}. It applies to every workload of {from}.",
-            "这将为 {to} 添加一条允许规则，适用于 {from} 的所有工作负载。"
+            to,
+            from
         ),
     };
     let is_http = method.is_some();
@@ -65,27 +66,20 @@ fn allow(DeniedCall { from, to, method, path, .. }: DeniedCall) -> AnyView {
         mesh::add_rule(service, &rule)
     });
     let extent = move || {
-        let choices = vec![
-            (true, either("By method and path prefix", "按方法和路径前缀")),
-            (false, either("All calls", "所有调用")),
-        ];
-        view! { <SelectField label=either("Calls to allow", "允许的调用") value=is_narrow choices /> }
+        let choices = vec![(true, tr!("By method and path prefix")), (false, tr!("All calls"))];
+        view! { <SelectField label=tr!("Calls to allow") value=is_narrow choices /> }
     };
-    let methods_hint = either(
-        "Separated by commas. Leave empty for all methods.",
-        "以逗号分隔。留空表示所有方法。",
-    );
-    let prefix_hint = either(
-        "Also matches every path below it. It cannot contain * ? # ; or \\. Leave empty for all paths.",
-        "同时匹配其下的所有路径。不能包含 * ? # ; 或 \\。留空表示所有路径。",
+    let methods_hint = tr!("Separated by commas. Leave empty for all methods.");
+    let prefix_hint = tr!(
+        "Also matches every path below it. It cannot contain * ? # ; or \\. Leave empty for all paths."
     );
     view! {
-        <ChangeDialog kind=Kind::MeshService name=to title open edit text=either("Allow", "允许")>
+        <ChangeDialog kind=Kind::MeshService name=to title open edit text=tr!("Allow")>
             <p>{effect.clone()}</p>
             {is_http.then(extent)}
             <Show when=move || is_narrow.get()>
-                <TextField label=either("Methods", "方法") value=methods hint=methods_hint />
-                <TextField label=either("Path prefix", "路径前缀") value=prefix hint=prefix_hint />
+                <TextField label=tr!("Methods") value=methods hint=methods_hint />
+                <TextField label=tr!("Path prefix") value=prefix hint=prefix_hint />
             </Show>
         </ChangeDialog>
     }
@@ -95,28 +89,23 @@ fn allow(DeniedCall { from, to, method, path, .. }: DeniedCall) -> AnyView {
 fn confirm(page: Page, action: Confirmed, service: String, name: String) -> AnyView {
     let (title, effect, text) = match action {
         Confirmed::DeleteToken => (
-            say!("Delete enrollment token {name}?", "删除注册令牌 {name}？"),
-            either(
-                "No more sidecars can enroll with it. Workloads that have already enrolled are not affected.",
-                "Sidecar 将无法再使用它注册。已注册的工作负载不受影响。",
+            say!("Delete enrollment token {name}?", name),
+            tr!(
+                "No more sidecars can enroll with it. Workloads that have already enrolled are not affected."
             ),
-            texts().delete,
+            tr!("Delete"),
         ),
         Confirmed::DrainLast => (
-            say!("Drain {service}/{name}?", "排空 {service}/{name}？"),
-            either(
-                "It is the last healthy workload in its pool, so calls to the pool will fail.",
-                "它是服务器池中最后一个健康的工作负载，排空后对该服务器池的调用将会失败。",
-            ),
-            either("Drain anyway", "仍然排空"),
+            say!("Drain {service}/{name}?", service, name),
+            tr!("It is the last healthy workload in its pool, so calls to the pool will fail."),
+            tr!("Drain anyway"),
         ),
         Confirmed::Revoke => (
-            say!("Revoke {service}/{name}?", "吊销 {service}/{name}？"),
-            either(
-                "This cannot be undone. The workload's connections are closed, its certificate is refused, and its sidecar exits. If it used an enrollment token, that token is deleted. If it is the last healthy workload, calls to its pool will fail.",
-                "此操作无法撤销。该工作负载的连接将被关闭，证书将被拒绝，其 Sidecar 将退出。如果它使用了注册令牌，该令牌也会被删除。如果它是最后一个健康的工作负载，发往其服务器池的调用将会失败。",
+            say!("Revoke {service}/{name}?", service, name),
+            tr!(
+                "This cannot be undone. The workload's connections are closed, its certificate is refused, and its sidecar exits. If it used an enrollment token, that token is deleted. If it is the last healthy workload, calls to its pool will fail."
             ),
-            either("Revoke permanently", "永久吊销"),
+            tr!("Revoke permanently"),
         ),
     };
     let (open, busy) = (RwSignal::new(true), RwSignal::new(false));
@@ -144,7 +133,7 @@ fn confirm(page: Page, action: Confirmed, service: String, name: String) -> AnyV
                 <p>{effect}</p>
                 {move || problem.get().map(failure)}
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button look=Look::Danger text busy press />
                 </div>
             </div>
@@ -155,8 +144,8 @@ fn confirm(page: Page, action: Confirmed, service: String, name: String) -> AnyV
 
 pub(super) fn failure(problem: Problem) -> AnyView {
     let title = match may_be_done(&problem) {
-        true => either("The operation may have succeeded", "无法确认操作是否成功"),
-        false => either("The operation failed", "操作失败"),
+        true => tr!("The operation may have succeeded" @ "mesh"),
+        false => tr!("The operation failed"),
     };
     view! { <Failure title problem /> }.into_any()
 }

@@ -11,7 +11,7 @@ use leptos::task::spawn_local;
 use super::calls::badge;
 use super::{Page, choices, quiet, service_choice};
 use crate::components::{Badge, Button, Failure, SelectField, Symbol, TextField, Tone};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::mesh::{self, EdgeState};
 use crate::pages::object::pair;
 use crate::{facts, session};
@@ -46,7 +46,7 @@ pub(super) fn section(page: Page, services: Memo<Vec<String>>) -> AnyView {
             }
         });
     };
-    let title = either("Could not explain the call", "无法解释该调用");
+    let title = tr!("Could not explain the call");
     // An answer is hidden once the form describes another call.
     let outcome = move || {
         let (_, found) = result.get().filter(|(asked, _)| *asked == call.get())?;
@@ -56,17 +56,17 @@ pub(super) fn section(page: Page, services: Memo<Vec<String>>) -> AnyView {
         })
     };
     let select = move |(_, names): (String, Vec<String>)| {
-        view! { <SelectField label=either("Called service", "被调用的服务") value=to choices=choices(names) /> }
+        view! { <SelectField label=tr!("Called service") value=to choices=choices(names) /> }
     };
     view! {
         <form class="mesh-form" on:submit=submit novalidate=true>
-            {move || view! { <SelectField label=either("Caller", "调用方") value=from choices=choices(callers.get()) /> }}
+            {move || view! { <SelectField label=tr!("Caller") value=from choices=choices(callers.get()) /> }}
             <For each=move || [(page.selected.get(), services.get())] key=Clone::clone children=select />
             <Show when=move || is_http.get()>
-                <TextField label=either("Method", "方法") value=method />
-                <TextField label=either("Path", "路径") value=path />
+                <TextField label=tr!("Method") value=method />
+                <TextField label=tr!("Path") value=path />
             </Show>
-            <Button submit=true text=either("Explain", "解释") />
+            <Button submit=true text=tr!("Explain") />
         </form>
         <div class="stack" role="status">{outcome}</div>
     }
@@ -78,38 +78,29 @@ fn outcome(explanation: MeshExplanation) -> AnyView {
         explanation;
     let (verdict, why) = match rule_index.map(|index| index + 1) {
         Some(number) => (
-            view! { <Badge tone=Tone::Good symbol=Symbol::Up text=either("Allowed", "已允许") /> }
-                .into_any(),
-            say!("Rule {number} matches this call.", "第 {number} 条规则匹配此调用。"),
+            view! { <Badge tone=Tone::Good symbol=Symbol::Up text=tr!("Allowed") /> }.into_any(),
+            say!("Rule {number} matches this call.", number),
         ),
         None if allowed => (
             badge(EdgeState::Logged),
-            say!(
-                "No rule matches this call. It passes because authorization is set to log only.",
-                "没有规则匹配此调用。由于授权方式为仅记录，调用仍会通过。"
-            ),
+            say!("No rule matches this call. It passes because authorization is set to log only."),
         ),
-        None => {
-            (badge(EdgeState::Denied), say!("No rule matches this call.", "没有规则匹配此调用。"))
-        }
+        None => (badge(EdgeState::Denied), say!("No rule matches this call.")),
     };
     let ambiguous = explanation.ambiguous_path.then(|| {
-        quiet(either(
-            "The path contains .. or an encoded slash, so it matches no path prefix.",
-            "路径包含 .. 或经过编码的斜杠，因此不匹配任何路径前缀。",
-        ))
+        quiet(tr!("The path contains .. or an encoded slash, so it matches no path prefix."))
     });
-    let or_none = |text: String| if text.is_empty() { texts().none.to_owned() } else { text };
+    let or_none = |text: String| if text.is_empty() { tr!("none").to_owned() } else { text };
     let rules = caller_rules.iter().map(rule_text).collect::<Vec<_>>().join("; ");
     let port = explanation.local_port.map(|port| port.to_string().into_any());
     view! {
         <p>{verdict} " " {why}</p>
         {ambiguous}
         <dl class="facts-list">
-            {pair(either("Rules for this caller", "适用于该调用方的规则"), or_none(rules).into_any())}
-            {pair(either("Caller's identity", "调用方身份"), spiffe_id.into_any())}
-            {port.map(|port| pair(either("Caller's local port", "调用方的本地端口"), port))}
-            {pair(either("Available workloads", "可用的工作负载"), or_none(facts::listed(workloads.into_iter())).into_any())}
+            {pair(tr!("Rules for this caller"), or_none(rules).into_any())}
+            {pair(tr!("Caller's identity"), spiffe_id.into_any())}
+            {port.map(|port| pair(tr!("Caller's local port"), port))}
+            {pair(tr!("Available workloads"), or_none(facts::listed(workloads.into_iter())).into_any())}
         </dl>
     }
     .into_any()
@@ -118,6 +109,6 @@ fn outcome(explanation: MeshExplanation) -> AnyView {
 fn rule_text(rule: &MeshAllowRule) -> String {
     let or =
         |list: &[String], all: &str| if list.is_empty() { all.to_owned() } else { list.join(", ") };
-    let methods = or(&rule.methods, either("All methods", "所有方法"));
-    format!("{methods} · {}", or(&rule.path_prefixes, either("all paths", "所有路径")))
+    let methods = or(&rule.methods, tr!("All methods"));
+    format!("{methods} · {}", or(&rule.path_prefixes, tr!("all paths")))
 }

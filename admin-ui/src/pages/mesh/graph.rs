@@ -7,7 +7,7 @@ use leptos::prelude::*;
 use super::calls::look;
 use super::{Page, choices, quiet};
 use crate::components::SelectField;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::mesh::layout::{
     LABEL_HEIGHT, LABEL_WIDTH, Layout, Link, NODE_HEIGHT, NODE_WIDTH, Route,
 };
@@ -30,9 +30,8 @@ pub(super) fn section(page: Page) -> AnyView {
     // A browser ignores the `selected` attribute of an option that the user has chosen before.
     let clicks = RwSignal::new(0_u32);
     let select = move |(_, names): (u32, Vec<String>)| {
-        let choices =
-            [vec![(String::new(), say!("All services", "所有服务"))], choices(names)].concat();
-        view! { <SelectField label=either("Focus on", "聚焦服务") value=page.selected choices /> }
+        let choices = [vec![(String::new(), say!("All services"))], choices(names)].concat();
+        view! { <SelectField label=tr!("Focus on") value=page.selected choices /> }
     };
     let links = Memo::new(move |_| links(&page.status.read(), &page.selected.read()));
     let layout = Memo::new(move |_| {
@@ -43,24 +42,20 @@ pub(super) fn section(page: Page) -> AnyView {
         Layout::new(&names, &links.read())
     });
     let hint = move || match page.status.with(|it| it.edges.len()) {
-        _ if !page.selected.read().is_empty() => either(
-            "The page shows this service, its callers and the services that it calls. Click it again to show all.",
-            "页面当前只显示此服务、其调用方及其调用的服务。再次点击可显示全部。",
+        _ if !page.selected.read().is_empty() => tr!(
+            "The page shows this service, its callers and the services that it calls. Click it again to show all."
         ),
-        count if count > DRAWN_MAX_COUNT => either(
-            "This mesh is too large to draw, so only problems are shown. Select a service to see its calls.",
-            "网格过大，因此只绘制有问题的调用。选择一个服务可查看其调用。",
+        count if count > DRAWN_MAX_COUNT => tr!(
+            "This mesh is too large to draw, so only problems are shown. Select a service to see its calls."
         ),
-        count if count > LABELED_MAX_COUNT => either(
-            "Only problems are labeled. Click a service to see the figures of its calls.",
-            "仅标注有问题的调用。点击一个服务可查看其调用的数据。",
-        ),
-        _ => either("Click a service to focus on it.", "点击一个服务可聚焦查看。"),
+        count if count > LABELED_MAX_COUNT => {
+            tr!("Only problems are labeled. Click a service to see the figures of its calls.")
+        }
+        _ => tr!("Click a service to focus on it."),
     };
-    let title = either("Diagram of the calls between services", "服务间调用关系图");
-    let legend = either(
-        "Each arrow shows calls per second, the share of errors, and the p50 / p99 latency over the last 30 seconds.",
-        "每个箭头标注最近 30 秒的每秒调用数、错误率以及 p50 / p99 延迟。",
+    let title = tr!("Diagram of the calls between services");
+    let legend = tr!(
+        "Each arrow shows calls per second, the share of errors, and the p50 / p99 latency over the last 30 seconds."
     );
     view! {
         <div class="mesh-form">
@@ -110,8 +105,8 @@ fn edge(page: Page, route: Route) -> AnyView {
             EdgeState::Active | EdgeState::Idle => "",
         };
         let state = (state != EdgeState::Active).then(|| format!("{mark}{}", look(state).2));
-        let figures = (edge.calls_per_s > 0.0)
-            .then(|| say!("{rate} · {errors} errors", "{rate} · 错误 {errors}"));
+        let figures =
+            (edge.calls_per_s > 0.0).then(|| say!("{rate} · {errors} errors", rate, errors));
         [state, figures, mesh::latency(&edge)].into_iter().flatten().collect::<Vec<_>>()
     });
     let class = move || match found.read().0 {
@@ -154,12 +149,12 @@ fn node(page: Page, name: String, (x, y): (i32, i32), clicks: RwSignal<u32>) -> 
         let (status, name) = (page.status.read(), name.get_value());
         let service = status.services.iter().find(|it| it.name == name);
         match service.map(|it| (it.healthy_count, it.running_count)) {
-            None if name == INGRESS => ("outside", say!("Virtual servers", "虚拟服务器")),
-            None if page.live.scope.read().is_unlimited() => ("outside", say!("Deleted", "已删除")),
-            None => ("outside", say!("Outside your scope", "不在您的范围内")),
-            Some((_, 0)) => ("empty", say!("No workloads", "没有工作负载")),
+            None if name == INGRESS => ("outside", say!("Virtual servers")),
+            None if page.live.scope.read().is_unlimited() => ("outside", say!("Deleted")),
+            None => ("outside", say!("Outside your scope")),
+            Some((_, 0)) => ("empty", say!("No workloads")),
             Some((healthy, running)) => {
-                let text = say!("{healthy}/{running} healthy", "{healthy}/{running} 健康");
+                let text = say!("{healthy}/{running} healthy", healthy, running);
                 match healthy {
                     0 => ("down", format!("✕ {text}")),
                     _ if healthy < running => ("partial", format!("! {text}")),

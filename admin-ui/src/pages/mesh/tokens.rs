@@ -12,7 +12,7 @@ use crate::components::{
     Button, Copyable, Dialog, Failure, Look, SelectField, Symbol, TextField, focus_first,
     focus_first_fault,
 };
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::mesh;
 use crate::session::explain;
 use crate::subscribe::subscribe;
@@ -48,25 +48,20 @@ pub(super) fn section(page: Page, services: Memo<Vec<String>>) -> AnyView {
         read.get().into_iter().filter(is_shown).collect::<Vec<_>>()
     });
     let listing = Listing {
-        caption: either("Unexpired enrollment tokens", "未过期的注册令牌"),
-        heads: vec![
-            ("ID", ""),
-            (either("Use", "使用次数"), ""),
-            (either("Expires", "到期"), ""),
-            ("", ""),
-        ],
-        empty: either("This service has no unexpired tokens", "此服务没有未过期的令牌"),
+        caption: tr!("Unexpired enrollment tokens"),
+        heads: vec![("ID", ""), (tr!("Use"), ""), (tr!("Expires" @ "mesh token"), ""), ("", "")],
+        empty: tr!("This service has no unexpired tokens"),
     };
     let select = move |(_, names): (String, Vec<String>)| {
-        view! { <SelectField label=either("Service", "服务") value=service choices=choices(names) /> }
+        view! { <SelectField label=tr!("Service") value=service choices=choices(names) /> }
     };
-    let title = either("Could not load the tokens", "无法加载令牌");
+    let title = tr!("Could not load the tokens");
     let create = move || page.open(Task::CreateToken(service.get_untracked()));
     view! {
         <div class="mesh-form">
             <For each=move || [(page.selected.get(), services.get())] key=Clone::clone children=select />
             <Show when=move || page.may(Role::Editor, &service.get())>
-                <Button symbol=Symbol::Add text=either("New enrollment token", "新建注册令牌") press=create />
+                <Button symbol=Symbol::Add text=tr!("New enrollment token") press=create />
             </Show>
         </div>
         {move || problem.get().map(|problem| view! { <Failure title problem /> })}
@@ -77,7 +72,7 @@ pub(super) fn section(page: Page, services: Memo<Vec<String>>) -> AnyView {
 
 fn row(page: Page, token: Memo<MeshToken>) -> AnyView {
     let MeshToken { id, service, single_use, .. } = token.get_untracked();
-    let label = say!("Delete token {id}", "删除令牌 {id}");
+    let label = say!("Delete token {id}", id);
     let press = move || {
         let MeshToken { id, service, .. } = token.get_untracked();
         page.open(Task::Confirm(Confirmed::DeleteToken, service, id));
@@ -89,7 +84,7 @@ fn row(page: Page, token: Memo<MeshToken>) -> AnyView {
             {cell(token, "", move |it| Some(expiry(page, it.expires_at_ms)))}
             <td class="actions">
                 <Show when=move || page.may(Role::Editor, &service)>
-                    <Button text=texts().delete label=label.clone() press />
+                    <Button text=tr!("Delete") label=label.clone() press />
                 </Show>
             </td>
         </tr>
@@ -99,13 +94,13 @@ fn row(page: Page, token: Memo<MeshToken>) -> AnyView {
 
 fn uses(single_use: bool) -> &'static str {
     match single_use {
-        true => either("One sidecar", "仅一个 Sidecar"),
-        false => either("Any number of sidecars", "不限 Sidecar 数量"),
+        true => tr!("One sidecar"),
+        false => tr!("Any number of sidecars"),
     }
 }
 
 pub(super) fn dialog(page: Page, service: String) -> AnyView {
-    let title = say!("New enrollment token for {service}", "为 {service} 新建注册令牌");
+    let title = say!("New enrollment token for {service}", service);
     let (open, service) = (RwSignal::new(true), StoredValue::new(service));
     // The token, and the command that uses it.
     let created = RwSignal::new(None::<(String, String)>);
@@ -134,8 +129,7 @@ fn form(
         let typed = port.get_untracked();
         let port = typed.trim().parse::<u16>().ok().filter(|port| *port != 0);
         if port.is_none() && !typed.trim().is_empty() {
-            error
-                .set(Some(say!("Enter a port from 1 to 65535.", "请输入 1 到 65535 之间的端口。")));
+            error.set(Some(say!("Enter a port from 1 to 65535.")));
             return focus_first_fault();
         }
         if busy.get_untracked() {
@@ -164,26 +158,24 @@ fn form(
         });
     };
     let durations = vec![
-        (3_600, either("1 hour", "1 小时")),
-        (86_400, either("1 day", "1 天")),
-        (30 * 86_400, either("30 days", "30 天")),
-        (365 * 86_400, either("1 year", "1 年")),
+        (3_600, tr!("1 hour")),
+        (86_400, tr!("1 day")),
+        (30 * 86_400, tr!("30 days")),
+        (365 * 86_400, tr!("1 year")),
     ];
-    let valid_hint =
-        either("A sidecar needs the token only to enroll.", "Sidecar 仅在注册时需要令牌。");
-    let port_hint = either(
-        "The application's port on 127.0.0.1, for the sidecar command. Leave empty if it only makes calls.",
-        "应用在 127.0.0.1 上的端口，用于生成 Sidecar 命令。如果应用只发起调用，请留空。",
+    let valid_hint = tr!("A sidecar needs the token only to enroll.");
+    let port_hint = tr!(
+        "The application's port on 127.0.0.1, for the sidecar command. Leave empty if it only makes calls."
     );
     view! {
         <form class="stack" novalidate=true on:submit=submit>
-            <TextField label=either("Application port", "应用端口") value=port numeric=true hint=port_hint error />
-            <SelectField label=either("Valid for", "有效期") value=valid_s choices=durations hint=valid_hint />
-            <SelectField label=either("Use", "使用次数") value=single_use choices={[false, true].map(|it| (it, uses(it))).to_vec()} />
+            <TextField label=tr!("Application port") value=port numeric=true hint=port_hint error />
+            <SelectField label=tr!("Valid for") value=valid_s choices=durations hint=valid_hint />
+            <SelectField label=tr!("Use") value=single_use choices={[false, true].map(|it| (it, uses(it))).to_vec()} />
             {move || problem.get().map(failure)}
             <div class="dialog-foot">
-                <Button text=texts().cancel press=dismiss />
-                <Button look=Look::Primary submit=true busy text=either("Create token", "创建令牌") />
+                <Button text=tr!("Cancel") press=dismiss />
+                <Button look=Look::Primary submit=true busy text=tr!("Create token") />
             </div>
         </form>
     }
@@ -193,20 +185,17 @@ fn form(
 fn instructions(service: &str, token: String, command: String, dismiss: Callback<()>) -> AnyView {
     let save = say!(
         "1. Save the token as {service}.token on the application's machine, readable only by the sidecar's user.",
-        "1. 在应用所在的机器上将令牌保存为 {service}.token，并仅允许运行 Sidecar 的用户读取。"
+        service
     );
-    let start = either(
-        "2. Make the application listen on 127.0.0.1 only, and start the sidecar:",
-        "2. 让应用只监听 127.0.0.1，然后启动 Sidecar：",
-    );
+    let start = tr!("2. Make the application listen on 127.0.0.1 only, and start the sidecar:");
     view! {
         <div class="stack mesh-token">
-            <strong>{either("Copy the token now. It is shown only once.", "请立即复制令牌，它只显示一次。")}</strong>
+            <strong>{tr!("Copy the token now. It is shown only once.")}</strong>
             <p>{save}</p>
             <Copyable text=token />
             <p>{start}</p>
             <Copyable text=command />
-            <div class="dialog-foot"><Button look=Look::Primary text=either("Done", "完成") press=dismiss /></div>
+            <div class="dialog-foot"><Button look=Look::Primary text=tr!("Done") press=dismiss /></div>
         </div>
     }
     .into_any()

@@ -8,7 +8,7 @@ use leptos::task::spawn_local;
 use super::dialogs::{Confirmed, Task};
 use super::{Listing, Page, cell, expiry};
 use crate::components::{Badge, Button, Symbol, Tone};
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::kind;
 
 pub(super) fn services(page: Page) -> AnyView {
@@ -18,13 +18,12 @@ pub(super) fn services(page: Page) -> AnyView {
     });
     let row = move |service: Memo<MeshServiceStatus>| {
         let MeshServiceStatus { name, spiffe_id, .. } = service.get_untracked();
-        let (href, label) =
-            (kind::path(Kind::MeshService, &name), say!("Edit {name}", "编辑 {name}"));
+        let (href, label) = (kind::path(Kind::MeshService, &name), say!("Edit {name}", name));
         let edit = move || page.editor.edit(Kind::MeshService, &service.get_untracked().name);
         let authorization = |it: &MeshServiceStatus| {
             Some(match it.authorization {
-                MeshAuthorization::Enforce => say!("Enforce", "强制执行"),
-                MeshAuthorization::LogOnly => say!("Log only", "仅记录"),
+                MeshAuthorization::Enforce => say!("Enforce"),
+                MeshAuthorization::LogOnly => say!("Log only"),
             })
         };
         view! {
@@ -36,7 +35,7 @@ pub(super) fn services(page: Page) -> AnyView {
                 {cell(service, "number", |it| Some(format!("{} / {}", it.healthy_count, it.running_count)))}
                 <td class="actions">
                     <Show when=move || page.may(Role::Editor, &service.get().name)>
-                        <Button text=texts().edit label=label.clone() press=edit />
+                        <Button text=tr!("Edit") label=label.clone() press=edit />
                     </Show>
                 </td>
             </tr>
@@ -46,14 +45,14 @@ pub(super) fn services(page: Page) -> AnyView {
     let listing = Listing {
         caption: kind::many(Kind::MeshService),
         heads: vec![
-            (either("Service", "服务"), ""),
-            (either("Identity", "身份"), ""),
-            (either("Protocol", "协议"), ""),
-            (either("Authorization", "授权"), ""),
-            (either("Healthy / running", "健康 / 运行中"), "number"),
+            (tr!("Service"), ""),
+            (tr!("Identity"), ""),
+            (tr!("Protocol"), ""),
+            (tr!("Authorization"), ""),
+            (tr!("Healthy / running"), "number"),
             ("", ""),
         ],
-        empty: either("No services match the selection", "没有符合所选条件的服务"),
+        empty: tr!("No services match the selection"),
     };
     listing.draw(services, |it| it.name.clone(), row)
 }
@@ -67,22 +66,18 @@ pub(super) fn section(page: Page) -> AnyView {
         workloads.sort_by_key(|it| (!it.state.is_running(), reason(it).is_empty() && !it.drained));
         workloads
     });
-    let t = texts();
     let listing = Listing {
-        caption: either("Workloads and their sidecars", "工作负载及其 Sidecar"),
+        caption: tr!("Workloads and their sidecars"),
         heads: vec![
-            (either("Workload", "工作负载"), ""),
-            (t.state, ""),
-            (t.pool, ""),
-            (either("Address", "地址"), ""),
-            (either("Node", "节点"), ""),
-            (either("Certificate expires", "证书到期"), ""),
+            (tr!("Workload"), ""),
+            (tr!("State"), ""),
+            (tr!("Pool"), ""),
+            (tr!("Address"), ""),
+            (tr!("Node"), ""),
+            (tr!("Certificate expires"), ""),
             ("", ""),
         ],
-        empty: either(
-            "No workloads. Create an enrollment token, and start a sidecar with it.",
-            "没有工作负载。请创建注册令牌，并用它启动 Sidecar。",
-        ),
+        empty: tr!("No workloads. Create an enrollment token, and start a sidecar with it."),
     };
     listing.draw(workloads, |it| format!("{} {}", it.service, it.name), move |it| row(page, it))
 }
@@ -92,15 +87,13 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
     let state = move || {
         let WorkloadStatus { state, drained, .. } = workload.get();
         let (symbol, tone, text) = match state {
-            WorkloadState::Healthy => (Symbol::Up, Tone::Good, either("Healthy", "健康")),
-            WorkloadState::Unhealthy => (Symbol::Down, Tone::Bad, either("Unhealthy", "不健康")),
-            WorkloadState::Offline => (Symbol::Offline, Tone::Neutral, either("Offline", "离线")),
-            WorkloadState::Revoked => {
-                (Symbol::Disabled, Tone::Neutral, either("Revoked", "已吊销"))
-            }
+            WorkloadState::Healthy => (Symbol::Up, Tone::Good, tr!("Healthy")),
+            WorkloadState::Unhealthy => (Symbol::Down, Tone::Bad, tr!("Unhealthy")),
+            WorkloadState::Offline => (Symbol::Offline, Tone::Neutral, tr!("Offline")),
+            WorkloadState::Revoked => (Symbol::Disabled, Tone::Neutral, tr!("Revoked")),
         };
         let drained = (drained && state != WorkloadState::Revoked).then(|| {
-            view! { <Badge tone=Tone::Accent symbol=Symbol::Draining text=either("Drained", "已排空") /> }
+            view! { <Badge tone=Tone::Accent symbol=Symbol::Draining text=tr!("Drained") /> }
         });
         view! { <Badge tone symbol text /> {drained} }
     };
@@ -120,7 +113,7 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
 
 fn reason(workload: &WorkloadStatus) -> String {
     let disconnected = (workload.state.is_running() && workload.node.is_none())
-        .then(|| say!("Not connected to the cluster", "未连接到集群"));
+        .then(|| say!("Not connected to the cluster"));
     let reasons = [disconnected, workload.health_reason.clone(), workload.error.clone()];
     reasons.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -156,14 +149,14 @@ fn buttons(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
     });
     let drain = move || {
         let drained = is_drained.get()?;
-        let text = if drained { texts().enable } else { either("Drain", "排空") };
+        let text = if drained { tr!("Enable") } else { tr!("Drain") };
         Some(view! { <Button text label=label(text) busy press=move || set_drained(!drained) /> })
     };
     let revoke = move || {
         let WorkloadStatus { service, name, .. } = workload.get_untracked();
         page.open(Task::Confirm(Confirmed::Revoke, service, name));
     };
-    let text = either("Revoke", "吊销");
+    let text = tr!("Revoke");
     view! {
         <div class="button-row tight">
             {drain}

@@ -3,10 +3,9 @@
 use ballast_model::{Kind, NodeRole};
 use leptos::prelude::*;
 
-use super::Words;
 use crate::components::{Frame, Icon, Symbol, fresh_id};
 use crate::format;
-use crate::i18n::{texts, words};
+use crate::i18n::tr;
 use crate::kind;
 use crate::live::Live;
 use crate::measured::parts::{Part, parts, settled};
@@ -15,22 +14,6 @@ use crate::rates::Subject;
 
 /// Maximum number of names suggested at once.
 const PROPOSED_MAX_COUNT: usize = 50;
-
-words! {
-    /// UI strings of the selectors.
-    ChoiceWords {
-        closer: "Zoom in", "放大";
-        earlier: "Earlier", "更早";
-        faulty: "unhealthy", "有故障";
-        later: "Later", "更晚";
-        node: "Node", "节点";
-        all_nodes: "all nodes", "全部节点";
-        of: "Show", "显示";
-        other: "Search by name", "按名称搜索";
-        time: "Time range", "时间范围";
-        wider: "Zoom out", "缩小";
-    }
-}
 
 /// A change to one aspect of the current view.
 #[derive(Clone)]
@@ -55,20 +38,19 @@ type Step = fn(Period, Option<u64>, u64) -> Option<Period>;
 
 /// Renders the selectors.
 pub(super) fn draw(frame: Frame, view: Memo<View>) -> AnyView {
-    let words = ChoiceWords::chosen();
     let lengths = LENGTHS_MS.into_iter().map(|length_ms| {
-        let text = format::span(texts(), length_ms);
+        let text = format::span(length_ms);
         choice(view, ViewChange::At(Period::Last(length_ms)), text, false)
     });
     let lengths = lengths.collect_view();
     view! {
         <div class="choices-bar">
-            <nav class="tabs" aria-label=words.time>
+            <nav class="tabs" aria-label=tr!("Time range")>
                 {lengths}
                 <span class="choices-gap"></span>
                 {moves(frame, view)}
             </nav>
-            <nav class="tabs" aria-label=words.of>
+            <nav class="tabs" aria-label=tr!("Show")>
                 {links_to_parts(view)}
                 {finder(frame, view)}
             </nav>
@@ -94,7 +76,7 @@ fn choice(view: Memo<View>, turn: ViewChange, text: String, is_bad: bool) -> Any
                 .then(|| {
                     view! {
                         <Icon symbol=Symbol::Warning />
-                        <span class="visually-hidden">{ChoiceWords::chosen().faulty} " "</span>
+                        <span class="visually-hidden">{tr!("unhealthy")} " "</span>
                     }
                 })}
             {text}
@@ -105,13 +87,12 @@ fn choice(view: Memo<View>, turn: ViewChange, text: String, is_bad: bool) -> Any
 
 /// The links that pan and zoom. They stay in place and keep the focus, so the user can press the same key again.
 fn moves(frame: Frame, view: Memo<View>) -> AnyView {
-    let words = ChoiceWords::chosen();
     let now_ms = Live::here().now_ms;
     let moves: [(&str, Step); 4] = [
-        (words.earlier, |period, _, now_ms| period.earlier(now_ms)),
-        (words.later, |period, _, now_ms| period.later(now_ms)),
-        (words.closer, Period::closer),
-        (words.wider, |period, _, now_ms| period.wider(now_ms)),
+        (tr!("Earlier"), |period, _, now_ms| period.earlier(now_ms)),
+        (tr!("Later"), |period, _, now_ms| period.later(now_ms)),
+        (tr!("Zoom in"), Period::closer),
+        (tr!("Zoom out"), |period, _, now_ms| period.wider(now_ms)),
     ];
     let link = |(text, step): (&'static str, Step)| {
         let path = Memo::new(move |_| {
@@ -166,7 +147,7 @@ fn links_to_parts(view: Memo<View>) -> AnyView {
         up.map(|(of, text)| choice(view, ViewChange::Of(of), text, false))
     };
     view! {
-        {choice(view, ViewChange::Of(Subject::All), Words::chosen().all.to_owned(), false)}
+        {choice(view, ViewChange::Of(Subject::All), tr!("All virtual servers").to_owned(), false)}
         {way_back}
         {move || found.get().1.into_iter().map(link).collect_view()}
     }
@@ -175,7 +156,6 @@ fn links_to_parts(view: Memo<View>) -> AnyView {
 
 /// A search box that selects any virtual server or pool by name.
 fn finder(frame: Frame, view: Memo<View>) -> AnyView {
-    let words = ChoiceWords::chosen();
     let live = Live::here();
     let typed = RwSignal::new(String::new());
     let list = fresh_id();
@@ -233,8 +213,8 @@ fn finder(frame: Frame, view: Memo<View>) -> AnyView {
         <form class="choices-finder" role="search" on:submit=enter>
             <input
                 type="search"
-                aria-label=words.other
-                placeholder=words.other
+                aria-label=tr!("Search by name")
+                placeholder=tr!("Search by name")
                 autocomplete="off"
                 spellcheck="false"
                 list=list.clone()
@@ -249,17 +229,16 @@ fn finder(frame: Frame, view: Memo<View>) -> AnyView {
 
 /// The node selector. Shown only if there are several traffic nodes.
 fn nodes(view: Memo<View>) -> Option<AnyView> {
-    let words = ChoiceWords::chosen();
     let names = Live::here().declared.with(|declared| {
         let nodes = declared.iter().flat_map(|declared| &declared.nodes);
         let nodes = nodes.filter(|node| node.spec.role == NodeRole::Traffic);
         nodes.map(|node| node.name.clone()).collect::<Vec<_>>()
     });
     (names.len() > 1).then(|| {
-        let all = choice(view, ViewChange::On(None), words.all_nodes.to_owned(), false);
+        let all = choice(view, ViewChange::On(None), tr!("all nodes").to_owned(), false);
         let link = |name: String| choice(view, ViewChange::On(Some(name.clone())), name, false);
         view! {
-            <nav class="tabs" aria-label=words.node>
+            <nav class="tabs" aria-label=tr!("Node")>
                 {all}
                 {names.into_iter().map(link).collect_view()}
             </nav>

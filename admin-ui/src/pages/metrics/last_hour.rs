@@ -4,25 +4,15 @@ use leptos::prelude::*;
 use leptos_router::components::A;
 
 use crate::components::{Chart, EventList, Failure, Frame};
-use crate::i18n::{texts, words};
+use crate::i18n::tr;
 use crate::measured::panels::health_panels;
 use crate::measured::view::View;
 
 /// Maximum number of events listed initially.
 const HAPPENED_MAX_COUNT: usize = 3;
 
-words! {
-    /// UI strings of the card.
-    Words {
-        not_read: "Could not load metrics", "无法读取监控数据";
-        title: "Last hour", "最近一小时";
-        wait: "No data yet", "尚无监控数据";
-    }
-}
-
 /// Renders the card. It is hidden from accounts that may not see cluster-wide totals.
 pub(crate) fn last_hour(frame: Frame) -> AnyView {
-    let words = Words::chosen();
     let past = frame.past;
     let panels = Memo::new(move |_| past.with(health_panels).unwrap_or_default());
     let titles = Memo::new(move |_| {
@@ -34,19 +24,19 @@ pub(crate) fn last_hour(frame: Frame) -> AnyView {
     let is_empty = Memo::new(move |_| past.with(|it| it.points.is_empty()).unwrap_or_default());
     let problem = move || {
         let problem = past.problem.get();
-        problem.map(|problem| view! { <Failure title=words.not_read problem /> })
+        problem.map(|problem| view! { <Failure title=tr!("Could not load metrics") problem /> })
     };
     let chart = move |title: &'static str| view! { <Chart frame panels title /> };
     view! {
         <Show when=move || is_allowed.get()>
             <section class="card" aria-labelledby="last-hour-head">
                 <div class="card-head">
-                    <h2 id="last-hour-head">{words.title}</h2>
-                    <A href=past.view.with_untracked(View::path)>{texts().details}</A>
+                    <h2 id="last-hour-head">{tr!("Last hour")}</h2>
+                    <A href=past.view.with_untracked(View::path)>{tr!("Details")}</A>
                 </div>
                 {problem}
                 <Show when=move || is_empty.get()>
-                    <p class="quiet">{words.wait}</p>
+                    <p class="quiet">{tr!("No data yet")}</p>
                 </Show>
                 <div class="charts">
                     <For each=move || titles.get() key=|title| *title children=chart />

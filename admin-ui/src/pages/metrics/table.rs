@@ -5,18 +5,9 @@ use web_sys::js_sys::{Date, encode_uri_component};
 
 use crate::components::{Frame, clock_to_s};
 use crate::format::f64_of;
-use crate::i18n::words;
+use crate::i18n::tr;
 use crate::measured::panels::{Panel, csv};
 use crate::subscribe::subscribe;
-
-words! {
-    /// UI strings of the table.
-    TableWords {
-        download: "Download as CSV", "下载 CSV";
-        time: "Time", "时间";
-        title: "Data table", "数据表";
-    }
-}
 
 /// Renders the collapsible data table.
 pub(super) fn draw(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
@@ -32,7 +23,7 @@ pub(super) fn draw(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
             class="in-numbers"
             on:toggle=move |_| is_open.update(|is_open| *is_open = !*is_open)
         >
-            <summary>{TableWords::chosen().title}</summary>
+            <summary>{tr!("Data table")}</summary>
             {content}
         </details>
     }
@@ -40,7 +31,6 @@ pub(super) fn draw(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
 }
 
 fn table(frame: Frame, panels: &[Panel]) -> AnyView {
-    let words = TableWords::chosen();
     let starts_ms: Vec<_> =
         frame.axis.with_untracked(|axis| (0..axis.count).map(|step| axis.at_ms(step)).collect());
     let heads = panels.iter().map(|panel| {
@@ -72,16 +62,16 @@ fn table(frame: Frame, panels: &[Panel]) -> AnyView {
     view! {
         <p>
             <a href=format!("data:text/csv;charset=utf-8,{file}") download="measurements.csv">
-                {words.download}
+                {tr!("Download as CSV")}
             </a>
         </p>
-        <div class="table-frame numbers-table" role="group" aria-label=words.title tabindex="0">
+        <div class="table-frame numbers-table" role="group" aria-label=tr!("Data table") tabindex="0">
             <table>
-                <caption class="visually-hidden">{words.title}</caption>
+                <caption class="visually-hidden">{tr!("Data table")}</caption>
                 <thead>
                     <tr>
                         <th scope="col" rowspan="2">
-                            {words.time}
+                            {tr!("Time")}
                         </th>
                         {heads.collect_view()}
                     </tr>

@@ -9,36 +9,16 @@ use super::{ACME, Checks, NEW, SiteForm};
 use crate::certificate::{self, chain, joined};
 use crate::components::{Button, Icon, SelectField, Symbol, TextField, TextOrFiles};
 use crate::editor::Editor;
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::pages::certificate::{PemFacts, incomplete_chain};
 use crate::site::hosts::shown_all;
 use crate::site::{Part, Source};
 
-words! {
-    /// Labels and hints.
-    Words {
-        account: "ACME account", "ACME 账户";
-        acme: "Automatic (ACME)", "自动申请（ACME）";
-        acme_hint: "The cluster orders the certificate and renews it automatically. Unless the account uses DNS validation, the domains must already point to this cluster, and the CA must be able to reach port 80 (port 443 for tls-alpn-01).", "集群会自动申请并续期证书。除非账户使用 DNS 验证，否则域名必须已解析到此集群，且 CA 能够访问 80 端口（tls-alpn-01 为 443 端口）。";
-        advanced: "Set up an account with more options…", "使用更多选项创建账户…";
-        directory: "ACME directory URL", "ACME 目录 URL";
-        directory_hint: "The default is Let's Encrypt.", "默认为 Let's Encrypt。";
-        email: "Contact email", "联系邮箱";
-        email_hint: "Optional.", "可选。";
-        no_account: "No ACME account is shared with your team. Ask an administrator to create one with the label shared=true.", "没有与您的团队共享的 ACME 账户。请联系管理员创建一个带有 shared=true 标签的账户。";
-        pem: "Certificate and key", "证书和私钥";
-        pem_hint: "Paste PEM, or choose PEM or DER files. The certificate and key can be in one file or in separate files.", "粘贴 PEM，或选择 PEM、DER 文件。证书和私钥可以在同一个文件中，也可以分开。";
-        terms: "I accept the terms of service of this certificate authority (CA)", "我接受该证书颁发机构（CA）的服务条款";
-        title: "Certificate", "证书";
-        upload: "Upload or paste", "上传或粘贴";
-    }
-}
-
 /// The certificate that is presented to clients.
 #[component]
 pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let accounts = Memo::new(move |_| live.index.with(|index| index.names(Kind::AcmeAccount)));
     // If the cluster has an ACME account, an automatic certificate is the default.
     Effect::new(move |had_account: Option<bool>| {
@@ -55,8 +35,10 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
     });
     let is_uploaded = Memo::new(move |_| form.certificate.with(|name| name == NEW));
     let is_acme = Memo::new(move |_| form.certificate.with(|name| name == ACME));
-    let sources =
-        vec![(ACME.to_owned(), words.acme.to_owned()), (NEW.to_owned(), words.upload.to_owned())];
+    let sources = vec![
+        (ACME.to_owned(), tr!("Automatic (ACME)").to_owned()),
+        (NEW.to_owned(), tr!("Upload or paste").to_owned()),
+    ];
     let error = error_unless(is_uploaded, checks.error(Part::Certificate));
     // Scoped accounts can't create ACME accounts.
     let (is_scoped, client) = (RwSignal::new(false), checks.session.client());
@@ -69,11 +51,11 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
         let choices: Vec<_> = accounts.get().into_iter().map(|it| (it.clone(), it)).collect();
         match choices.is_empty() {
             true if is_scoped.get() => {
-                view! { <p class="fault" tabindex="-1">{words.no_account}</p> }.into_any()
+                view! { <p class="fault" tabindex="-1">{tr!("No ACME account is shared with your team. Ask an administrator to create one with the label shared=true.")}</p> }.into_any()
             }
             true => view! { <NewAccount form checks /> }.into_any(),
             false => {
-                view! { <SelectField label=words.account value=form.account choices /> }.into_any()
+                view! { <SelectField label=tr!("ACME account") value=form.account choices /> }.into_any()
             }
         }
     };
@@ -82,24 +64,24 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
         let name = covering.get()?;
         let text = say!(
             "Certificate {name} already covers these domains. Select it above to avoid a new order.",
-            "证书 {name} 已包含这些域名。在上方选择它即可，无需重新申请。"
+            name
         );
         Some(view! { <p class="small" role="status">{text}</p> })
     };
     view! {
         <section class="card stack" aria-labelledby="certificate-head">
-            <h2 id="certificate-head">{words.title}</h2>
-            {choice(words.title, Kind::Certificate, form.certificate, sources, error)}
+            <h2 id="certificate-head">{tr!("Certificate")}</h2>
+            {choice(tr!("Certificate"), Kind::Certificate, form.certificate, sources, error)}
             <Show when=move || is_acme.get()>
                 {account}
-                <p class="quiet small">{words.acme_hint}</p>
+                <p class="quiet small">{tr!("The cluster orders the certificate and renews it automatically. Unless the account uses DNS validation, the domains must already point to this cluster, and the CA must be able to reach port 80 (port 443 for tls-alpn-01).")}</p>
             </Show>
             <Show when=move || is_uploaded.get()>
                 <TextOrFiles
-                    label=words.pem
+                    label=tr!("Certificate and key")
                     value=form.pem
                     joined
-                    hint=words.pem_hint
+                    hint=tr!("Paste PEM, or choose PEM or DER files. The certificate and key can be in one file or in separate files.")
                     placeholder="-----BEGIN CERTIFICATE-----"
                     error=checks.error(Part::Certificate)
                 />
@@ -120,27 +102,27 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
 /// The fields of the cluster's first ACME account.
 #[component]
 fn NewAccount(form: SiteForm, checks: Checks) -> impl IntoView {
-    let (words, editor) = (Words::chosen(), Editor::here());
+    let editor = Editor::here();
     view! {
         <div class="grid">
             <TextField
-                label=words.directory
+                label=tr!("ACME directory URL")
                 value=form.directory_url
-                hint=words.directory_hint
+                hint=tr!("The default is Let's Encrypt.")
                 error=checks.error(Part::Directory)
             />
             <TextField
-                label=words.email
+                label=tr!("Contact email")
                 value=form.email
                 kind="email"
                 autocomplete="email"
-                hint=words.email_hint
+                hint=tr!("Optional.")
                 error=checks.error(Part::Email)
             />
         </div>
-        {checkbox(words.terms, form.terms_agreed, checks.error(Part::Terms))}
+        {checkbox(tr!("I accept the terms of service of this certificate authority (CA)"), form.terms_agreed, checks.error(Part::Terms))}
         <div class="button-row start">
-            <Button text=words.advanced press=move || editor.create(Kind::AcmeAccount) />
+            <Button text=tr!("Set up an account with more options…") press=move || editor.create(Kind::AcmeAccount) />
         </div>
     }
 }
@@ -156,7 +138,7 @@ fn coverage_warning(checks: Checks) -> Option<AnyView> {
         Some(shown_all(&certificate::uncovered(&names, &site.domains)))
     });
     let missing = missing.filter(|missing| !missing.is_empty())?;
-    let text = say!("This certificate does not cover {missing}.", "该证书不包含 {missing}。");
+    let text = say!("This certificate does not cover {missing}.", missing);
     Some(
         view! { <p class="notice warning" role="status"><Icon symbol=Symbol::Warning />{text}</p> }
             .into_any(),

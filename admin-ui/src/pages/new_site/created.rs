@@ -11,7 +11,7 @@ use super::SiteForm;
 use crate::certificate;
 use crate::components::{Button, Icon, Said, Symbol};
 use crate::format::sentence;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::kind;
 use crate::list::State;
@@ -126,7 +126,7 @@ pub(super) fn CreatedSiteView(form: SiteForm, made: CreatedSite) -> impl IntoVie
             let name = &made.name;
             view! {
                 <section class="card stack" aria-labelledby="made-head">
-                    <h2 id="made-head">{say!("Site {name} was removed", "站点 {name} 已移除")}</h2>
+                    <h2 id="made-head">{say!("Site {name} was removed", name)}</h2>
                     {next_steps(form)}
                 </section>
             }
@@ -140,10 +140,10 @@ fn next_steps(form: SiteForm) -> AnyView {
         <div class="button-row start">
             <Button
                 symbol=Symbol::Add
-                text=either("Create another site", "再建一个站点")
+                text=tr!("Create another site")
                 press=move || form.made.set(None)
             />
-            <A href="/sites" attr:class="button">{either("View all sites", "查看所有站点")}</A>
+            <A href="/sites" attr:class="button">{tr!("View all sites")}</A>
         </div>
     }
     .into_any()
@@ -195,12 +195,12 @@ fn Outcome(form: SiteForm, made: CreatedSite, state: Memo<Option<SiteState>>) ->
             view! { <li><strong>{name}</strong> " " <Said diagnostic /></li> }
         };
         (!down.is_empty()).then(|| {
-            let label = either("Members that are down", "故障成员");
+            let label = tr!("Members that are down");
             view! { <ul class="problems" aria-label=label>{down.into_iter().map(line).collect_view()}</ul> }
         })
     };
-    let waiting = || SiteState::new(State::Waiting, texts().checking, String::new());
-    let title = say!("Site {name} created", "站点 {name} 已创建");
+    let waiting = || SiteState::new(State::Waiting, tr!("Checking"), String::new());
+    let title = say!("Site {name} created", name);
     view! {
         <section class="card stack" aria-labelledby="made-head">
             <h2 id="made-head">{title}</h2>
@@ -221,21 +221,17 @@ fn Outcome(form: SiteForm, made: CreatedSite, state: Memo<Option<SiteState>>) ->
 fn Order(name: String, report: RwSignal<Option<IssuanceReport>>) -> impl IntoView {
     let state = Memo::new(move |_| report.with(|it| it.as_ref().map(|it| it.state)));
     let text = move || match state.get() {
-        Some(IssuanceState::Current) => either("The certificate was issued.", "证书已签发。"),
-        Some(IssuanceState::Failed) => either(
-            "The order failed. Clients get a certificate error until it succeeds.",
-            "证书申请失败。申请成功之前，客户端会遇到证书错误。",
-        ),
-        _ => either(
-            "Ordering the certificate. You can leave this page.",
-            "正在申请证书，您可以离开此页面。",
-        ),
+        Some(IssuanceState::Current) => tr!("The certificate was issued."),
+        Some(IssuanceState::Failed) => {
+            tr!("The order failed. Clients get a certificate error until it succeeds.")
+        }
+        _ => tr!("Ordering the certificate. You can leave this page."),
     };
     let renewed = name.clone();
     view! {
         <section class="card" aria-labelledby="order-head">
             <div class="card-head">
-                <h2 id="order-head">{either("Certificate", "证书")}</h2>
+                <h2 id="order-head">{tr!("Certificate")}</h2>
                 <Show when=move || state.get() == Some(IssuanceState::Failed)>
                     <RenewButton name=renewed.clone() is_first=true />
                 </Show>

@@ -7,39 +7,15 @@ use super::sharing::{SharingNotice, TakeoverWarning};
 use super::{Checks, HTTP_CHECK, NEW, NO_CHECK, OTHER_ADDRESS, SiteForm, TCP_CHECK};
 use crate::components::{Fault, SelectField, TextField, TextOrFiles, fresh_id};
 use crate::declared::Declared;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::pages::servers::{PastedServers, appended};
 use crate::site::{Part, redirect_port};
 
-words! {
-    /// Field labels and hints.
-    Words {
-        address: "Address", "地址";
-        address_hint: "For example, 192.0.2.10.", "例如 192.0.2.10。";
-        check: "Health check", "健康检查";
-        check_hint: "The check uses the site's first domain as Host. On /, any status below 500 is healthy; on other paths, 2xx, 3xx, 401 and 403 are.", "健康检查以站点的第一个域名作为 Host。路径为 / 时，状态码小于 500 即为正常；其他路径则须为 2xx、3xx、401 或 403。";
-        check_path: "Health check path", "健康检查路径";
-        choose_pool: "Pool", "服务器池";
-        domains: "Domains", "域名";
-        domains_hint: "Comma-separated. Required to share a port or to order a certificate.", "多个域名用逗号或空格分隔。共用端口或申请证书时必填。";
-        new: "New", "新建";
-        port: "Port", "端口";
-        protocol: "Protocol", "协议";
-        redirect: "Redirect HTTP to HTTPS", "将 HTTP 重定向到 HTTPS";
-        server_port: "Default port", "默认端口";
-        servers: "Servers", "服务器";
-        servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste a table, or server lines from HAProxy, nginx, keepalived or ipvsadm.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 表格，或 HAProxy、nginx、keepalived、ipvsadm 中的服务器行。";
-        site_name: "Use letters, digits, “.”, “-” and “_”.", "可使用字母、数字、“.”、“-”和“_”。";
-        verify: "Verify the servers' certificates", "验证服务器证书";
-        where_to: "Domains and listener", "域名与监听";
-    }
-}
-
 /// Name, protocol, address and port.
 #[component]
 pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     // The port and health check default to those of the protocol, unless the user has changed them.
     Effect::new(move |before: Option<String>| {
         let protocol = form.protocol.get();
@@ -71,7 +47,7 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
     });
     let places = Memo::new(move |_| live.declared.with(|declared| places(declared.as_ref())));
     let place = move || {
-        view! { <SelectField label=words.address value=form.place choices=places.get() /> }
+        view! { <SelectField label=tr!("Address") value=form.place choices=places.get() /> }
     };
     let is_other = Memo::new(move |_| form.place.with(|place| place == OTHER_ADDRESS));
     let is_secure = Memo::new(move |_| form.protocol.with(|protocol| protocol == "https"));
@@ -79,38 +55,38 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
     let protocols = ["http", "https", "tcp"].map(|it| (it.to_owned(), it.to_uppercase()));
     view! {
         <section class="card stack" aria-labelledby="where-head">
-            <h2 id="where-head">{words.where_to}</h2>
+            <h2 id="where-head">{tr!("Domains and listener")}</h2>
             <div class="site-names">
                 <TextField
-                    label=texts().name
+                    label=tr!("Name")
                     value=form.name
                     focus=true
                     required=true
                     placeholder="shop"
-                    hint=words.site_name
+                    hint=tr!("Use letters, digits, “.”, “-” and “_”.")
                     error=checks.error(Part::Name)
                 />
                 <TextField
-                    label=words.domains
+                    label=tr!("Domains")
                     value=form.domains
                     placeholder="shop.example.com, www.shop.example.com"
-                    hint=words.domains_hint
+                    hint=tr!("Comma-separated. Required to share a port or to order a certificate.")
                     error=checks.error(Part::Domains)
                 />
             </div>
             <div class="grid">
-                <SelectField label=words.protocol value=form.protocol choices=protocols.to_vec() />
+                <SelectField label=tr!("Protocol") value=form.protocol choices=protocols.to_vec() />
                 {place}
                 <Show when=move || is_other.get()>
                     <TextField
-                        label=either("Other address", "其他地址")
+                        label=tr!("Other address")
                         value=form.address
-                        hint=words.address_hint
+                        hint=tr!("For example, 192.0.2.10.")
                         error=checks.error(Part::Address)
                     />
                 </Show>
                 <TextField
-                    label=words.port
+                    label=tr!("Port")
                     value=form.port
                     numeric=true
                     error=checks.error(Part::Address)
@@ -121,7 +97,7 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
             </Show>
             <Show when=move || is_tcp.get() && form.domains.with(|it| !it.trim().is_empty())>
                 <p class="quiet small">
-                    {either("Domains are ignored for TCP sites.", "TCP 站点会忽略域名。")}
+                    {tr!("Domains are ignored for TCP sites.")}
                 </p>
             </Show>
             <SharingNotice checks />
@@ -133,7 +109,6 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
 /// The option to redirect HTTP to HTTPS, or a note if another virtual server already handles port 80.
 #[component]
 fn Redirect(form: SiteForm, checks: Checks) -> impl IntoView {
-    let words = Words::chosen();
     move || match checks.http_server.get() {
         Some(name) => {
             let redirects = checks.live.declared.with(|declared| {
@@ -143,16 +118,20 @@ fn Redirect(form: SiteForm, checks: Checks) -> impl IntoView {
             let text = match redirects {
                 true => say!(
                     "Virtual server {name} already redirects HTTP to HTTPS on this address.",
-                    "虚拟服务器 {name} 已将该地址的 HTTP 请求重定向到 HTTPS。"
+                    name
                 ),
                 false => say!(
                     "Virtual server {name} handles port 80 on this address, and is not set to redirect all requests to HTTPS.",
-                    "该地址的 80 端口由虚拟服务器 {name} 处理，它未设置为将所有请求重定向到 HTTPS。"
+                    name
                 ),
             };
             view! { <p class="quiet small">{text}</p> }.into_any()
         }
-        None => checkbox(words.redirect, form.is_redirected, checks.error(Part::Redirect)),
+        None => checkbox(
+            tr!("Redirect HTTP to HTTPS"),
+            form.is_redirected,
+            checks.error(Part::Redirect),
+        ),
     }
 }
 
@@ -191,13 +170,13 @@ fn default_check(protocol: &str) -> &'static str {
 
 /// The addresses that most sites have: all node addresses, VIPs, and those of existing HTTP virtual servers.
 fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
-    let all = either("All node addresses", "节点的所有地址").to_owned();
+    let all = tr!("All node addresses").to_owned();
     let mut places = vec![("0.0.0.0".to_owned(), all)];
     for group in declared.into_iter().flat_map(|declared| &declared.traffic_groups) {
         let name = &group.name;
         places.extend(group.spec.addresses.iter().map(|floating| {
             let address = floating.address.to_string();
-            let text = say!("{address} (VIP in {name})", "{address}（{name} 的 VIP）");
+            let text = say!("{address} (VIP in {name})", address, name);
             (address, text)
         }));
     }
@@ -206,26 +185,25 @@ fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
         for address in server.spec.addresses.iter().map(ToString::to_string) {
             if places.iter().all(|(known, _)| *known != address) {
                 let name = &server.name;
-                let text = say!("{address} (used by {name})", "{address}（{name} 正在使用）");
+                let text = say!("{address} (used by {name})", address, name);
                 places.push((address, text));
             }
         }
     }
-    places.push((OTHER_ADDRESS.to_owned(), either("Other…", "其他…").to_owned()));
+    places.push((OTHER_ADDRESS.to_owned(), tr!("Other…").to_owned()));
     places
 }
 
 /// The backend servers and their health check.
 #[component]
 pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
-    let words = Words::chosen();
     let is_new = Memo::new(move |_| form.pool.with(|name| name == NEW));
     let by_path = Memo::new(move |_| form.check.with(|check| check == HTTP_CHECK));
     let checks_of = || {
         vec![
-            (HTTP_CHECK.to_owned(), either("HTTP request", "HTTP 请求").to_owned()),
-            (TCP_CHECK.to_owned(), either("TCP connection", "TCP 连接").to_owned()),
-            (NO_CHECK.to_owned(), either("None", "不检查").to_owned()),
+            (HTTP_CHECK.to_owned(), tr!("HTTP request").to_owned()),
+            (TCP_CHECK.to_owned(), tr!("TCP connection").to_owned()),
+            (NO_CHECK.to_owned(), tr!("None" @ "health check").to_owned()),
         ]
     };
     let pasted = Signal::derive(move || checks.site.with(|site| site.members.clone()));
@@ -237,39 +215,39 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
     let check_error = error_unless(by_path, checks.error(Part::Check));
     view! {
         <section class="card stack" aria-labelledby="servers-head">
-            <h2 id="servers-head">{words.servers}</h2>
-            {choice(words.choose_pool, Kind::Pool, form.pool, Vec::new(), pool_error)}
+            <h2 id="servers-head">{tr!("Servers")}</h2>
+            {choice(tr!("Pool"), Kind::Pool, form.pool, Vec::new(), pool_error)}
             <Show when=move || is_new.get()>
                 <TextOrFiles
-                    label=words.servers
+                    label=tr!("Servers")
                     value=form.servers
                     joined=appended
-                    hint=words.servers_hint
+                    hint=tr!("Enter one server per line, such as 10.0.0.1:8080. You can also paste a table, or server lines from HAProxy, nginx, keepalived or ipvsadm.")
                     placeholder="10.0.0.1:8080"
                     error=checks.error(Part::Members)
                 />
                 <PastedServers pasted is_new_pool=true />
                 <Show when=move || can_verify.get()>
-                    {checkbox(words.verify, form.verifies_servers, Signal::default())}
+                    {checkbox(tr!("Verify the servers' certificates"), form.verifies_servers, Signal::default())}
                 </Show>
                 <div class="grid">
                     <TextField
-                        label=words.server_port
+                        label=tr!("Default port")
                         value=form.server_port
                         numeric=true
                         placeholder="8080"
                     />
-                    {choice(words.check, Kind::Monitor, form.check, checks_of(), check_error)}
+                    {choice(tr!("Health check"), Kind::Monitor, form.check, checks_of(), check_error)}
                     <Show when=move || by_path.get()>
                         <TextField
-                            label=words.check_path
+                            label=tr!("Health check path")
                             value=form.check_path
                             error=checks.error(Part::Check)
                         />
                     </Show>
                 </div>
                 <Show when=move || by_path.get()>
-                    <p class="quiet small">{words.check_hint}</p>
+                    <p class="quiet small">{tr!("The check uses the site's first domain as Host. On /, any status below 500 is healthy; on other paths, 2xx, 3xx, 401 and 403 are.")}</p>
                 </Show>
             </Show>
         </section>
@@ -297,7 +275,7 @@ pub(super) fn choice(
     let draw = move || {
         let mut choices = others.clone();
         if choices.is_empty() {
-            choices.push((NEW.to_owned(), Words::chosen().new.to_owned()));
+            choices.push((NEW.to_owned(), tr!("New").to_owned()));
         }
         choices.extend(names.get().into_iter().map(|name| (name.clone(), name)));
         view! { <SelectField label value choices error /> }

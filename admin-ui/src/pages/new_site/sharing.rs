@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Checks;
 use crate::components::{Fault, Icon, Symbol, fresh_id};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::session::{explain, unreachable};
 use crate::site::hosts::{self, Hosts, shown_all};
 use crate::site::sharing::{Shared, sites_policy, split_filters};
@@ -68,16 +68,13 @@ impl Checks {
         if shared.only_redirects() {
             let why = say!(
                 "Virtual server {name} redirects all requests on this port to HTTPS. Select the HTTPS protocol instead.",
-                "虚拟服务器 {name} 会将该端口的所有请求重定向到 HTTPS。请改选 HTTPS 协议。"
+                name
             );
             return Err(Refusal::Conflict(Part::Address, why));
         }
         for domain in &site.domains {
             if let Some(rule) = hosts.routing_rule(&server.spec, domain) {
-                let why = say!(
-                    "{domain} is already routed by rule {rule}",
-                    "{domain} 已由规则 {rule} 路由"
-                );
+                let why = say!("{domain} is already routed by rule {rule}", domain, rule);
                 return Err(Refusal::Conflict(Part::Domains, why));
             }
         }
@@ -105,14 +102,8 @@ impl Checks {
         let server = self.shared.get()?;
         let (name, domains) = (&server.name, self.site.with(|site| site.domains.clone()));
         if domains.is_empty() {
-            let title = say!(
-                "Virtual server {name} already uses this port",
-                "虚拟服务器 {name} 已在使用该端口"
-            );
-            let hint = either(
-                "Enter the new site's domains to share the port with it.",
-                "填写新站点的域名即可共用该端口。",
-            );
+            let title = say!("Virtual server {name} already uses this port", name);
+            let hint = tr!("Enter the new site's domains to share the port with it.");
             return Some((title, vec![hint.to_owned()]));
         }
         if self.conflict.with(|it| matches!(it, Some((Part::Address, _)))) {
@@ -121,37 +112,29 @@ impl Checks {
         let list = shown_all(&domains);
         let mut details = vec![say!(
             "A host rule will send requests for {list} to this site. Other requests are handled as before. The site shares the virtual server's TLS settings and limits.",
-            "主机规则会将 {list} 的请求转发到此站点，其他请求不受影响。此站点沿用该虚拟服务器的 TLS 设置和限制。"
+            list
         )];
         let (disabled, inherited) = split_filters(&server.spec.http.filters);
         if !inherited.is_empty() {
             let names = inherited.join(", ");
             details.push(say!(
                 "These filters of the virtual server will also apply to the new site: {names}.",
-                "虚拟服务器的以下过滤器也会应用于新站点：{names}。"
+                names
             ));
         }
         if !disabled.is_empty() {
             let names = disabled.join(", ");
-            details.push(say!(
-                "These filters will be disabled for the new site: {names}.",
-                "以下过滤器将对新站点停用：{names}。"
-            ));
+            details.push(say!("These filters will be disabled for the new site: {names}.", names));
         }
         let own = self.live.index.with(|index| sites_policy(index, &server));
         let policies = &server.spec.policies;
         let after = policies.iter().position(|it| Some(it) == own).map_or(0, |at| at + 1);
         if after < policies.len() {
             let skipped = policies[after..].join(", ");
-            details.push(say!(
-                "These policies will not apply to the new site: {skipped}.",
-                "以下策略不会应用于新站点：{skipped}。"
-            ));
+            details
+                .push(say!("These policies will not apply to the new site: {skipped}.", skipped));
         }
-        let title = say!(
-            "The site will be added to virtual server {name}",
-            "此站点将添加到虚拟服务器 {name}"
-        );
+        let title = say!("The site will be added to virtual server {name}", name);
         Some((title, details))
     }
 }
@@ -181,7 +164,8 @@ pub(super) fn TakeoverWarning(checks: Checks) -> impl IntoView {
         let domains = shown_all(&moved);
         let text = say!(
             "Site {site} already serves {domains}. That traffic will move to the new site.",
-            "站点 {site} 已在使用 {domains}，这部分流量将转到新站点。"
+            site,
+            domains
         );
         let confirm = move |event| {
             checks.taken_over.set(if event_target_checked(&event) {
@@ -204,7 +188,7 @@ pub(super) fn TakeoverWarning(checks: Checks) -> impl IntoView {
                             prop:checked=move || checks.is_takeover_confirmed()
                             on:change=confirm
                         />
-                        <span>{either("Move it anyway", "仍然转移")}</span>
+                        <span>{tr!("Move it anyway")}</span>
                     </label>
                     <Fault id=fresh_id() error=checks.error(Part::Takeover) takes_focus=true />
                 </div>

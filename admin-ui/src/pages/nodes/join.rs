@@ -12,28 +12,10 @@ use crate::components::{
     focus_first_fault,
 };
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::joining::{Machine, next_name};
 use crate::pages::role_text;
 use crate::writing::Writer;
-
-words! {
-    /// UI strings of the dialog.
-    Words {
-        address: "Address", "地址";
-        address_hint: "Other nodes connect to this address.", "其他节点通过此地址连接该节点。";
-        commands: "Generate commands", "生成命令";
-        name_hint: "Use letters, digits, dots and hyphens.", "可使用字母、数字、点和连字符。";
-        no_address: "is not a valid address or host name", "不是有效的地址或主机名";
-        no_name: "is not a valid name", "不是有效的名称";
-        not_made: "Could not create a join token", "未能创建加入令牌";
-        part: "Role", "角色";
-        paste: "Install Ballast on the machine, then run these commands on it as root:", "在该机器上安装 Ballast，然后以 root 身份执行以下命令：";
-        replaces_file: "This overwrites /etc/ballast/node.toml.", "此操作会覆盖 /etc/ballast/node.toml。";
-        taken: "already exists", "已存在";
-        waits: "Waiting for the node to join", "等待节点加入";
-    }
-}
 
 /// Whether the joining node is new or a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,8 +30,8 @@ pub(super) enum JoinKind {
 pub(super) fn JoinDialog(desk: Desk) -> impl IntoView {
     let open = Memo::new(move |_| desk.joining.with(Option::is_some));
     let title = Signal::derive(move || match desk.joining.get() {
-        Some(JoinKind::Replace(node)) => say!("Replace node {node}", "替换节点 {node}"),
-        _ => either("Add node", "添加节点").to_owned(),
+        Some(JoinKind::Replace(node)) => say!("Replace node {node}", node),
+        _ => tr!("Add node").to_owned(),
     });
     let dismiss = Callback::new(move |()| desk.joining.set(None));
     let content = move || desk.joining.get().map(|joiner| view! { <Form desk joiner /> });
@@ -65,7 +47,7 @@ type Ready = (String, Machine, JoinTokenInfo);
 
 #[component]
 fn Form(desk: Desk, joiner: JoinKind) -> impl IntoView {
-    let (words, writer) = (Words::chosen(), Writer::here());
+    let writer = Writer::here();
     let replaced = match &joiner {
         JoinKind::Replace(node) => Some(node.clone()),
         JoinKind::New => None,
@@ -83,9 +65,9 @@ fn Form(desk: Desk, joiner: JoinKind) -> impl IntoView {
     let name_error = Signal::derive(move || {
         let name = name.get();
         let fault = match Machine::is_name(name.trim()) {
-            false => Some(words.no_name),
+            false => Some(tr!("is not a valid name")),
             true if is_new && names.read_value().iter().any(|it| it == name.trim()) => {
-                Some(words.taken)
+                Some(tr!("already exists"))
             }
             true => None,
         };
@@ -93,7 +75,7 @@ fn Form(desk: Desk, joiner: JoinKind) -> impl IntoView {
     });
     let address_error = Signal::derive(move || {
         let is_right = address.with(|address| Machine::new("a", address).is_some());
-        (is_tried.get() && !is_right).then(|| words.no_address.to_owned())
+        (is_tried.get() && !is_right).then(|| tr!("is not a valid address or host name").to_owned())
     });
     let replaced = StoredValue::new(replaced);
     let submit = move |event: SubmitEvent| {
@@ -132,34 +114,34 @@ fn Form(desk: Desk, joiner: JoinKind) -> impl IntoView {
             <form class="stack" novalidate=true on:submit=submit>
                 <div class="grid">
                     <TextField
-                        label=texts().name
+                        label=tr!("Name")
                         value=name
                         focus=is_new
                         readonly=!is_new
                         required=true
-                        hint=words.name_hint
+                        hint=tr!("Use letters, digits, dots and hyphens.")
                         error=name_error
                     />
                     <TextField
-                        label=words.address
+                        label=tr!("Address")
                         value=address
                         focus=!is_new
                         required=true
                         placeholder="192.0.2.13"
-                        hint=words.address_hint
+                        hint=tr!("Other nodes connect to this address.")
                         error=address_error
                     />
                     {is_new
                         .then(|| {
-                            view! { <SelectField label=words.part value=role choices=roles.to_vec() /> }
+                            view! { <SelectField label=tr!("Role") value=role choices=roles.to_vec() /> }
                         })}
                 </div>
                 {move || {
-                    problem.get().map(|problem| view! { <Failure title=words.not_made problem /> })
+                    problem.get().map(|problem| view! { <Failure title=tr!("Could not create a join token") problem /> })
                 }}
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=move || desk.joining.set(None) />
-                    <Button look=Look::Primary submit=true busy text=words.commands />
+                    <Button text=tr!("Cancel") press=move || desk.joining.set(None) />
+                    <Button look=Look::Primary submit=true busy text=tr!("Generate commands") />
                 </div>
             </form>
         }
@@ -180,21 +162,16 @@ fn host_of(desk: Desk, node: &str) -> String {
 /// The join commands, the time until their token expires, and the progress of the join.
 #[component]
 fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) -> impl IntoView {
-    let words = Words::chosen();
     let peer = token.peers.first().map_or("HOST:7400", String::as_str);
     let text = machine.commands(token.role, &token.token, peer);
     let text = Signal::derive(move || text.clone());
     let expires_at_ms = token.expires_at_ms;
     let left = move || {
         let left_ms = expires_at_ms.saturating_sub(desk.live.now_ms.get());
-        let left = format::span(texts(), left_ms);
+        let left = format::span(left_ms);
         match left_ms {
-            0 => either(
-                "The join token has expired. Generate the commands again",
-                "加入令牌已过期，请重新生成命令",
-            )
-            .to_owned(),
-            _ => say!("Single use, expires in {left}", "仅可使用一次，剩余 {left}"),
+            0 => tr!("The join token has expired. Generate the commands again").to_owned(),
+            _ => say!("Single use, expires in {left}", left),
         }
     };
     // A node that is being replaced is already listed, so check that a node with this name responds.
@@ -215,20 +192,20 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
     });
     let progress = move || {
         let (tone, symbol, text) = match stage.get() {
-            Stage::Awaited => (Tone::Neutral, Symbol::Waiting, words.waits),
+            Stage::Awaited => (Tone::Neutral, Symbol::Waiting, tr!("Waiting for the node to join")),
             Stage::Joining => {
-                let text = either("Joined, syncing the configuration", "已加入，正在同步配置");
+                let text = tr!("Joined, syncing the configuration");
                 (Tone::Accent, Symbol::Checking, text)
             }
-            Stage::Joined => (Tone::Good, Symbol::Up, either("Ready", "已就绪")),
+            Stage::Joined => (Tone::Good, Symbol::Up, tr!("Ready")),
         };
         view! { <Badge tone symbol text /> }
     };
     view! {
         <div class="stack">
-            <p>{words.paste}</p>
+            <p>{tr!("Install Ballast on the machine, then run these commands on it as root:")}</p>
             <Copyable text />
-            <p class="hint">{words.replaces_file}</p>
+            <p class="hint">{tr!("This overwrites /etc/ballast/node.toml.")}</p>
             <div class="line-head" role="status">
                 {progress}
             </div>
@@ -236,7 +213,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
             <div class="dialog-foot">
                 <Button
                     look=Look::Primary
-                    text=texts().close
+                    text=tr!("Close")
                     press=move || desk.joining.set(None)
                 />
             </div>

@@ -4,20 +4,17 @@ use ballast_model::resource::Labels;
 use leptos::prelude::*;
 
 use crate::components::{Badge, Tone};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 pub(super) fn mark(labels: &Labels) -> Option<AnyView> {
     let name = labels.get("ballast.lb/controller")?;
     let url = labels
         .get("ballast.lb/source-url")
         .filter(|it| it.starts_with("https://") || it.starts_with("http://"));
-    let link = url.cloned().map(|href| view! { <a href=href target="_blank" rel="noreferrer">{either("Open the source object", "打开源对象")}</a> });
+    let link = url.cloned().map(|href| view! { <a href=href target="_blank" rel="noreferrer">{tr!("Open the source object")}</a> });
     let (text, hint) = (
-        say!("Managed by {name}", "由 {name} 管理"),
-        either(
-            "Change it in Kubernetes. The controller overwrites edits made here.",
-            "请在 Kubernetes 中修改。控制器会覆盖在此处所做的更改。",
-        ),
+        say!("Managed by {name}", name),
+        tr!("Change it in Kubernetes. The controller overwrites edits made here."),
     );
     Some(view! { <p><Badge tone=Tone::Accent text /> " " {hint} " " {link}</p> }.into_any())
 }

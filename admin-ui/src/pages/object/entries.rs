@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::components::{Column, List};
 use crate::format::{self, f64_of};
-use crate::i18n::{texts, words};
+use crate::i18n::tr;
 use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::{Live, clock};
@@ -17,26 +17,9 @@ use crate::pages::member::note;
 use crate::subscribe::subscribe;
 use crate::summary::Reports;
 
-words! {
-    /// The labels of the lists.
-    Words {
-        active: "Active", "有效";
-        api_key: "API key", "API 密钥";
-        checked: "Checked members", "受检查的成员";
-        combined: "A member's state combines all monitors of its pool. To try a monitor safely, add it to a pool that no virtual server uses.", "成员的状态综合了所在服务器池的全部健康检查。如需安全地试用健康检查，请将其添加到没有虚拟服务器使用的服务器池。";
-        credentials: "Users and API keys", "用户和 API 密钥";
-        duration: "Last check took", "最近一次检查耗时";
-        expired: "Expired", "已过期";
-        expires: "Expires", "到期时间";
-        kind: "Type", "类型";
-        never: "never", "永不";
-        user: "User", "用户";
-    }
-}
-
 /// The members of every pool that uses the monitor, those that fail first.
 pub(super) fn checked_members(monitor: String) -> AnyView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let rows = Memo::new(move |_| {
         let (declared, status, now_ms) =
             (live.declared.read(), live.status.read(), live.now_ms.get());
@@ -58,19 +41,26 @@ pub(super) fn checked_members(monitor: String) -> AnyView {
         }
         Arc::new(rows)
     });
-    let columns = [(texts().state, "state"), (words.duration, "number spare")];
-    card(words.checked, Some(words.combined), &columns, rows)
+    let columns = [(tr!("State"), "state"), (tr!("Last check took"), "number spare")];
+    card(
+        tr!("Checked members"),
+        Some(tr!(
+            "A member's state combines all monitors of its pool. To try a monitor safely, add it to a pool that no virtual server uses."
+        )),
+        &columns,
+        rows,
+    )
 }
 
 /// The users and API keys of a credential set, expired keys first.
 pub(super) fn credentials(document: Memo<Value>) -> AnyView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let now_minute = Memo::new(move |_| live.now_ms.get() / 60_000);
     let rows = Memo::new(move |_| {
         subscribe(now_minute);
         let (document, now_ms) = (document.read(), live.now_ms.get_untracked());
         let (mut rows, mut names) = (Vec::new(), BTreeSet::new());
-        for (field, kind) in [("users", words.user), ("api_keys", words.api_key)] {
+        for (field, kind) in [("users", tr!("User")), ("api_keys", tr!("API key"))] {
             for entry in document["spec"][field].as_array().into_iter().flatten() {
                 let name = entry["name"].as_str().unwrap_or_default();
                 // A user and a key may share a name, but rows may not. Neither name can contain a colon.
@@ -78,10 +68,10 @@ pub(super) fn credentials(document: Memo<Value>) -> AnyView {
                     if names.insert(name) { name.to_owned() } else { format!("{name}: {kind}") };
                 let expires_ms = entry["expires_at_ms"].as_u64();
                 let (rank, state, text) = match expires_ms.is_some_and(|at_ms| at_ms <= now_ms) {
-                    true => (0, State::Bad, words.expired),
-                    false => (1, State::Good, words.active),
+                    true => (0, State::Bad, tr!("Expired")),
+                    false => (1, State::Good, tr!("Active" @ "credential")),
                 };
-                let expires = expires_ms.map_or_else(|| words.never.to_owned(), clock);
+                let expires = expires_ms.map_or_else(|| tr!("never").to_owned(), clock);
                 let expires = expires.trim_end_matches(".000").to_owned();
                 let cells = vec![
                     Cell::State { rank, state, text: text.to_owned(), reason: String::new() },
@@ -93,8 +83,8 @@ pub(super) fn credentials(document: Memo<Value>) -> AnyView {
         }
         Arc::new(rows)
     });
-    let columns = [(texts().state, ""), (words.kind, ""), (words.expires, "")];
-    card(words.credentials, None, &columns, rows)
+    let columns = [(tr!("State"), ""), (tr!("Type"), ""), (tr!("Expires"), "")];
+    card(tr!("Users and API keys"), None, &columns, rows)
 }
 
 /// A list that is sorted by its first column.
@@ -107,7 +97,7 @@ fn card(
     let columns: Vec<_> = columns.iter().map(|&(title, class)| Column { title, class }).collect();
     let is_empty = Memo::new(move |_| rows.with(|rows| rows.is_empty()));
     let list = move || match is_empty.get() {
-        true => view! { <p class="quiet">{texts().none}</p> }.into_any(),
+        true => view! { <p class="quiet">{tr!("none")}</p> }.into_any(),
         false => view! { <List caption=title columns=columns.clone() rows first=0 /> }.into_any(),
     };
     view! {

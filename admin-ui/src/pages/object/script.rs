@@ -7,28 +7,9 @@ use serde_json::Value;
 use super::{pair, shared_table};
 use crate::components::{Table, highlighted};
 use crate::format;
-use crate::i18n::{either, texts, words};
+use crate::i18n::tr;
 use crate::live::{Live, clock};
 use crate::script::{Totals, mean_time};
-
-words! {
-    /// The labels of the cards.
-    Words {
-        calls: "Calls", "调用次数";
-        errors: "Errors", "错误";
-        handler: "Handler", "处理函数";
-        handlers: "Handlers", "处理函数";
-        last_error: "Last error", "最近的错误";
-        mean: "Mean time", "平均耗时";
-        no_data: "No node has reported statistics for this script yet.", "尚无节点报告此脚本的统计数据。";
-        node: "Node", "节点";
-        refused: "Writes refused by a full shared table", "因共享表已满而被拒绝的写入";
-        since: "Summed over all reachable nodes, since each node started.", "所有可达节点自启动以来的合计。";
-        source: "Source code", "源代码";
-        statistics: "Statistics", "统计";
-        time: "Time", "时间";
-    }
-}
 
 /// The cards, while the script exists.
 pub(super) fn cards(name: String, document: Memo<Value>) -> AnyView {
@@ -45,7 +26,7 @@ pub(super) fn cards(name: String, document: Memo<Value>) -> AnyView {
 }
 
 fn source(document: Memo<Value>) -> AnyView {
-    let title = Words::chosen().source;
+    let title = tr!("Source code");
     let code = move || {
         document.with(|it| {
             highlighted(it["spec"]["source"].as_str().unwrap_or_default().trim_end(), None)
@@ -69,7 +50,7 @@ fn source(document: Memo<Value>) -> AnyView {
 }
 
 fn statistics(name: String) -> AnyView {
-    let (words, live) = (Words::chosen(), Live::here());
+    let live = Live::here();
     let nodes: Memo<Vec<(String, ScriptStatus)>> = Memo::new(move |_| {
         live.status.with(|status| {
             let reports = status.iter().flat_map(|status| &status.nodes);
@@ -82,13 +63,13 @@ fn statistics(name: String) -> AnyView {
     });
     let totals = move || {
         nodes.with(|nodes| match nodes.is_empty() {
-            true => view! { <p class="quiet">{words.no_data}</p> }.into_any(),
+            true => view! { <p class="quiet">{tr!("No node has reported statistics for this script yet.")}</p> }.into_any(),
             false => totals(Totals::of(nodes.iter().map(|(_, script)| script))),
         })
     };
     view! {
-        <section class="card stack" aria-label=words.statistics>
-            <h2>{words.statistics}</h2>
+        <section class="card stack" aria-label=tr!("Statistics")>
+            <h2>{tr!("Statistics")}</h2>
             {totals}
             {move || last_errors(nodes.get())}
         </section>
@@ -97,8 +78,11 @@ fn statistics(name: String) -> AnyView {
 }
 
 fn totals(totals: Totals) -> AnyView {
-    let words = Words::chosen();
-    let heads = vec![(words.handler, ""), (words.calls, "number"), (words.mean, "number")];
+    let heads = vec![
+        (tr!("Handler"), ""),
+        (tr!("Calls" @ "count"), "number"),
+        (tr!("Mean time"), "number"),
+    ];
     let row = |it: HandlerStatus| {
         let (calls, mean) = (format::count(it.calls_total), mean_time(&it));
         view! {
@@ -113,21 +97,23 @@ fn totals(totals: Totals) -> AnyView {
     let errors = totals.errors.iter();
     let errors: Vec<_> =
         errors.map(|(it, count)| format!("{}: {}", cause(it), format::count(*count))).collect();
-    let errors = if errors.is_empty() { texts().none.to_owned() } else { errors.join(" · ") };
-    let mut facts = vec![pair(words.errors, errors.into_any())];
+    let errors = if errors.is_empty() { tr!("none").to_owned() } else { errors.join(" · ") };
+    let mut facts = vec![pair(tr!("Errors"), errors.into_any())];
     if totals.refused_writes > 0 {
-        facts.push(pair(words.refused, format::count(totals.refused_writes).into_any()));
+        facts.push(pair(
+            tr!("Writes refused by a full shared table"),
+            format::count(totals.refused_writes).into_any(),
+        ));
     }
     view! {
-        <Table caption=words.handlers heads>{rows}</Table>
+        <Table caption=tr!("Handlers") heads>{rows}</Table>
         <dl class="facts-list">{facts}</dl>
-        <p class="quiet small">{words.since}</p>
+        <p class="quiet small">{tr!("Summed over all reachable nodes, since each node started.")}</p>
     }
     .into_any()
 }
 
 fn last_errors(nodes: Vec<(String, ScriptStatus)>) -> Option<AnyView> {
-    let words = Words::chosen();
     let row = |(node, script): (String, ScriptStatus)| {
         let ScriptError { at_ms, message, .. } = script.last_error?;
         Some(view! {
@@ -142,17 +128,17 @@ fn last_errors(nodes: Vec<(String, ScriptStatus)>) -> Option<AnyView> {
     if rows.is_empty() {
         return None;
     }
-    let heads = vec![(words.node, ""), (words.time, ""), (words.last_error, "")];
-    Some(view! { <Table caption=words.last_error heads>{rows}</Table> }.into_any())
+    let heads = vec![(tr!("Node"), ""), (tr!("Time"), ""), (tr!("Last error"), "")];
+    Some(view! { <Table caption=tr!("Last error") heads>{rows}</Table> }.into_any())
 }
 
 fn cause(code: &str) -> &str {
     match code {
-        "body" => either("Body size limit", "超出正文大小上限"),
-        "error" => either("Runtime error", "运行时错误"),
-        "memory" => either("Memory limit", "超出内存上限"),
-        "steps" => either("Step limit", "超出步数上限"),
-        "time" => either("Time limit", "超出时间上限"),
+        "body" => tr!("Body size limit"),
+        "error" => tr!("Runtime error"),
+        "memory" => tr!("Memory limit"),
+        "steps" => tr!("Step limit"),
+        "time" => tr!("Time limit"),
         other => other,
     }
 }

@@ -12,32 +12,10 @@ use serde_json::Value;
 use crate::components::{
     Button, Failure, Loading, Look, Symbol, Table, TextField, Toasts, focus_first_fault,
 };
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::{Live, clock};
 use crate::script::parse_scalar;
 use crate::session::{Session, explain, explain_write};
-
-words! {
-    /// The labels of the card.
-    Words {
-        empty: "No entries", "没有条目";
-        expires: "Expires", "到期时间";
-        key: "Key", "键";
-        key_fault: "Enter a key", "请输入键";
-        more: "More entries match. Enter a longer key prefix to see them.", "还有更多匹配的条目，请输入更长的键前缀。";
-        never: "never", "永不";
-        not_read: "Could not load the shared table", "无法读取共享表";
-        not_written: "Could not write to the shared table", "无法写入共享表";
-        prefix: "Key prefix", "键前缀";
-        refresh: "Refresh", "刷新";
-        set: "Set entry", "设置条目";
-        title: "Shared table", "共享表";
-        ttl: "Expires after (s)", "有效期（秒）";
-        ttl_fault: "Enter a number of seconds, from 1 up to one year", "请输入秒数，最少 1 秒，最多一年";
-        value: "Value", "值";
-        value_hint: "A number, true, false or a string. Put a number in double quotes to store it as a string.", "数字、true、false 或字符串。如需将数字存为字符串，请加上双引号。";
-    }
-}
 
 /// The card's state; cheap to copy.
 #[derive(Clone, Copy)]
@@ -82,13 +60,15 @@ impl Shared {
                 Ok(report) => report.pending_nodes,
                 Err(error) if error.status() == Some(401) => return self.session.expired(),
                 Err(error) => {
-                    return self.toasts.bad(Words::chosen().not_written, &explain_write(&error));
+                    return self
+                        .toasts
+                        .bad(tr!("Could not write to the shared table"), &explain_write(&error));
                 }
             };
             let key = write.key;
             let title = match write.value.is_null() {
-                true => say!("Entry {key} deleted", "已删除条目 {key}"),
-                false => say!("Entry {key} set", "已设置条目 {key}"),
+                true => say!("Entry {key} deleted", key),
+                false => say!("Entry {key} set", key),
             };
             match undo {
                 Some(undo) => {
@@ -133,22 +113,23 @@ pub(super) fn card(script: String, document: Memo<Value>) -> AnyView {
 }
 
 fn content(shared: Shared) -> AnyView {
-    let words = Words::chosen();
     Effect::new(move |_| {
         shared.prefix.track();
         shared.read();
     });
     let entries = move || match shared.entries.get() {
         None => view! { <Loading /> }.into_any(),
-        Some(Err(problem)) => view! { <Failure title=words.not_read problem /> }.into_any(),
+        Some(Err(problem)) => {
+            view! { <Failure title=tr!("Could not load the shared table") problem /> }.into_any()
+        }
         Some(Ok(entries)) => table(shared, entries),
     };
     view! {
-        <section class="card stack" aria-label=words.title>
-            <h2>{words.title}</h2>
+        <section class="card stack" aria-label=tr!("Shared table")>
+            <h2>{tr!("Shared table")}</h2>
             <div class="script-filter">
-                <TextField label=words.prefix value=shared.prefix />
-                <Button text=words.refresh press=move || shared.read() />
+                <TextField label=tr!("Key prefix") value=shared.prefix />
+                <Button text=tr!("Refresh") press=move || shared.read() />
             </div>
             {entries}
             {form(shared)}
@@ -158,14 +139,13 @@ fn content(shared: Shared) -> AnyView {
 }
 
 fn table(shared: Shared, page: SharedEntries) -> AnyView {
-    let words = Words::chosen();
     if page.entries.is_empty() {
-        return view! { <p class="quiet">{words.empty}</p> }.into_any();
+        return view! { <p class="quiet">{tr!("No entries")}</p> }.into_any();
     }
     let row = |entry: SharedEntry| {
         let (key, value) = (entry.key.clone(), entry.value.to_string());
-        let expires = entry.expires_at_ms.map_or_else(|| words.never.to_owned(), clock);
-        let (text, label) = (texts().delete, say!("Delete {key}", "删除 {key}"));
+        let expires = entry.expires_at_ms.map_or_else(|| tr!("never").to_owned(), clock);
+        let (text, label) = (tr!("Delete"), say!("Delete {key}", key));
         let press = move || shared.delete(&entry);
         view! {
             <tr>
@@ -178,18 +158,17 @@ fn table(shared: Shared, page: SharedEntries) -> AnyView {
             </tr>
         }
     };
-    let heads = vec![(words.key, ""), (words.value, ""), (words.expires, ""), ("", "")];
-    let more = page.has_more.then(|| view! { <p class="quiet small">{words.more}</p> });
+    let heads = vec![(tr!("Key"), ""), (tr!("Value"), ""), (tr!("Expires"), ""), ("", "")];
+    let more = page.has_more.then(|| view! { <p class="quiet small">{tr!("More entries match. Enter a longer key prefix to see them.")}</p> });
     let rows = page.entries.into_iter().map(row).collect_view();
     view! {
-        <div class="script-entries"><Table caption=words.title heads>{rows}</Table></div>
+        <div class="script-entries"><Table caption=tr!("Shared table") heads>{rows}</Table></div>
         {more}
     }
     .into_any()
 }
 
 fn form(shared: Shared) -> AnyView {
-    let words = Words::chosen();
     let [key, value, ttl] = [(); 3].map(|()| RwSignal::new(String::new()));
     let [key_fault, ttl_fault] = [(); 2].map(|()| RwSignal::new(None::<String>));
     let submit = move |event: SubmitEvent| {
@@ -197,8 +176,11 @@ fn form(shared: Shared) -> AnyView {
         let (key, ttl) = (key.get_untracked(), ttl.get_untracked());
         let ttl_s = ttl.trim().parse::<u32>().ok().filter(|it| (1..=TTL_MAX_S).contains(it));
         let is_ttl_invalid = ttl_s.is_none() && !ttl.trim().is_empty();
-        key_fault.set(key.is_empty().then(|| words.key_fault.to_owned()));
-        ttl_fault.set(is_ttl_invalid.then(|| words.ttl_fault.to_owned()));
+        key_fault.set(key.is_empty().then(|| tr!("Enter a key").to_owned()));
+        ttl_fault.set(
+            is_ttl_invalid
+                .then(|| tr!("Enter a number of seconds, from 1 up to one year").to_owned()),
+        );
         if key.is_empty() || is_ttl_invalid {
             return focus_first_fault();
         }
@@ -209,12 +191,12 @@ fn form(shared: Shared) -> AnyView {
     view! {
         <form class="stack" novalidate=true on:submit=submit>
             <div class="script-sample">
-                <TextField label=words.key value=key error=key_error />
-                <TextField label=words.value value hint=words.value_hint />
-                <TextField label=words.ttl value=ttl numeric=true placeholder=words.never error=ttl_error />
+                <TextField label=tr!("Key") value=key error=key_error />
+                <TextField label=tr!("Value") value hint=tr!("A number, true, false or a string. Put a number in double quotes to store it as a string.") />
+                <TextField label=tr!("Expires after (s)") value=ttl numeric=true placeholder=tr!("never") error=ttl_error />
             </div>
             <div class="button-row start">
-                <Button text=words.set submit=true busy=shared.busy />
+                <Button text=tr!("Set entry") submit=true busy=shared.busy />
             </div>
         </form>
     }

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use leptos_router::hooks::use_query_map;
 
 use super::{document_of, text_of};
-use crate::i18n::either;
+use crate::i18n::tr;
 use crate::kind;
 use crate::pages::changes::resource_history;
 use crate::pages::metrics::{resource_metrics, subject_of};
@@ -36,10 +36,10 @@ impl Tab {
 
     fn title(self) -> &'static str {
         match self {
-            Self::Overview => either("Summary", "摘要"),
-            Self::Metrics => either("Metrics", "监控"),
-            Self::Autopilot => either("Autopilot", "智能调优"),
-            Self::History => either("History", "更改记录"),
+            Self::Overview => tr!("Summary"),
+            Self::Metrics => tr!("Metrics"),
+            Self::Autopilot => tr!("Autopilot"),
+            Self::History => tr!("History"),
             Self::Yaml => "YAML",
         }
     }
@@ -79,7 +79,7 @@ pub(crate) fn ObjectTabs(kind: Kind, name: String, children: Children) -> impl I
         })
     };
     view! {
-        <nav class="page-tabs" aria-label=either("Tabs", "标签页")>{links}</nav>
+        <nav class="page-tabs" aria-label=tr!("Tabs")>{links}</nav>
         <div class="page-tab" hidden=move || selected.get() != Tab::Overview>{children()}</div>
         {other}
     }

@@ -5,11 +5,11 @@ use serde_json::Value;
 
 use crate::components::Table;
 use crate::format;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 
 pub(super) fn card(name: String, document: Memo<Value>) -> AnyView {
-    let (live, title) = (Live::here(), either("Rule files", "规则文件"));
+    let (live, title) = (Live::here(), tr!("Rule files"));
     let compiled = Memo::new(move |_| {
         live.status.with(|status| {
             let nodes = status.as_ref()?.nodes.iter().flat_map(|node| &node.status);
@@ -19,8 +19,7 @@ pub(super) fn card(name: String, document: Memo<Value>) -> AnyView {
     let summary = move || {
         let set = compiled.get()?;
         let count = set.rule_count;
-        let head =
-            [set.signatures, vec![say!("Rules: {count}", "规则数：{count}")]].concat().join(" · ");
+        let head = [set.signatures, vec![say!("Rules: {count}", count)]].concat().join(" · ");
         let line = |text: String| view! { <p class="script-text quiet" lang="en">{text}</p> };
         Some(
             view! { <p>{head}</p> {set.error.into_iter().chain(set.notices).map(line).collect_view()} },
@@ -35,7 +34,7 @@ pub(super) fn card(name: String, document: Memo<Value>) -> AnyView {
             it["spec"]["files"].as_object().into_iter().flatten().map(row).collect_view()
         })
     };
-    let heads = vec![(either("File", "文件"), ""), (either("Size", "大小"), "number")];
+    let heads = vec![(tr!("File"), ""), (tr!("Size"), "number")];
     view! {
         <section class="card stack" aria-label=title>
             <h2>{title}</h2>

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use super::pool_counts;
 use crate::components::{MetricsHistory, Sparkline};
 use crate::format;
-use crate::i18n::{texts, words};
+use crate::i18n::{self, tr};
 use crate::live::Live;
 use crate::rates::{Rates, Subject};
 use crate::summary::{Condition, Counts};
@@ -13,17 +13,8 @@ use crate::summary::{Condition, Counts};
 /// The placeholder for a value that is not known yet.
 const UNKNOWN: &str = "–";
 
-words! {
-    /// UI strings of the tiles.
-    Words {
-        last_hour: "99th percentile, last hour", "最近一小时的第 99 百分位";
-        p99: "Response time p99", "响应时间 p99";
-    }
-}
-
 /// Renders the tiles.
 pub(super) fn draw(past: MetricsHistory) -> AnyView {
-    let t = texts();
     let live = Live::here();
     let rates = move || live.meter.with(|m| m.rates(&Subject::All));
     // Rates are unknown until there are two samples.
@@ -33,7 +24,7 @@ pub(super) fn draw(past: MetricsHistory) -> AnyView {
     let is_failing = move || rates().is_some_and(|rates| rates.failures >= 0.05);
     let requests = move || {
         let values = live.meter.with(|m| m.history(&Subject::All));
-        view! { <Sparkline values label=t.requests_per_second /> }
+        view! { <Sparkline values label=tr!("Requests per second") /> }
     };
     let throughput = move || {
         let rates = rates().unwrap_or_default();
@@ -44,28 +35,27 @@ pub(super) fn draw(past: MetricsHistory) -> AnyView {
         let p99_us = past.with(|measured| Some(measured.total.as_ref()?.latency?.p99_us));
         p99_us.flatten().map_or_else(|| UNKNOWN.to_owned(), format::duration)
     });
-    let words = Words::chosen();
     view! {
         <div class="tiles many">
             <div class="tile">
-                <span class="tile-name">{t.requests_per_second}</span>
+                <span class="tile-name">{tr!("Requests per second")}</span>
                 <span class="tile-value">{move || told(|rates| rates.requests)}</span>
                 {requests}
             </div>
             <div class="tile">
-                <span class="tile-name">{t.failures_per_second}</span>
+                <span class="tile-name">{tr!("Failures per second")}</span>
                 <span class="tile-value" class:bad=is_failing>
                     {move || told(|rates| rates.failures)}
                 </span>
-                <span class="tile-note">{t.failures_note}</span>
+                <span class="tile-note">{tr!("across all virtual servers")}</span>
             </div>
             <div class="tile">
-                <span class="tile-name">{words.p99}</span>
+                <span class="tile-name">{tr!("Response time p99")}</span>
                 <span class="tile-value">{p99}</span>
-                <span class="tile-note">{words.last_hour}</span>
+                <span class="tile-note">{tr!("99th percentile, last hour")}</span>
             </div>
             <div class="tile">
-                <span class="tile-name">{t.connections}</span>
+                <span class="tile-name">{tr!("Connections")}</span>
                 <span class="tile-value">{move || format::count(connections(live))}</span>
                 <span class="tile-note">{throughput}</span>
             </div>
@@ -84,7 +74,6 @@ fn connections(live: Live) -> u64 {
 }
 
 fn members(live: Live) -> AnyView {
-    let t = texts();
     let counted = Memo::new(move |_| {
         let pools = pool_counts(live);
         let up = |counts: &Counts| counts.get(&Condition::Up).copied().unwrap_or_default();
@@ -96,11 +85,11 @@ fn members(live: Live) -> AnyView {
     });
     view! {
         <div class="tile">
-            <span class="tile-name">{t.members_up}</span>
+            <span class="tile-name">{tr!("Members up")}</span>
             <span class="tile-value">
                 {move || counted.get().0} <small>{move || format!(" / {}", counted.get().1)}</small>
             </span>
-            <span class="tile-note">{move || (t.in_pools)(counted.get().2)}</span>
+            <span class="tile-note">{move || i18n::in_pools(counted.get().2)}</span>
         </div>
     }
     .into_any()

@@ -8,7 +8,7 @@ use leptos_router::components::A;
 
 use crate::components::{Badge, Icon, MetricsHistory, ObjectLink, Said, Symbol, Tone};
 use crate::format;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{self, say, tr};
 use crate::index::reference;
 use crate::live::Live;
 use crate::measured::panels::{RecentErrors, recent_errors};
@@ -57,20 +57,19 @@ impl Findings {
 
     /// The one-sentence headline. If there are several findings, it reports the most severe.
     fn title(&self, is_empty: bool) -> String {
-        let t = texts();
         match (self.unserved_count, &self.errors, self.actionable_count()) {
-            (1, ..) => either("1 virtual server is unavailable", "1 个虚拟服务器不可用").to_owned(),
+            (1, ..) => tr!("1 virtual server is unavailable").to_owned(),
             (count @ 2.., ..) => {
-                say!("{count} virtual servers are unavailable", "{count} 个虚拟服务器不可用")
+                say!("{count} virtual servers are unavailable", count)
             }
             (0, Some(errors), _) => errors_text(errors),
-            (0, None, 0) if !self.is_writable => t.read_only.to_owned(),
+            (0, None, 0) if !self.is_writable => tr!("Configuration is read-only").to_owned(),
             (0, None, 0) if !self.is_grave && is_empty => {
-                either("Ready for your first site", "已就绪，可以创建第一个站点").to_owned()
+                tr!("Ready for your first site").to_owned()
             }
-            (0, None, 0) if !self.is_grave => t.all_well.to_owned(),
+            (0, None, 0) if !self.is_grave => tr!("All systems operational").to_owned(),
             // Count at least 1: address problems are not included here, because they appear with their traffic groups.
-            (0, None, count) => (t.problem_count)(count.max(1)),
+            (0, None, count) => i18n::problem_count(count.max(1)),
         }
     }
 
@@ -105,7 +104,7 @@ pub(super) fn draw(past: MetricsHistory) -> AnyView {
             let findings = findings.as_ref()?;
             let (class, symbol) = findings.look();
             Some(view! {
-                <section class=class aria-label=texts().health_of_cluster>
+                <section class=class aria-label=tr!("Cluster health")>
                     <Icon symbol />
                     <div>
                         <p class="verdict-title">{findings.title(is_empty.get())}</p>
@@ -123,7 +122,7 @@ pub(super) fn draw(past: MetricsHistory) -> AnyView {
 
 fn errors_text(errors: &RecentErrors) -> String {
     let share = &errors.share;
-    say!("{share} of all requests are returning errors", "{share} 的请求返回错误")
+    say!("{share} of all requests are returning errors", share)
 }
 
 /// The errors that clients get, with a link to the charts that show when they began.
@@ -131,7 +130,7 @@ fn errors_link(findings: &Findings) -> Option<AnyView> {
     let errors = findings.errors.as_ref()?;
     let text = match findings.unserved_count {
         // The headline already gives the error rate.
-        0 => either("See when it started", "查看开始时间").to_owned(),
+        0 => tr!("See when it started").to_owned(),
         _ => errors_text(errors),
     };
     Some(view! { <p><A href="/measurements">{text}</A></p> }.into_any())
@@ -144,7 +143,7 @@ fn list(findings: &Findings, is_whole: RwSignal<bool>) -> AnyView {
     let button = (more > 0).then(|| {
         view! {
             <button type="button" class="button quiet" on:click=move |_| is_whole.set(true)>
-                {say!("Show {more} more", "再显示 {more} 项")}
+                {say!("Show {more} more", more)}
             </button>
         }
     });
@@ -165,7 +164,7 @@ fn trouble(trouble: &ProblemGroup) -> AnyView {
     };
     let subject = match about.clone() {
         Some(resource) => view! { <ObjectLink resource /> }.into_any(),
-        None => view! { <strong>{either("Cluster", "集群")}</strong> }.into_any(),
+        None => view! { <strong>{tr!("Cluster")}</strong> }.into_any(),
     };
     let sentence = |diagnostic: &Diagnostic| {
         let diagnostic = diagnostic.clone();
@@ -173,7 +172,7 @@ fn trouble(trouble: &ProblemGroup) -> AnyView {
     };
     let more = problems.len().saturating_sub(PROBLEM_MAX_COUNT);
     let more = (more > 0)
-        .then(|| view! { <li class="quiet">{say!("and {more} more", "另有 {more} 项")}</li> });
+        .then(|| view! { <li class="quiet">{say!("and {more} more" @ "problems", more)}</li> });
     view! {
         <li class=class>
             <div class="line-head">{subject} {unavailable_servers(unserved)}</div>
@@ -191,10 +190,10 @@ fn unavailable_servers(servers: &[String]) -> Option<AnyView> {
         view! { <ObjectLink resource /> }
     };
     let more = servers.len().saturating_sub(SERVER_MAX_COUNT);
-    let more = (more > 0).then(|| say!("and {more} more", "另有 {more} 个"));
+    let more = (more > 0).then(|| say!("and {more} more" @ "names", more));
     (!servers.is_empty()).then(|| {
         view! {
-            <Badge tone=Tone::Bad symbol=Symbol::Down text=either("Unavailable", "服务不可用") />
+            <Badge tone=Tone::Bad symbol=Symbol::Down text=tr!("Unavailable") />
             {servers.iter().take(SERVER_MAX_COUNT).map(link).collect_view()}
             <span class="quiet">{more}</span>
         }
@@ -204,13 +203,16 @@ fn unavailable_servers(servers: &[String]) -> Option<AnyView> {
 
 /// The state of the cluster itself.
 fn facts(status: &ClusterStatus) -> AnyView {
-    let t = texts();
-    let writable = if status.writable { t.writable } else { t.read_only };
-    let leader = status.leader.clone().unwrap_or_else(|| t.no_leader.to_owned());
+    let writable = if status.writable {
+        tr!("Configuration is writable")
+    } else {
+        tr!("Configuration is read-only")
+    };
+    let leader = status.leader.clone().unwrap_or_else(|| tr!("none").to_owned());
     let facts = [
-        ((t.node_count)(status.nodes.len()), false),
-        (format!("{} {leader}", t.leader), false),
-        (format!("{} {}", t.configuration_index, format::count(status.index)), false),
+        (i18n::node_count(status.nodes.len()), false),
+        (format!("{} {leader}", tr!("Leader")), false),
+        (format!("{} {}", tr!("Configuration"), format::count(status.index)), false),
         (writable.to_owned(), !status.writable),
     ];
     let facts = facts.into_iter().map(|(text, bad)| view! { <li class:bad=bad>{text}</li> });

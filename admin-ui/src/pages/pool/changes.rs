@@ -8,31 +8,16 @@ use serde_json::Value;
 
 use crate::components::{TextField, TextOrFiles};
 use crate::document::{edit_list, member_name};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::pages::change::{ChangeDialog, Edit};
 use crate::pages::servers::{PastedServers, appended};
 use crate::pasted::Pasted;
 
 const MEMBERS: &str = "/spec/members";
 
-words! {
-    /// UI strings of the dialogs.
-    Words {
-        add: "Add members", "添加成员";
-        port: "Default port", "默认端口";
-        remove: "Remove", "移除";
-        remove_hint: "They will receive no new requests. Requests in progress will finish.", "它们将不再收到请求。进行中的请求会完成。";
-        servers: "Servers", "服务器";
-        servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
-        weight: "Weight", "权重";
-        weight_hint: "Enter 0 to 256, relative to the other members. At 0, a member serves only persistent sessions.", "取值 0 至 256，表示相对于其他成员的权重。权重为 0 的成员只处理已保持的会话。";
-    }
-}
-
 /// Adds members from pasted text.
 #[component]
 pub(super) fn AddDialog(pool: String, open: RwSignal<bool>) -> impl IntoView {
-    let words = Words::chosen();
     let (text, port) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let pasted = Memo::new(move |_| {
         let port = port.with(|port| port.trim().parse().ok());
@@ -48,17 +33,17 @@ pub(super) fn AddDialog(pool: String, open: RwSignal<bool>) -> impl IntoView {
     // Clear the input only after a successful save.
     let saved = Callback::new(move |()| text.set(String::new()));
     view! {
-        <ChangeDialog kind=Kind::Pool name=pool title=words.add open edit saved>
+        <ChangeDialog kind=Kind::Pool name=pool title=tr!("Add members") open edit saved>
             <TextOrFiles
-                label=words.servers
+                label=tr!("Servers")
                 value=text
                 joined=appended
-                hint=words.servers_hint
+                hint=tr!("Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.")
                 placeholder="10.0.0.1:8080"
                 focus=true
             />
             <PastedServers pasted />
-            <TextField label=words.port value=port numeric=true placeholder="8080" />
+            <TextField label=tr!("Default port") value=port numeric=true placeholder="8080" />
         </ChangeDialog>
     }
 }
@@ -66,7 +51,6 @@ pub(super) fn AddDialog(pool: String, open: RwSignal<bool>) -> impl IntoView {
 /// Sets the weight of members. Shown while `members` is not empty.
 #[component]
 pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl IntoView {
-    let words = Words::chosen();
     let weight = RwSignal::new(String::new());
     let open = opened_by(members);
     let edit: Edit = Arc::new(move |document: &mut Value| {
@@ -82,17 +66,17 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     });
     let title = Signal::derive(move || {
         let who = members_text(members);
-        crate::format::spaced(&say!("Set weight for {who}", "设置{who}的权重"))
+        crate::format::spaced(&say!("Set weight for {who}", who))
     });
     let saved = Callback::new(move |()| weight.set(String::new()));
     view! {
         <ChangeDialog kind=Kind::Pool name=pool title open edit saved>
             <TextField
-                label=words.weight
+                label=tr!("Weight")
                 value=weight
                 numeric=true
                 focus=true
-                hint=words.weight_hint
+                hint=tr!("Enter 0 to 256, relative to the other members. At 0, a member serves only persistent sessions.")
             />
         </ChangeDialog>
     }
@@ -101,7 +85,6 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
 /// Removes members from the pool after confirmation. Shown while `members` is not empty.
 #[component]
 pub(super) fn RemoveDialog(pool: String, members: RwSignal<Vec<String>>) -> impl IntoView {
-    let words = Words::chosen();
     let open = opened_by(members);
     let edit: Edit = Arc::new(move |document: &mut Value| {
         let mut is_changed = false;
@@ -114,11 +97,11 @@ pub(super) fn RemoveDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     });
     let title = Signal::derive(move || {
         let who = members_text(members);
-        say!("Remove {who}?", "移除{who}？")
+        say!("Remove {who}?", who)
     });
     view! {
-        <ChangeDialog kind=Kind::Pool name=pool title open edit text=words.remove>
-            <p>{words.remove_hint}</p>
+        <ChangeDialog kind=Kind::Pool name=pool title open edit text=tr!("Remove")>
+            <p>{tr!("They will receive no new requests. Requests in progress will finish.")}</p>
         </ChangeDialog>
     }
 }
@@ -144,7 +127,7 @@ fn members_text(members: RwSignal<Vec<String>>) -> String {
         [one] => one.clone(),
         several => {
             let count = several.len();
-            say!("{count} members", "{count} 个成员")
+            say!("{count} members", count)
         }
     })
 }

@@ -12,7 +12,7 @@ use crate::components::{
 };
 use crate::editor::Editor;
 use crate::format;
-use crate::i18n::{texts, words};
+use crate::i18n::tr;
 use crate::list::{Cell, Row};
 use crate::live::Live;
 use crate::pages::member::{ActionButtons, Actions, MemberDialog, down_reason, note};
@@ -27,21 +27,6 @@ const FEW_COUNT: usize = 10;
 /// Maximum number of unhealthy members in the summary above the list.
 const TROUBLED_MAX_COUNT: usize = 5;
 
-words! {
-    /// UI strings of the member list.
-    Words {
-        add: "Add members…", "添加成员…";
-        from_dns: "Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.", "通过 DNS 发现的成员沿用其 DNS 条目的状态和权重，因此没有单独的操作按钮。如需更改，请编辑服务器池中的该条目。";
-        named: "Members discovered through DNS cannot be edited individually", "通过 DNS 发现的成员无法单独编辑";
-        named_hint: "Edit the pool to change the DNS entry.", "如需更改 DNS 条目，请编辑服务器池。";
-        no_workloads: "No healthy workloads", "没有健康的工作负载";
-        no_workloads_hint: "A workload joins this pool while its sidecar is running and its application is healthy.", "Sidecar 正在运行且应用健康时，工作负载会加入此服务器池。";
-        of_mesh: "The members of this pool are the healthy workloads of a mesh service.", "此服务器池的成员是网格服务的健康工作负载。";
-        remove: "Remove…", "移除…";
-        weight: "Weight…", "权重…";
-    }
-}
-
 /// The member list with its actions and dialogs.
 #[component]
 pub(super) fn Members(
@@ -50,7 +35,7 @@ pub(super) fn Members(
     rows: Memo<Vec<MemberRow>>,
     actions: Actions,
 ) -> impl IntoView {
-    let (t, words, editor) = (texts(), Words::chosen(), Editor::here());
+    let editor = Editor::here();
     let (opened, adding) = (RwSignal::new(None::<String>), RwSignal::new(false));
     let (weighed, removed) = (RwSignal::new(Vec::new()), RwSignal::new(Vec::new()));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
@@ -62,16 +47,16 @@ pub(super) fn Members(
     let mesh_note = move || {
         let link = mesh_link(&service.get()?);
         Some(
-            view! { <div class="small members-note"><p class="quiet">{words.of_mesh}</p>{link}</div> },
+            view! { <div class="small members-note"><p class="quiet">{tr!("The members of this pool are the healthy workloads of a mesh service.")}</p>{link}</div> },
         )
     };
     let list = move || {
         if is_empty.get() && is_mesh() {
-            return view! { <Empty symbol=Symbol::Mesh title=words.no_workloads hint=words.no_workloads_hint /> }
+            return view! { <Empty symbol=Symbol::Mesh title=tr!("No healthy workloads") hint=tr!("A workload joins this pool while its sidecar is running and its application is healthy.") /> }
                 .into_any();
         }
         if is_empty.get() {
-            return view! { <Empty symbol=Symbol::Pools title=t.no_members hint=t.no_members_hint /> }
+            return view! { <Empty symbol=Symbol::Pools title=tr!("No members") hint=tr!("Edit the pool to add members.") /> }
                 .into_any();
         }
         let bulk = if is_own.get() && !is_mesh() {
@@ -83,15 +68,15 @@ pub(super) fn Members(
     };
     view! {
         <div class="card-head">
-            <h2 id="members-head">{t.members}</h2>
+            <h2 id="members-head">{tr!("Members")}</h2>
             <Show when=move || is_own.get() && !is_mesh() && editor.may_write(Kind::Pool)>
-                <Button symbol=Symbol::Add text=words.add press=move || adding.set(true) />
+                <Button symbol=Symbol::Add text=tr!("Add members…") press=move || adding.set(true) />
             </Show>
         </div>
         {list}
         {mesh_note}
         <Show when=move || has_resolved.get() && !is_mesh() && session.may(Role::Operator)>
-            <p class="quiet small members-note">{words.from_dns}</p>
+            <p class="quiet small members-note">{tr!("Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.")}</p>
         </Show>
         <MemberDialog rows member=opened />
         <AddDialog pool=name.clone() open=adding />
@@ -132,13 +117,13 @@ fn MemberList(
     opened: RwSignal<Option<String>>,
     bulk: Vec<BulkAction>,
 ) -> impl IntoView {
-    let (t, live, session) = (texts(), Live::here(), Session::here());
+    let (live, session) = (Live::here(), Session::here());
     let columns = vec![
-        Column { title: t.state, class: "state" },
-        Column { title: t.weight, class: "number" },
-        Column { title: t.in_flight, class: "number spare" },
-        Column { title: t.requests, class: "number" },
-        Column { title: t.failures, class: "number spare" },
+        Column { title: tr!("State"), class: "state" },
+        Column { title: tr!("Weight"), class: "number" },
+        Column { title: tr!("In flight"), class: "number spare" },
+        Column { title: tr!("Requests"), class: "number" },
+        Column { title: tr!("Failures"), class: "number spare" },
     ];
     let is_own = is_in_scope(pool.clone());
     let listed = Memo::new(move |_| {
@@ -175,7 +160,7 @@ fn MemberList(
     // Sorted by name, so that a member does not move away from under the pointer when its state changes.
     view! {
         <div class="members">
-            <List caption=t.members columns rows=listed actions=bulk row_actions />
+            <List caption=tr!("Members") columns rows=listed actions=bulk row_actions />
         </div>
     }
 }
@@ -219,7 +204,7 @@ fn bulk_actions(
     weighed: RwSignal<Vec<String>>,
     removed: RwSignal<Vec<String>>,
 ) -> Vec<BulkAction> {
-    let (t, words, toasts) = (texts(), Words::chosen(), Toasts::here());
+    let toasts = Toasts::here();
     // Keeps the members that are configured in the pool, not discovered. Shows an error toast if none remain.
     let declared = move |names: Vec<String>| {
         let found = rows.with_untracked(|rows| {
@@ -228,8 +213,14 @@ fn bulk_actions(
             states.map(|row| (row.name.clone(), row.spec.admin_state)).collect::<Vec<_>>()
         });
         if found.is_empty() {
-            let problem = Problem::new(0, "resolved", words.named, words.named_hint);
-            toasts.bad(words.named, &problem);
+            let problem = Problem::new(
+                0,
+                "resolved",
+                tr!("Members discovered through DNS cannot be edited individually"),
+                tr!("Edit the pool to change the DNS entry."),
+            );
+            toasts
+                .bad(tr!("Members discovered through DNS cannot be edited individually"), &problem);
         }
         found
     };
@@ -252,15 +243,15 @@ fn bulk_actions(
     if Session::here().may(Role::Operator) {
         let drain = MemberAction::Drain { deadline_s: None };
         bulk.extend([
-            state(t.enable, Symbol::Up, MemberAction::Enable),
-            state(t.disable, Symbol::Disabled, MemberAction::Disable),
-            state(t.drain, Symbol::Draining, drain),
-            state(t.force_offline, Symbol::Offline, MemberAction::ForceOffline),
+            state(tr!("Enable"), Symbol::Up, MemberAction::Enable),
+            state(tr!("Disable"), Symbol::Disabled, MemberAction::Disable),
+            state(tr!("Drain…"), Symbol::Draining, drain),
+            state(tr!("Force offline"), Symbol::Offline, MemberAction::ForceOffline),
         ]);
     }
     if Editor::here().may_write(Kind::Pool) {
-        bulk.push(change(words.weight, Symbol::Edit, weighed));
-        bulk.push(change(words.remove, Symbol::Remove, removed));
+        bulk.push(change(tr!("Weight…"), Symbol::Edit, weighed));
+        bulk.push(change(tr!("Remove…"), Symbol::Remove, removed));
     }
     bulk
 }

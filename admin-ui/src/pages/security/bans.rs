@@ -10,7 +10,7 @@ use leptos::task::spawn_local;
 
 use super::{Page, Query, REFRESH_MS, quiet};
 use crate::components::{Button, SelectField, Table, TextField, focus_first_fault};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::live::clock;
 use crate::session::explain_write;
 
@@ -42,15 +42,15 @@ pub(super) fn write(
     let client = page.session.client();
     spawn_local(async move {
         let title = match duration_s {
-            0 => say!("Ban of {network} lifted", "已解除对 {network} 的封禁"),
-            _ => say!("{network} banned from {server}", "已在 {server} 上封禁 {network}"),
+            0 => say!("Ban of {network} lifted", network),
+            _ => say!("{network} banned from {server}", network, server),
         };
         match (client.ban(&server, &BanRequest::new(network, duration_s)).await, undo_s) {
             (Err(error), _) if error.status() == Some(401) => page.session.expired(),
             (Err(error), _) => {
                 let mut problem = explain_write(&error);
                 problem.errors.iter_mut().for_each(|it| it.pointer = network.to_string());
-                page.toasts.bad(either("Could not change the ban", "无法更改封禁"), &problem);
+                page.toasts.bad(tr!("Could not change the ban"), &problem);
             }
             (Ok(report), Some(undo_s)) if report.was_banned == (duration_s == 0) => {
                 let undo = move || write(page, server.clone(), network, undo_s, None);
@@ -70,10 +70,7 @@ pub(super) fn ban_briefly(page: Page, server: String, network: Cidr) {
             client.bans(Some(&server), Some(&network.to_string())).await.unwrap_or_default();
         match known.bans.iter().find(|it| it.until_ms > end_ms && it.network.parse() == Ok(network))
         {
-            Some(_) => page.toasts.taken(
-                say!("{network} already has a longer ban", "{network} 已被封禁更长时间"),
-                &[],
-            ),
+            Some(_) => page.toasts.taken(say!("{network} already has a longer ban", network), &[]),
             None => write(page, server, network, 3_600, Some(0)),
         }
     });
@@ -81,20 +78,17 @@ pub(super) fn ban_briefly(page: Page, server: String, network: Cidr) {
 
 fn table(page: Page, BanList { bans, total_count }: BanList) -> AnyView {
     if bans.is_empty() {
-        return quiet(either("No bans", "没有封禁"));
+        return quiet(tr!("No bans"));
     }
     let row = |Ban { virtual_server, network, cause, until_ms, .. }: Ban| {
         let cause = match cause.as_str() {
-            "waf_blocks" => either("Too many WAF blocks", "WAF 拦截次数过多"),
-            "rate_limit_hits" => either("Too many rate limit hits", "触发速率限制次数过多"),
-            "login_failures" => either("Too many failed logins", "登录失败次数过多"),
-            _ => either("Manual", "手动"),
+            "waf_blocks" => tr!("Too many WAF blocks"),
+            "rate_limit_hits" => tr!("Too many rate limit hits"),
+            "login_failures" => tr!("Too many failed logins"),
+            _ => tr!("Manual"),
         };
-        let (label, server, parsed) = (
-            say!("Unban {network}", "解除封禁 {network}"),
-            virtual_server.clone(),
-            network.parse().ok(),
-        );
+        let (label, server, parsed) =
+            (say!("Unban {network}", network), virtual_server.clone(), network.parse().ok());
         let press = move || {
             let left_s = until_ms.saturating_sub(page.live.now_ms.get_untracked()) / 1_000;
             if let Some(network) = parsed {
@@ -107,28 +101,21 @@ fn table(page: Page, BanList { bans, total_count }: BanList) -> AnyView {
                 <td>{virtual_server}</td>
                 <td>{cause}</td>
                 <td>{clock(until_ms)}</td>
-                <td class="number"><Button text=either("Unban", "解除封禁") label press /></td>
+                <td class="number"><Button text=tr!("Unban") label press /></td>
             </tr>
         }
     };
     let more = say!(
         "These are the newest of {total_count} bans. Search for an address to find others.",
-        "以上是 {total_count} 条封禁中最新的部分。可按地址查找其他封禁。"
+        total_count
     );
     let more = (bans.len() > ROW_MAX_COUNT).then(|| quiet(more));
-    let heads = [
-        either("Client", "客户端"),
-        either("Virtual server", "虚拟服务器"),
-        either("Cause", "原因"),
-        either("Until", "截止时间"),
-        "",
-    ];
+    let heads = [tr!("Client"), tr!("Virtual server"), tr!("Cause"), tr!("Until"), ""];
     let (heads, rows) = (
         heads.map(|it| (it, "")).to_vec(),
         bans.into_iter().take(ROW_MAX_COUNT).map(row).collect_view(),
     );
-    view! { <Table caption=either("Banned clients", "被封禁的客户端") heads>{rows}</Table> {more} }
-        .into_any()
+    view! { <Table caption=tr!("Banned clients") heads>{rows}</Table> {more} }.into_any()
 }
 
 fn form(page: Page, servers: Memo<Vec<String>>) -> AnyView {
@@ -140,13 +127,9 @@ fn form(page: Page, servers: Memo<Vec<String>>) -> AnyView {
         let server = Some(page.server.get_untracked()).filter(|it| !it.is_empty()).or(only);
         error.set(match (address.get_untracked().trim().parse(), server) {
             (Err(_), _) => Some(say!(
-                "Enter an address, or a network by its first address, such as 203.0.113.0/24",
-                "请输入地址，或以起始地址表示的网段，例如 203.0.113.0/24"
+                "Enter an address, or a network by its first address, such as 203.0.113.0/24"
             )),
-            (_, None) => Some(say!(
-                "Select a virtual server at the top of the page",
-                "请在页面顶部选择虚拟服务器"
-            )),
+            (_, None) => Some(say!("Select a virtual server at the top of the page")),
             (Ok(network), Some(server)) => {
                 write(page, server, network, duration_s.get_untracked(), Some(0));
                 None
@@ -155,16 +138,16 @@ fn form(page: Page, servers: Memo<Vec<String>>) -> AnyView {
         focus_first_fault();
     };
     let choices = vec![
-        (600, either("10 minutes", "10 分钟")),
-        (3_600, either("1 hour", "1 小时")),
-        (86_400, either("1 day", "1 天")),
-        (604_800, either("7 days", "7 天")),
+        (600, tr!("10 minutes")),
+        (3_600, tr!("1 hour")),
+        (86_400, tr!("1 day")),
+        (604_800, tr!("7 days")),
     ];
     view! {
         <form class="security-form" novalidate=true on:submit=submit>
-            <TextField label=either("Address or network", "地址或网段") value=address error=Signal::derive(move || error.get()) />
-            <SelectField label=either("Duration", "时长") value=duration_s choices />
-            <Button text=either("Ban", "封禁") submit=true />
+            <TextField label=tr!("Address or network") value=address error=Signal::derive(move || error.get()) />
+            <SelectField label=tr!("Duration") value=duration_s choices />
+            <Button text=tr!("Ban") submit=true />
         </form>
     }
     .into_any()

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 
 use super::{Page, Query, missing, quiet};
 use crate::components::{Badge, Tone};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::live::clock;
 
 const ROW_MAX_COUNT: usize = 30;
@@ -19,9 +19,8 @@ pub(super) fn section(page: Page) -> AnyView {
 }
 
 fn list(_page: Page, WafEventList { events, unreachable_nodes }: WafEventList) -> AnyView {
-    let none = either(
-        "No events. A block ID has 16 characters. Nodes keep only recent events; older block IDs are in the access log.",
-        "没有事件。拦截 ID 为 16 个字符。节点只保留最近的事件，更早的拦截 ID 请在访问日志中查找。",
+    let none = tr!(
+        "No events. A block ID has 16 characters. Nodes keep only recent events; older block IDs are in the access log."
     );
     let (none, is_open) = (events.is_empty().then(|| quiet(none)), events.len() == 1);
     let rows = events.into_iter().take(ROW_MAX_COUNT).map(|it| row(it, is_open)).collect_view();
@@ -45,14 +44,18 @@ fn row(event: WafEvent, is_open: bool) -> AnyView {
         matches,
     } = event;
     let (tone, text) = match outcome {
-        WafOutcome::Blocked => (Tone::Bad, either("Blocked", "已拦截")),
-        WafOutcome::Detected => (Tone::Warning, either("Would block", "将被拦截")),
-        WafOutcome::Shadow => (Tone::Accent, either("Shadow level", "影子级别")),
-        WafOutcome::Passed => (Tone::Neutral, either("Below threshold", "低于阈值")),
+        WafOutcome::Blocked => (Tone::Bad, tr!("Blocked")),
+        WafOutcome::Detected => (Tone::Warning, tr!("Would block")),
+        WafOutcome::Shadow => (Tone::Accent, tr!("Shadow level")),
+        WafOutcome::Passed => (Tone::Neutral, tr!("Below threshold")),
     };
     let facts = say!(
         "ID {id} · score {score} · status {status} · {virtual_server} on node {node}",
-        "ID {id} · 分数 {score} · 状态码 {status} · 节点 {node} 上的 {virtual_server}"
+        id,
+        score,
+        status,
+        virtual_server,
+        node
     );
     let rule = |it: WafMatch| {
         let note = it.target.clone();
@@ -74,15 +77,11 @@ fn row(event: WafEvent, is_open: bool) -> AnyView {
 /// A list item with a rule and what it matched.
 pub(super) fn matched(found: WafMatch, note: String) -> AnyView {
     let id = (found.rule_id > 0).then(|| format!("{} ", found.rule_id));
-    let shadow = found
-        .is_shadow
-        .then(|| view! { <Badge tone=Tone::Accent text=either("Shadow level", "影子级别") /> });
+    let shadow =
+        found.is_shadow.then(|| view! { <Badge tone=Tone::Accent text=tr!("Shadow level") /> });
     let excerpt = match found.excerpt {
         Some(text) => view! { <code>{text}</code> }.into_any(),
-        None => quiet(either(
-            "The value is hidden, because it may contain credentials.",
-            "该值可能包含凭据，已隐藏。",
-        )),
+        None => quiet(tr!("The value is hidden, because it may contain credentials.")),
     };
     view! {
         <li>

@@ -6,30 +6,32 @@ use leptos::prelude::*;
 use super::{Page, bans, card, missing, quiet};
 use crate::components::{Button, Look};
 use crate::format;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
-/// In the order in which a client meets them.
-const LAYERS: [[&str; 3]; 8] = [
-    ["ban", "Bans", "封禁"],
-    ["connection_limit", "Connection limits", "连接限制"],
-    ["access_rule", "Access rules", "访问规则"],
-    ["rate_limit", "Rate limits", "速率限制"],
-    ["challenge", "Browser challenge", "浏览器验证"],
-    ["waf", "WAF", "WAF"],
-    ["waf_detected", "WAF (detected only)", "WAF（仅检测）"],
-    ["authentication", "Authentication", "认证"],
-];
+/// The layers and their labels, in the order in which a client meets them.
+fn labels() -> [(&'static str, &'static str); 8] {
+    [
+        ("ban", tr!("Bans")),
+        ("connection_limit", tr!("Connection limits")),
+        ("access_rule", tr!("Access rules")),
+        ("rate_limit", tr!("Rate limits")),
+        ("challenge", tr!("Browser challenge")),
+        ("waf", tr!("WAF")),
+        ("waf_detected", tr!("WAF (detected only)")),
+        ("authentication", tr!("Authentication")),
+    ]
+}
 
 pub(super) fn layers(_page: Page, report: SecurityReport) -> AnyView {
     let SecurityReport { mut layers, kernel_drops, unreachable_nodes, .. } = report;
-    let tiles = LAYERS.map(|[name, english, chinese]| {
+    let tiles = labels().map(|(name, label)| {
         let minutes = layers.remove(name).unwrap_or_default();
         let (total, peak) = (minutes.iter().sum(), minutes.iter().copied().fold(1, u64::max));
         let bar = |(at, count): (usize, &u64)| format!("M{at}.5 20v-{}", (count * 20).div_ceil(peak));
         let bars: String = minutes.iter().enumerate().map(bar).collect();
         view! {
             <li>
-                <span class="quiet small">{either(english, chinese)}</span>
+                <span class="quiet small">{label}</span>
                 <strong>{format::count(total)}</strong>
                 <svg viewBox="0 0 60 20" preserveAspectRatio="none" aria-hidden="true"><path d=bars /></svg>
             </li>
@@ -38,21 +40,16 @@ pub(super) fn layers(_page: Page, report: SecurityReport) -> AnyView {
     let drops =
         kernel_drops.iter().map(|(reason, count)| format!("{reason} {}", format::count(*count)));
     let drops = drops.reduce(|a, b| format!("{a}, {b}"));
-    let drops = drops.map(|it| {
-        quiet(say!(
-            "Packets dropped by XDP since it was loaded: {it}",
-            "XDP 自加载以来丢弃的数据包：{it}"
-        ))
-    });
+    let drops = drops.map(|it| quiet(say!("Packets dropped by XDP since it was loaded: {it}", it)));
     view! { {missing(&unreachable_nodes)} <ul class="security-layers">{Vec::from(tiles)}</ul> {drops} }.into_any()
 }
 
 pub(super) fn tops(page: Page, report: SecurityReport) -> AnyView {
     view! {
         <div class="security-tops">
-            {card(either("Top sources", "主要来源"), ranking(report.sources, Some(page)))}
-            {card(either("Top paths", "主要路径"), ranking(report.paths, None))}
-            {card(either("Top JA4 fingerprints", "主要 JA4 指纹"), ranking(report.fingerprints, None))}
+            {card(tr!("Top sources"), ranking(report.sources, Some(page)))}
+            {card(tr!("Top paths"), ranking(report.paths, None))}
+            {card(tr!("Top JA4 fingerprints"), ranking(report.fingerprints, None))}
         </div>
     }
     .into_any()
@@ -61,14 +58,13 @@ pub(super) fn tops(page: Page, report: SecurityReport) -> AnyView {
 /// With `page`, each entry has a button that bans it.
 fn ranking(entries: Vec<TopEntry>, page: Option<Page>) -> AnyView {
     let Some(max) = entries.first().map(|it| it.count.to_string()) else {
-        return quiet(either("None", "无"));
+        return quiet(tr!("None"));
     };
     let row = |TopEntry { virtual_server, value, count }: TopEntry| {
         let button = page.zip(value.parse().ok()).map(|(page, network)| {
-            let (label, server) =
-                (say!("Ban 1 h: {value}", "封禁 1 小时：{value}"), virtual_server.clone());
+            let (label, server) = (say!("Ban 1 h: {value}", value), virtual_server.clone());
             let press = move || bans::ban_briefly(page, server.clone(), network);
-            view! { <Button look=Look::Quiet text=either("Ban 1 h", "封禁 1 小时") label press /> }
+            view! { <Button look=Look::Quiet text=tr!("Ban 1 h") label press /> }
         });
         view! {
             <li>

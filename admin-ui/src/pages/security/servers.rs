@@ -11,7 +11,7 @@ use super::proposals::describe;
 use super::{Page, Query, quiet};
 use crate::components::{Badge, Button, Tone};
 use crate::editor::Editor;
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 use crate::session::{explain, unusable};
 use crate::writing::Writer;
 
@@ -40,10 +40,7 @@ pub(super) fn section(page: Page) -> AnyView {
 
 fn list(page: Page, servers: Vec<Value>) -> AnyView {
     let hint = (servers.is_empty() || servers.len() > ROW_MAX_COUNT).then(|| {
-        quiet(either(
-            "To see or protect a virtual server, select it at the top of the page. The WAF and the browser challenge are among its HTTP filters.",
-            "要查看或保护某个虚拟服务器，请在页面顶部选择它。WAF 和浏览器验证位于其 HTTP 过滤器中。",
-        ))
+        quiet(tr!("To see or protect a virtual server, select it at the top of the page. The WAF and the browser challenge are among its HTTP filters."))
     });
     let rows = servers.into_iter().take(ROW_MAX_COUNT).map(|it| row(page, it)).collect_view();
     view! { <div class="security-list">{rows}</div> {hint} }.into_any()
@@ -52,24 +49,12 @@ fn list(page: Page, servers: Vec<Value>) -> AnyView {
 fn defenses(spec: &Value) -> Vec<(Tone, &'static str)> {
     let filters = &spec["http"]["filters"];
     let all = [
-        (filters["waf"]["mode"] == "block", Tone::Good, either("WAF: block", "WAF：拦截")),
-        (
-            filters["waf"]["mode"] == "detect",
-            Tone::Warning,
-            either("WAF: detect only", "WAF：仅检测"),
-        ),
-        (filters["waf"]["mode"] == "off", Tone::Neutral, either("WAF: off", "WAF：关闭")),
-        (filters["challenge"].is_object(), Tone::Accent, either("Browser challenge", "浏览器验证")),
-        (
-            spec["security"]["auto_ban"].is_object(),
-            Tone::Accent,
-            either("Automatic bans", "自动封禁"),
-        ),
-        (
-            spec["packets"]["server_names"].is_object(),
-            Tone::Accent,
-            either("Server name lists", "服务器名称列表"),
-        ),
+        (filters["waf"]["mode"] == "block", Tone::Good, tr!("WAF: block")),
+        (filters["waf"]["mode"] == "detect", Tone::Warning, tr!("WAF: detect only")),
+        (filters["waf"]["mode"] == "off", Tone::Neutral, tr!("WAF: off")),
+        (filters["challenge"].is_object(), Tone::Accent, tr!("Browser challenge")),
+        (spec["security"]["auto_ban"].is_object(), Tone::Accent, tr!("Automatic bans")),
+        (spec["packets"]["server_names"].is_object(), Tone::Accent, tr!("Server name lists")),
     ];
     all.into_iter().filter(|it| it.0).map(|it| (it.1, it.2)).collect()
 }
@@ -86,22 +71,22 @@ fn row(page: Page, mut server: Value) -> AnyView {
         let title = describe(&exclusion);
         let remove =
             move |it: &mut SecuritySettings| it.waf_exclusions.retain(|it| *it != exclusion);
-        let texts = (either("Remove", "移除"), say!("Remove: {title}", "移除：{title}"));
+        let texts = (tr!("Remove"), say!("Remove: {title}", title));
         view! { <li class="security-proposal">{title}{change_button(page, name.clone(), texts, Arc::new(remove))}</li> }
     };
     let items = exclusions.into_iter().map(item).collect_view();
-    let (label, title) = (say!("Edit {name}", "编辑 {name}"), name.clone());
+    let (label, title) = (say!("Edit {name}", name), name.clone());
     let disabled = is_read_only(name.clone());
     view! {
         <div class="security-proposal">
             <details>
                 <summary>
                     <strong>{title}</strong>{badges}
-                    <span class="quiet small">{say!("WAF exclusions: {count}", "WAF 排除项：{count}")}</span>
+                    <span class="quiet small">{say!("WAF exclusions: {count}", count)}</span>
                 </summary>
                 <ul>{items}</ul>
             </details>
-            <Button text=either("Edit", "编辑") label disabled press=move || editor.edit(Kind::VirtualServer, &name) />
+            <Button text=tr!("Edit") label disabled press=move || editor.edit(Kind::VirtualServer, &name) />
         </div>
     }
     .into_any()
@@ -126,8 +111,7 @@ pub(super) fn change_button(
         let (name, change) = (name.clone(), Arc::clone(&change));
         spawn_local(async move {
             if let Err(problem) = write(page, writer, &name, change).await {
-                page.toasts
-                    .bad(either("Could not change the exclusions", "无法更改排除项"), &problem);
+                page.toasts.bad(tr!("Could not change the exclusions"), &problem);
             }
             busy.try_set(false);
             page.refresh();

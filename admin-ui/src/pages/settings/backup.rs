@@ -10,7 +10,7 @@ use crate::components::{
     Badge, Button, Copyable, Foreign, Icon, Look, Symbol, TextField, Tone, focus_first_fault,
 };
 use crate::format;
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::session::Session;
 
@@ -21,35 +21,19 @@ const OLD_MS: u64 = 2 * 24 * 60 * 60 * 1_000;
 /// The `node.toml` snippet that enables scheduled backups.
 const SCHEDULE: &str = "[backup]\nrecipients = [\"age1…\"]\n";
 
-words! {
-    /// UI strings of the card.
-    Words {
-        differs: "Passphrases do not match", "两次输入不一致";
-        hint: "A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. Store the passphrase separately: you cannot restore the backup without it.", "备份包含全部数据（包括私钥和密码），并使用口令加密。没有口令将无法恢复，请将口令另行妥善保管。";
-        make: "Download backup", "下载备份";
-        nobody: "No node has scheduled backups", "所有节点均未配置定时备份";
-        none: "no backup yet", "尚无备份";
-        off: "not scheduled", "未配置定时备份";
-        passphrase: "Passphrase", "口令";
-        repeat: "Confirm passphrase", "确认口令";
-        schedule: "For daily backups, add this to a node's node.toml. Generate the key with age-keygen on your own machine.", "如需每日备份，请将以下内容加入节点的 node.toml。请在您自己的机器上用 age-keygen 生成密钥。";
-        short: "must be at least 12 characters", "至少 12 个字符";
-        title: "Backup", "备份";
-    }
-}
-
 /// The Backup card.
 #[component]
 pub(super) fn BackupCard() -> impl IntoView {
-    let (words, download) = (Words::chosen(), Download::new());
+    let download = Download::new();
     let [passphrase, repeated] = [(); 2].map(|()| RwSignal::new(String::new()));
     let is_tried = RwSignal::new(false);
     let is_short = move || passphrase.with(|it| it.chars().count() < PASSPHRASE_MIN_CHARS);
-    let short =
-        Signal::derive(move || (is_tried.get() && is_short()).then(|| words.short.to_owned()));
+    let short = Signal::derive(move || {
+        (is_tried.get() && is_short()).then(|| tr!("must be at least 12 characters").to_owned())
+    });
     let differs = Signal::derive(move || {
         let is_same = passphrase.with(|one| repeated.with(|other| one == other));
-        (is_tried.get() && !is_same).then(|| words.differs.to_owned())
+        (is_tried.get() && !is_same).then(|| tr!("Passphrases do not match").to_owned())
     });
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
@@ -65,17 +49,17 @@ pub(super) fn BackupCard() -> impl IntoView {
     let content = view! {
         <Schedule />
         <form class="stack" novalidate=true on:submit=submit>
-            <p class="quiet">{words.hint}</p>
+            <p class="quiet">{tr!("A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. Store the passphrase separately: you cannot restore the backup without it.")}</p>
             <div class="grid narrow">
                 <TextField
-                    label=words.passphrase
+                    label=tr!("Passphrase")
                     value=passphrase
                     kind="password"
                     autocomplete="new-password"
                     error=short
                 />
                 <TextField
-                    label=words.repeat
+                    label=tr!("Confirm passphrase")
                     value=repeated
                     kind="password"
                     autocomplete="new-password"
@@ -89,12 +73,12 @@ pub(super) fn BackupCard() -> impl IntoView {
                     symbol=Symbol::ArrowDown
                     submit=true
                     busy=download.busy
-                    text=words.make
+                    text=tr!("Download backup")
                 />
             </div>
         </form>
     };
-    card("backup-head", words.title, content.into_any())
+    card("backup-head", tr!("Backup" @ "file"), content.into_any())
 }
 
 /// The time of each node's last backup, or setup instructions if no node has scheduled backups.
@@ -117,8 +101,8 @@ fn Schedule() -> impl IntoView {
                     <div class="notice warning">
                         <Icon symbol=Symbol::Warning />
                         <div>
-                            <strong>{Words::chosen().nobody}</strong>
-                            <p>{Words::chosen().schedule}</p>
+                            <strong>{tr!("No node has scheduled backups")}</strong>
+                            <p>{tr!("For daily backups, add this to a node's node.toml. Generate the key with age-keygen on your own machine.")}</p>
                         </div>
                     </div>
                     <Copyable text />
@@ -133,17 +117,16 @@ fn Schedule() -> impl IntoView {
 }
 
 fn line(node: NodeBackups, now_ms: u64) -> AnyView {
-    let words = Words::chosen();
     let NodeBackups { node, kept, error } = node;
     let (tone, symbol, text) = match &kept {
-        None if error.is_some() => (Tone::Neutral, Symbol::Checking, texts().unknown.to_owned()),
-        None => (Tone::Neutral, Symbol::Disabled, words.off.to_owned()),
+        None if error.is_some() => (Tone::Neutral, Symbol::Checking, tr!("Unknown").to_owned()),
+        None => (Tone::Neutral, Symbol::Disabled, tr!("not scheduled").to_owned()),
         Some(kept) => match kept.newest_at_ms {
-            None => (Tone::Warning, Symbol::Partial, words.none.to_owned()),
+            None => (Tone::Warning, Symbol::Partial, tr!("no backup yet").to_owned()),
             Some(at_ms) => {
                 let age_ms = now_ms.saturating_sub(at_ms);
-                let age = format::span(texts(), age_ms);
-                let text = say!("last backup {age} ago", "最近备份：{age}前");
+                let age = format::span(age_ms);
+                let text = say!("last backup {age} ago", age);
                 match age_ms > OLD_MS || kept.fault.is_some() {
                     true => (Tone::Warning, Symbol::Partial, text),
                     false => (Tone::Good, Symbol::Up, text),
@@ -153,7 +136,7 @@ fn line(node: NodeBackups, now_ms: u64) -> AnyView {
     };
     let count = kept.as_ref().map(|kept| {
         let count = kept.count;
-        say!("{count} kept", "保留 {count} 份")
+        say!("{count} kept", count)
     });
     let fault = kept.and_then(|kept| kept.fault).or(error);
     let fault = fault.map(|text| {

@@ -10,7 +10,7 @@ use web_sys::js_sys::{Array, Uint8Array};
 use web_sys::{Blob, HtmlAnchorElement, Url};
 
 use crate::components::{Labelled, fresh_id};
-use crate::i18n::{either, say};
+use crate::i18n::{say, tr};
 
 /// Maximum file size that the API accepts, in bytes. The request that carries the file is larger.
 const FILE_MAX_BYTES: f64 = 32.0 * 1_048_576.0;
@@ -48,17 +48,16 @@ pub(super) fn FileField(
 pub(super) async fn content_of(input: FileInput) -> Result<Vec<u8>, String> {
     let file = input.get_untracked().and_then(|input| input.files()?.get(0));
     let Some(file) = file else {
-        return Err(either("Choose a file first", "请先选择文件").to_owned());
+        return Err(tr!("Choose a file first").to_owned());
     };
     let name = file.name();
     if file.size() > FILE_MAX_BYTES {
-        return Err(say!("{name} is larger than 32 MiB", "{name} 大于 32 MiB"));
+        return Err(say!("{name} is larger than 32 MiB", name));
     }
     // Browsers refuse to read a file that has changed since it was selected.
     let content = JsFuture::from(file.array_buffer()).await;
-    let content = content.map_err(|_| {
-        say!("Could not read {name}. Choose the file again", "无法读取 {name}：请重新选择")
-    })?;
+    let content =
+        content.map_err(|_| say!("Could not read {name}. Choose the file again", name))?;
     Ok(Uint8Array::new(&content).to_vec())
 }
 

@@ -12,26 +12,12 @@ use leptos::task::spawn_local;
 use super::card;
 use super::files::{FileField, FileInput, content_of};
 use crate::components::{Button, TextField, focus_first_fault};
-use crate::i18n::words;
+use crate::i18n::tr;
 use crate::writing::BulkChange;
-
-words! {
-    /// UI strings of the card.
-    Words {
-        accounts: "Also restore users and tokens, except your own account", "同时恢复用户和令牌（您自己的账户除外）";
-        file: "Backup file", "备份文件";
-        file_hint: "If the backup was encrypted to an age key, decrypt it with age first, so that the key never leaves your machine.", "如果备份使用 age 密钥加密，请先用 age 解密，这样密钥无需离开您的机器。";
-        look: "Preview changes…", "预览更改…";
-        passphrase: "Backup passphrase", "备份口令";
-        prune: "Delete resources that are not in the backup", "删除备份中没有的资源";
-        title: "Restore", "恢复";
-    }
-}
 
 /// The Restore card.
 #[component]
 pub(super) fn RestoreCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView {
-    let words = Words::chosen();
     let (input, fault) = (FileInput::new(), RwSignal::new(None::<String>));
     let passphrase = RwSignal::new(String::new());
     let (with_accounts, prune) = (RwSignal::new(false), RwSignal::new(false));
@@ -65,18 +51,18 @@ pub(super) fn RestoreCard(wanted: RwSignal<Option<BulkChange>>) -> impl IntoView
     };
     let content = view! {
         <form class="stack" novalidate=true on:submit=submit>
-            <FileField label=words.file hint=words.file_hint input error=fault />
+            <FileField label=tr!("Backup file") hint=tr!("If the backup was encrypted to an age key, decrypt it with age first, so that the key never leaves your machine.") input error=fault />
             <TextField
-                label=words.passphrase
+                label=tr!("Backup passphrase")
                 value=passphrase
                 kind="password"
             />
-            {check(words.accounts, with_accounts)}
-            {check(words.prune, prune)}
+            {check(tr!("Also restore users and tokens, except your own account"), with_accounts)}
+            {check(tr!("Delete resources that are not in the backup"), prune)}
             <div class="button-row start">
-                <Button submit=true text=words.look />
+                <Button submit=true text=tr!("Preview changes…") />
             </div>
         </form>
     };
-    card("restore-head", words.title, content.into_any())
+    card("restore-head", tr!("Restore"), content.into_any())
 }

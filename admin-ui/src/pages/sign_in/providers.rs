@@ -4,13 +4,12 @@ use ballast_model::sign_in::SignInProvider;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use crate::i18n::texts;
+use crate::i18n::say;
 use crate::session::Session;
 
 /// A link to each provider that has its own sign-in page.
 #[component]
 pub(super) fn Providers() -> impl IntoView {
-    let t = texts();
     let client = Session::here().client();
     let providers = RwSignal::new(Vec::<SignInProvider>::new());
     spawn_local(async move {
@@ -21,7 +20,8 @@ pub(super) fn Providers() -> impl IntoView {
     });
     move || {
         let ways = providers.get().into_iter().filter_map(|provider| {
-            let (url, text) = (provider.url?, (t.sign_in_with)(&provider.title));
+            let (url, text) =
+                (provider.url?, say!("Sign in with {provider}", provider = provider.title));
             // `rel="external"` makes the router leave the link to the browser.
             Some(view! { <a class="button" rel="external" href=url>{text}</a> })
         });

@@ -11,7 +11,7 @@ use crate::components::{
 };
 use crate::editor::Editor;
 use crate::format::sentence;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::impact::Impact;
 use crate::kind;
 use crate::live::Live;
@@ -64,7 +64,7 @@ impl Deletion {
             may_delete: &may_delete,
         };
         let removal = Removal::new(&current, &site, basis.1).ok_or_else(|| {
-            let text = either("This site no longer exists.", "该站点已不存在。");
+            let text = tr!("This site no longer exists.");
             Problem::new(0, "not_found", text, text)
         })?;
         let intended: Vec<_> =
@@ -125,7 +125,7 @@ pub(super) fn DeleteSite(site: Listed, deleting: RwSignal<Option<Listed>>) -> im
         it.busy.set(true);
         it.problem.set(None);
         spawn_local(async move {
-            let title = say!("Site {name} deleted", "站点 {name} 已删除");
+            let title = say!("Site {name} deleted", name);
             match it.writer.prune(&removal.declaration, index, title).await {
                 Ok(()) => {
                     deleting.try_set(None);
@@ -142,17 +142,17 @@ pub(super) fn DeleteSite(site: Listed, deleting: RwSignal<Option<Listed>>) -> im
         !it.busy.get()
             && it.preview.with(|preview| preview.as_ref().map(|it| it.basis)) != Some(basis.get())
     });
-    let title = say!("Delete site {name}?", "删除站点 {name}？");
+    let title = say!("Delete site {name}?", name);
     view! {
         <Dialog title open dismiss>
             <div class="stack">
                 {content(it)}
                 <div class="dialog-foot">
-                    <Button text=texts().cancel press=dismiss />
+                    <Button text=tr!("Cancel") press=dismiss />
                     <Button
                         look=Look::Danger
                         symbol=Symbol::Remove
-                        text=either("Delete site", "删除站点")
+                        text=tr!("Delete site")
                         busy=it.busy
                         disabled
                         press=confirm
@@ -174,14 +174,14 @@ fn content(it: Deletion) -> AnyView {
     });
     let domains = it.site.with_value(|site| shown_all(&site.domains));
     let headline = match domains.is_empty() {
-        true => either("The site will go offline.", "该站点将下线。").to_owned(),
-        false => say!("These domains will go offline: {domains}", "以下域名将下线：{domains}"),
+        true => tr!("The site will go offline.").to_owned(),
+        false => say!("These domains will go offline: {domains}", domains),
     };
     let choice = move || {
         let heirs = Some(heirs.get()).filter(|heirs| !heirs.is_empty())?;
         let hint = say!(
             "Otherwise, site {heirs} will serve the requests that still arrive for them.",
-            "否则，仍然发往这些域名的请求将由站点 {heirs} 处理。"
+            heirs
         );
         Some(view! {
             <div class="field">
@@ -191,7 +191,7 @@ fn content(it: Deletion) -> AnyView {
                         prop:checked=move || it.responds_404.get()
                         on:change=move |event| it.responds_404.set(event_target_checked(&event))
                     />
-                    <span>{either("Respond with 404 for these domains", "对这些域名返回 404")}</span>
+                    <span>{tr!("Respond with 404 for these domains")}</span>
                 </label>
                 <p class="hint">{hint}</p>
             </div>
@@ -205,8 +205,8 @@ fn content(it: Deletion) -> AnyView {
     let failure = move || {
         let problem = it.problem.get()?;
         let title = match may_be_done(&problem) {
-            true => either("The site may have been deleted", "无法确认站点是否已删除"),
-            false => texts().not_deleted,
+            true => tr!("The site may have been deleted"),
+            false => tr!("Could not delete"),
         };
         Some(view! { <Failure title problem /> })
     };
@@ -231,10 +231,7 @@ fn details(site: &Listed, removal: &Removal, responds_404: bool) -> AnyView {
     };
     let servers = removal.remaining.join(", ");
     let note = (site.policy.is_none() && !servers.is_empty()).then(|| {
-        let text = say!(
-            "Virtual server {servers} remains for its other sites, and will respond with 404 to all other requests.",
-            "虚拟服务器 {servers} 将保留供其他站点使用，并对其余请求返回 404。"
-        );
+        let text = say!("Virtual server {servers} remains for its other sites, and will respond with 404 to all other requests.", servers);
         view! { <p>{text}</p> }
     });
     let warnings = warnings(removal, responds_404).into_iter().map(|text| {
@@ -243,9 +240,9 @@ fn details(site: &Listed, removal: &Removal, responds_404: bool) -> AnyView {
     view! {
         {note}
         {warnings.collect_view()}
-        {group(either("Will be deleted", "将删除"), removal.deleted.iter().collect())}
-        {group(either("Will be changed or added", "将更改或添加"), removal.written.keys().collect())}
-        {group(either("Kept, because they are shared", "因共用而保留"), removal.kept.iter().collect())}
+        {group(tr!("Will be deleted"), removal.deleted.iter().collect())}
+        {group(tr!("Will be changed or added"), removal.written.keys().collect())}
+        {group(tr!("Kept, because they are shared"), removal.kept.iter().collect())}
     }
     .into_any()
 }
@@ -255,32 +252,23 @@ fn warnings(removal: &Removal, responds_404: bool) -> Vec<String> {
     let (receivers, rules) = (removal.receivers.join(", "), removal.other_rules.join(", "));
     let others = shown_all(&removal.also_offline);
     let all = [
-        (
-            &heirs,
-            say!(
-                "Visitors of these domains will see site {heirs}.",
-                "这些域名的访问者将看到站点 {heirs}。"
-            ),
-        ),
+        (&heirs, say!("Visitors of these domains will see site {heirs}.", heirs)),
         (
             &receivers,
             say!(
                 "Virtual server {receivers} listens on all addresses, and will receive this site's requests.",
-                "虚拟服务器 {receivers} 监听所有地址，将接收该站点的请求。"
+                receivers
             ),
         ),
         (
             &rules,
-            say!(
-                "These rules remain, and may still match requests for this site: {rules}",
-                "以下规则将保留，仍可能匹配该站点的请求：{rules}"
-            ),
+            say!("These rules remain, and may still match requests for this site: {rules}", rules),
         ),
         (
             &others,
             say!(
                 "The virtual servers and certificates that are removed also serve: {others}",
-                "将被移除的虚拟服务器和证书还服务于：{others}"
+                others
             ),
         ),
     ];
@@ -306,12 +294,9 @@ pub(crate) fn OfflineDomains(servers: Vec<String>) -> impl IntoView {
     });
     move || {
         let domains = Some(domains.get()).filter(|domains| !domains.is_empty())?;
-        let title = either("These domains will go offline", "以下域名将下线");
+        let title = tr!("These domains will go offline");
         let hint = (domains.len() > 1).then(|| {
-            let text = either(
-                "To remove only one site, delete it on the Sites page.",
-                "如果只想移除一个站点，请在“站点”页面删除。",
-            );
+            let text = tr!("To remove only one site, delete it on the Sites page.");
             view! { <p>{text}</p> }
         });
         let lines = domains.iter().map(|domain| view! { <li>{shown(domain)}</li> }).collect_view();

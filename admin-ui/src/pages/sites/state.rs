@@ -6,7 +6,7 @@ use ballast_model::status::ClusterStatus;
 use ballast_model::{Diagnostic, Kind, Resource};
 
 use crate::declared::{Declared, PoolView, ServerView};
-use crate::i18n::{either, say, sentence, texts};
+use crate::i18n::{say, sentence, tr};
 use crate::list::{Cell, State};
 use crate::pages::member::down_reason;
 use crate::site::hosts::{Hosts, shown_all};
@@ -79,31 +79,30 @@ impl<'a> Observed<'a> {
         let servers = site.servers.iter().filter_map(|name| self.servers.get(name.as_str()));
         let enabled: Vec<_> = servers.filter(|server| server.spec.enabled).collect();
         if enabled.is_empty() {
-            return SiteState::new(State::Off, texts().disabled, String::new());
+            return SiteState::new(State::Off, tr!("Disabled"), String::new());
         }
         let uncovered = (!site.uncovered.is_empty()).then(|| {
             let domains = shown_all(&site.uncovered);
-            let why = say!("No certificate covers {domains}", "没有证书包含 {domains}");
-            SiteState::new(State::Bad, either("Certificate error", "证书错误"), why)
+            let why = say!("No certificate covers {domains}", domains);
+            SiteState::new(State::Bad, tr!("Certificate error"), why)
         });
         let listeners = enabled.into_iter().filter_map(|server| self.of_server(server));
         let pools = site.pools.iter().filter_map(|name| self.of_pool(name, site.pools.len() == 1));
         let certificates = site.certificates.iter().filter_map(|name| self.of_certificate(name));
         let worst =
             listeners.chain(pools).chain(certificates).chain(uncovered).min_by_key(SiteState::rank);
-        worst
-            .unwrap_or_else(|| SiteState::new(State::Good, either("Online", "正常"), String::new()))
+        worst.unwrap_or_else(|| SiteState::new(State::Good, tr!("Online" @ "site"), String::new()))
     }
 
     fn of_server(&self, server: &Resource<ServerView>) -> Option<SiteState> {
-        let (t, listeners) = (texts(), self.reports.listeners(server));
+        let listeners = self.reports.listeners(server);
         match server_state(&server.spec, &listeners) {
             ServerState::NotListening => {
                 let (node, why) = listeners.iter().flat_map(|it| &it.faults).next()?;
-                Some(SiteState::new(State::Bad, t.not_listening, format!("{node}: {why}")))
+                Some(SiteState::new(State::Bad, tr!("Not listening"), format!("{node}: {why}")))
             }
             ServerState::Starting => {
-                Some(SiteState::new(State::Waiting, t.starting, String::new()))
+                Some(SiteState::new(State::Waiting, tr!("Starting"), String::new()))
             }
             ServerState::Disabled | ServerState::Listening => None,
         }
@@ -115,23 +114,21 @@ impl<'a> Observed<'a> {
         let has = |wanted| members.iter().any(|member| member.condition == wanted);
         let is_up = has(Condition::Up) || has(Condition::Partial);
         if !is_up && has(Condition::Checking) {
-            return Some(SiteState::new(State::Waiting, texts().checking, String::new()));
+            return Some(SiteState::new(State::Waiting, tr!("Checking"), String::new()));
         }
         let down = members.iter().find_map(|member| {
             let (name, why) = (&member.name, sentence(&down_reason(member)?));
-            Some(say!("{name} is down. {why}", "{name} 故障。{why}"))
+            Some(say!("{name} is down. {why}", name, why))
         });
         if is_up && down.is_none() {
             return None;
         }
         let serves = is_up || !is_only || (spec.fail_open && down.is_some());
         let is_about_member = down.is_some();
-        let why = down.unwrap_or_else(|| {
-            say!("Pool {name} has no enabled members", "服务器池 {name} 没有已启用的成员")
-        });
+        let why = down.unwrap_or_else(|| say!("Pool {name} has no enabled members", name));
         let state = match serves {
-            true => SiteState::new(State::Warning, either("Degraded", "部分故障"), why),
-            false => SiteState::new(State::Bad, either("Unavailable", "服务不可用"), why),
+            true => SiteState::new(State::Warning, tr!("Degraded" @ "site"), why),
+            false => SiteState::new(State::Bad, tr!("Unavailable"), why),
         };
         Some(SiteState { is_about_member, ..state })
     }
@@ -146,13 +143,13 @@ impl<'a> Observed<'a> {
         let is_usable = dates.is_some_and(|dates| dates.contains(&self.now_ms));
         let (state, title) = match state {
             State::Good | State::Off => return None,
-            State::Waiting => (state, either("Ordering certificate", "正在申请证书")),
-            _ if is_usable => (State::Warning, either("Needs attention", "需要处理")),
-            _ => (State::Bad, either("Certificate error", "证书错误")),
+            State::Waiting => (state, tr!("Ordering certificate")),
+            _ if is_usable => (State::Warning, tr!("Needs attention")),
+            _ => (State::Bad, tr!("Certificate error")),
         };
         let why = match reason.is_empty() {
-            true => say!("Certificate {name}: {text}", "证书 {name}：{text}"),
-            false => say!("Certificate {name}: {text}. {reason}", "证书 {name}：{text}。{reason}"),
+            true => say!("Certificate {name}: {text}", name, text),
+            false => say!("Certificate {name}: {text}. {reason}", name, text, reason),
         };
         Some(SiteState::new(
             state,

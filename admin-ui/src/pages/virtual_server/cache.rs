@@ -11,32 +11,8 @@ use super::super::object::pair;
 use super::Site;
 use crate::components::{Button, Failure, Look, SelectField, Table, TextField, focus_first_fault};
 use crate::format;
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::session::explain;
-
-words! {
-    /// The labels of the card.
-    Words {
-        by: "Purge by", "清除方式";
-        entries: "Stored responses", "已缓存的响应";
-        everything: "Everything", "全部";
-        evictions: "Evictions", "淘汰数";
-        failed: "Could not purge the cache", "无法清除缓存";
-        hit_ratio: "Hit ratio in the last hour", "最近一小时的命中率";
-        limit: "Node limit", "节点上限";
-        memory: "Memory", "内存";
-        no_requests: "No requests yet", "暂无请求";
-        node: "Node", "节点";
-        not_read: "Could not load the cache statistics", "无法读取缓存统计";
-        prefix: "URL prefix", "URL 前缀";
-        purge: "Purge on all nodes", "在所有节点上清除";
-        tag: "Tag", "标签";
-        tag_fault: "Enter one tag, without spaces or commas", "请输入一个标签，不能包含空格或逗号";
-        title: "Cache", "缓存";
-        url: "Exact URL", "完整 URL";
-        url_fault: "Enter an http or https URL, or a path that starts with /", "请输入 http 或 https URL，或以 / 开头的路径";
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum By {
@@ -60,7 +36,6 @@ fn in_rules(policies: &[Value]) -> bool {
 }
 
 fn card(site: Site) -> AnyView {
-    let words = Words::chosen();
     let report = RwSignal::new(None::<Result<CacheReport, Problem>>);
     // The statistics are read again whenever the metrics history is.
     Effect::new(move |_| {
@@ -70,12 +45,17 @@ fn card(site: Site) -> AnyView {
     let ratio = move || {
         let ratio = site.past.with(|it| hit_ratio(&it.total.as_ref()?.cache)).flatten();
         let tenths = ratio.map(|ratio| (ratio * 1_000.0) as u64);
-        tenths.map_or(words.no_requests.to_owned(), |it| format!("{}.{} %", it / 10, it % 10))
+        tenths.map_or(tr!("No requests yet" @ "cache").to_owned(), |it| {
+            format!("{}.{} %", it / 10, it % 10)
+        })
     };
     let nodes = move || {
         report.get().map(|report| match report {
             Ok(report) => table(report),
-            Err(problem) => view! { <Failure title=words.not_read problem /> }.into_any(),
+            Err(problem) => {
+                view! { <Failure title=tr!("Could not load the cache statistics") problem /> }
+                    .into_any()
+            }
         })
     };
     let may_purge = Memo::new(move |_| {
@@ -85,8 +65,8 @@ fn card(site: Site) -> AnyView {
     });
     view! {
         <section class="card stack" aria-labelledby="cache-head">
-            <h2 id="cache-head">{words.title}</h2>
-            <dl class="facts-list">{pair(words.hit_ratio, view! { {ratio} }.into_any())}</dl>
+            <h2 id="cache-head">{tr!("Cache")}</h2>
+            <dl class="facts-list">{pair(tr!("Hit ratio in the last hour"), view! { {ratio} }.into_any())}</dl>
             {nodes}
             {move || may_purge.get().then(|| form(site, report))}
         </section>
@@ -109,10 +89,10 @@ fn read(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) {
 }
 
 fn table(report: CacheReport) -> AnyView {
-    let words = Words::chosen();
-    let mut heads = vec![(words.node, "")];
+    let mut heads = vec![(tr!("Node"), "")];
     heads.extend(
-        [words.entries, words.memory, words.limit, words.evictions].map(|it| (it, "number")),
+        [tr!("Stored responses"), tr!("Memory"), tr!("Node limit"), tr!("Evictions")]
+            .map(|it| (it, "number")),
     );
     let rows = report.nodes.into_iter().map(|(node, stats)| {
         view! {
@@ -127,18 +107,17 @@ fn table(report: CacheReport) -> AnyView {
     });
     let rows = rows.collect_view();
     let missing = report.unreachable.into_keys().map(|node| {
-        let text = say!("No data from node {node}.", "缺少节点 {node} 的数据。");
+        let text = say!("No data from node {node}.", node);
         view! { <p class="reason">{text}</p> }
     });
     view! {
-        <Table caption=words.title heads>{rows}</Table>
+        <Table caption=tr!("Cache") heads>{rows}</Table>
         {missing.collect_view()}
     }
     .into_any()
 }
 
 fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> AnyView {
-    let words = Words::chosen();
     let (by, text) = (RwSignal::new(By::Url), RwSignal::new(String::new()));
     let (fault, busy) = (RwSignal::new(None::<String>), RwSignal::new(false));
     let outcome = RwSignal::new(None::<Result<u64, Problem>>);
@@ -162,16 +141,16 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
         });
     };
     let choices = vec![
-        (By::Url, words.url),
-        (By::Prefix, words.prefix),
-        (By::Tag, words.tag),
-        (By::Everything, words.everything),
+        (By::Url, tr!("Exact URL")),
+        (By::Prefix, tr!("URL prefix")),
+        (By::Tag, tr!("Tag")),
+        (By::Everything, tr!("Everything")),
     ];
     let field = move || {
         let (label, placeholder) = match by.get() {
-            By::Url => (words.url, "https://example.com/index.html"),
-            By::Prefix => (words.prefix, "/assets/"),
-            By::Tag => (words.tag, "product-42"),
+            By::Url => (tr!("Exact URL"), "https://example.com/index.html"),
+            By::Prefix => (tr!("URL prefix"), "/assets/"),
+            By::Tag => (tr!("Tag"), "product-42"),
             By::Everything => return None,
         };
         let error = Signal::derive(move || fault.get());
@@ -179,18 +158,18 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
     };
     let purged = move || {
         let count = format::count(outcome.get()?.ok()?);
-        Some(say!("Responses purged: {count}", "已清除 {count} 个响应"))
+        Some(say!("Responses purged: {count}", count))
     };
     let failure = move || {
         let problem = outcome.get()?.err()?;
-        Some(view! { <Failure title=words.failed problem /> })
+        Some(view! { <Failure title=tr!("Could not purge the cache") problem /> })
     };
     view! {
         <form class="stack" novalidate=true on:submit=submit>
-            <SelectField label=words.by value=by choices />
+            <SelectField label=tr!("Purge by") value=by choices />
             {field}
             <div class="button-row start">
-                <Button look=Look::Primary text=words.purge submit=true busy />
+                <Button look=Look::Primary text=tr!("Purge on all nodes") submit=true busy />
             </div>
             <p class="hint" role="status">{purged}</p>
             {failure}
@@ -201,10 +180,14 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
 
 /// The request, or what is wrong with `text`.
 fn request(by: By, text: &str) -> Result<PurgeRequest, &'static str> {
-    let (words, mut request) = (Words::chosen(), PurgeRequest::default());
+    let mut request = PurgeRequest::default();
     match by {
-        By::Url | By::Prefix if split_url(text).is_none() => return Err(words.url_fault),
-        By::Tag if text.is_empty() || text.contains([' ', ',']) => return Err(words.tag_fault),
+        By::Url | By::Prefix if split_url(text).is_none() => {
+            return Err(tr!("Enter an http or https URL, or a path that starts with /"));
+        }
+        By::Tag if text.is_empty() || text.contains([' ', ',']) => {
+            return Err(tr!("Enter one tag, without spaces or commas"));
+        }
         By::Url => request.urls.push(text.to_owned()),
         By::Prefix => request.prefixes.push(text.to_owned()),
         By::Tag => request.tags.push(text.to_owned()),

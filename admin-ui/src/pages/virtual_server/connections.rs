@@ -12,48 +12,24 @@ use crate::components::{
     Button, Empty, Failure, Foreign, Look, Symbol, Table, TextField, focus_first_fault,
 };
 use crate::format;
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::session::explain;
 
 /// The most connections on the page.
 const ROW_MAX_COUNT: u64 = 200;
 
-words! {
-    /// The labels of the listing.
-    Words {
-        client: "Client", "客户端";
-        client_fault: "Enter an IP address or a network, such as 203.0.113.0/24", "请输入 IP 地址或网段，例如 203.0.113.0/24";
-        client_filter: "Client network", "客户端网段";
-        closed: "Closed", "已关闭";
-        closing: "Closing", "关闭中";
-        established: "Established", "已建立";
-        failed: "Could not list connections", "无法列出连接";
-        hint: "Lists the connections on all nodes. Leave the filters empty to see all.", "列出所有节点上的连接。筛选条件留空则显示全部。";
-        idle: "Idle (s)", "空闲（秒）";
-        incomplete: "The list is incomplete: ", "列表不完整：";
-        list: "List connections", "列出连接";
-        member: "Member", "成员";
-        member_filter: "Member name or address", "成员名称或地址";
-        needs_operator: "Listing connections requires the operator role.", "列出连接需要操作员角色。";
-        node: "Node", "节点";
-        none: "No matching connections", "没有匹配的连接";
-        opening: "Opening", "建立中";
-        state: "State", "状态";
-        title: "Connections", "连接";
-        virtual_address: "Virtual address", "虚拟地址";
-    }
-}
-
 /// The part of the page.
 pub(super) fn draw(site: Site) -> AnyView {
-    let words = Words::chosen();
     let content = move || match site.session.may(Role::Operator) {
         true => form(site),
-        false => view! { <p class="hint">{words.needs_operator}</p> }.into_any(),
+        false => {
+            view! { <p class="hint">{tr!("Listing connections requires the operator role.")}</p> }
+                .into_any()
+        }
     };
     view! {
         <section class="card stack" aria-labelledby="connections-head">
-            <h2 id="connections-head">{words.title}</h2>
+            <h2 id="connections-head">{tr!("Connections" @ "list")}</h2>
             {content}
         </section>
     }
@@ -61,7 +37,6 @@ pub(super) fn draw(site: Site) -> AnyView {
 }
 
 fn form(site: Site) -> AnyView {
-    let words = Words::chosen();
     let (client, member) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let (fault, busy) = (RwSignal::new(None::<String>), RwSignal::new(false));
     let response = RwSignal::new(None::<Result<ConnectionList, Problem>>);
@@ -71,7 +46,11 @@ fn form(site: Site) -> AnyView {
             Some(field.get_untracked().trim().to_owned()).filter(|text| !text.is_empty())
         };
         let network = typed(client).map(|text| text.parse::<Cidr>()).transpose();
-        fault.set(network.is_err().then(|| words.client_fault.to_owned()));
+        fault.set(
+            network.is_err().then(|| {
+                tr!("Enter an IP address or a network, such as 203.0.113.0/24").to_owned()
+            }),
+        );
         let Ok(network) = network else { return focus_first_fault() };
         let mut query = ConnectionQuery::default();
         query.virtual_server = Some(site.name.get_value());
@@ -90,22 +69,24 @@ fn form(site: Site) -> AnyView {
             }
         });
     };
-    let result = move || match response.get() {
-        None => view! { <p class="hint">{words.hint}</p> }.into_any(),
-        Some(Err(problem)) => view! { <Failure title=words.failed problem /> }.into_any(),
+    let result = move || {
+        match response.get() {
+        None => view! { <p class="hint">{tr!("Lists the connections on all nodes. Leave the filters empty to see all.")}</p> }.into_any(),
+        Some(Err(problem)) => view! { <Failure title=tr!("Could not list connections") problem /> }.into_any(),
         Some(Ok(list)) => table(list),
+    }
     };
     view! {
         <form class="stack" novalidate=true on:submit=submit>
             <TextField
-                label=words.client_filter
+                label=tr!("Client network")
                 value=client
                 placeholder="203.0.113.0/24"
                 error=Signal::derive(move || fault.get())
             />
-            <TextField label=words.member_filter value=member />
+            <TextField label=tr!("Member name or address") value=member />
             <div class="button-row start">
-                <Button look=Look::Primary text=words.list submit=true busy />
+                <Button look=Look::Primary text=tr!("List connections") submit=true busy />
             </div>
         </form>
         {result}
@@ -114,41 +95,40 @@ fn form(site: Site) -> AnyView {
 }
 
 fn table(list: ConnectionList) -> AnyView {
-    let words = Words::chosen();
     let errors = list.errors.into_iter();
-    let errors =
-        errors.map(|text| view! { <p class="reason">{words.incomplete}<Foreign text /></p> });
+    let errors = errors.map(
+        |text| view! { <p class="reason">{tr!("The list is incomplete: ")}<Foreign text /></p> },
+    );
     let errors = errors.collect_view();
     if list.connections.is_empty() {
-        return view! { {errors} <Empty symbol=Symbol::Waiting title=words.none /> }.into_any();
+        return view! { {errors} <Empty symbol=Symbol::Waiting title=tr!("No matching connections") /> }.into_any();
     }
     let shown = format::count(list.connections.len() as u64);
     let all = format::count(list.matched_count);
-    let summary = say!("Showing {shown} of {all}", "共 {all} 个，显示 {shown} 个");
+    let summary = say!("Showing {shown} of {all}", shown, all);
     let heads = vec![
-        (words.client, ""),
-        (words.virtual_address, ""),
-        (words.member, ""),
-        (words.state, ""),
-        (words.idle, "number"),
-        (words.node, ""),
+        (tr!("Client"), ""),
+        (tr!("Virtual address"), ""),
+        (tr!("Member"), ""),
+        (tr!("State"), ""),
+        (tr!("Idle (s)"), "number"),
+        (tr!("Node"), ""),
     ];
     let rows = list.connections.into_iter().map(row).collect_view();
     view! {
         {errors}
         <p class="hint" role="status">{summary}</p>
-        <Table caption=words.title heads>{rows}</Table>
+        <Table caption=tr!("Connections" @ "list") heads>{rows}</Table>
     }
     .into_any()
 }
 
 fn row(connection: Connection) -> AnyView {
-    let words = Words::chosen();
     let state = match connection.state {
-        ConnectionState::Opening => words.opening,
-        ConnectionState::Established => words.established,
-        ConnectionState::Closing => words.closing,
-        ConnectionState::Closed => words.closed,
+        ConnectionState::Opening => tr!("Opening"),
+        ConnectionState::Established => tr!("Established"),
+        ConnectionState::Closing => tr!("Closing"),
+        ConnectionState::Closed => tr!("Closed"),
         other => other.as_str(),
     };
     let member = connection.member.or(connection.member_address.map(|it| it.to_string()));

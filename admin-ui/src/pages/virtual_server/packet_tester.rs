@@ -8,28 +8,12 @@ use leptos::task::spawn_local;
 
 use super::Site;
 use crate::components::{Button, Failure, Icon, Look, Said, Symbol, TextField, focus_first_fault};
-use crate::i18n::{say, words};
+use crate::i18n::{say, tr};
 use crate::packets::{PacketForm, PacketFormErrors, verdict};
 use crate::session::explain;
 
-words! {
-    /// UI strings of the card.
-    Words {
-        destination: "Destination address", "目标地址";
-        destination_hint: "Leave empty to use the virtual server's first address and port.", "留空则使用虚拟服务器的第一个地址和端口。";
-        hint: "Shows which member would receive the packet. Nothing is sent.", "显示数据包将转发到哪个成员，不会实际发送。";
-        not_told: "Could not run the test", "未能执行测试";
-        server_name: "Server name", "服务器名称";
-        server_name_hint: "The SNI or Host, if the virtual server filters by name.", "SNI 或 Host，仅用于按名称过滤的虚拟服务器。";
-        source: "Client address", "客户端地址";
-        test: "Test", "测试";
-        title: "Test a packet", "测试数据包";
-    }
-}
-
 /// Renders the packet test card.
 pub(super) fn draw(site: Site) -> AnyView {
-    let words = Words::chosen();
     let (source, destination) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let server_name = RwSignal::new(String::new());
     let faults = RwSignal::new(PacketFormErrors::default());
@@ -58,30 +42,32 @@ pub(super) fn draw(site: Site) -> AnyView {
             }
         });
     };
-    let result = move || match answer.get() {
-        None => view! { <p class="hint">{words.hint}</p> }.into_any(),
-        Some(Err(problem)) => view! { <Failure title=words.not_told problem /> }.into_any(),
+    let result = move || {
+        match answer.get() {
+        None => view! { <p class="hint">{tr!("Shows which member would receive the packet. Nothing is sent.")}</p> }.into_any(),
+        Some(Err(problem)) => view! { <Failure title=tr!("Could not run the test") problem /> }.into_any(),
         Some(Ok(report)) => told(&report),
+    }
     };
     view! {
         <section class="card stack" aria-labelledby="packet-trial-head">
-            <h2 id="packet-trial-head">{words.title}</h2>
+            <h2 id="packet-trial-head">{tr!("Test a packet")}</h2>
             <form class="stack" novalidate=true on:submit=submit>
                 <TextField
-                    label=words.source
+                    label=tr!("Client address")
                     value=source
                     placeholder="203.0.113.9:4000"
                     error=Signal::derive(move || faults.get().source)
                 />
                 <TextField
-                    label=words.destination
+                    label=tr!("Destination address")
                     value=destination
-                    hint=words.destination_hint
+                    hint=tr!("Leave empty to use the virtual server's first address and port.")
                     error=Signal::derive(move || faults.get().destination)
                 />
-                <TextField label=words.server_name value=server_name hint=words.server_name_hint />
+                <TextField label=tr!("Server name") value=server_name hint=tr!("The SNI or Host, if the virtual server filters by name.") />
                 <div class="button-row start">
-                    <Button look=Look::Primary text=words.test submit=true busy />
+                    <Button look=Look::Primary text=tr!("Test") submit=true busy />
                 </div>
             </form>
             <div role="status">{result}</div>
@@ -106,7 +92,7 @@ fn told(report: &PacketReport) -> AnyView {
         .map(|diagnostic| view! { <p class="reason"><Said diagnostic /></p> })
         .collect_view();
     let node = &report.node;
-    let by = say!("Tested on node {node}", "在节点 {node} 上测试");
+    let by = say!("Tested on node {node}", node);
     view! {
         <div class=class>
             <Icon symbol />

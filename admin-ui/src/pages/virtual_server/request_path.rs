@@ -11,7 +11,7 @@ use crate::components::{
     ConditionBadge, Failure, HealthBar, Icon, Loading, ObjectLink, Said, Symbol,
 };
 use crate::format;
-use crate::i18n::{say, texts, words};
+use crate::i18n::{say, tr};
 use crate::kind;
 use crate::pages::member::down_reason;
 use crate::rates::Subject;
@@ -21,37 +21,15 @@ use crate::virtual_server::branches::{Branch, Destination, Rule};
 /// Maximum number of members shown per pool. If there are more, those that are not up come first.
 const MEMBER_MAX_COUNT: usize = 8;
 
-words! {
-    /// UI strings of the diagram.
-    Words {
-        all: "All requests", "所有请求";
-        closed: "Connection closed", "连接被关闭";
-        copies: "Mirrored traffic; responses are discarded", "镜像流量，其响应被丢弃";
-        denied_address: "403 for addresses that are not allowed", "来自不允许的地址时返回 403";
-        denied_region: "403 for denied regions", "来自被拒绝地区时返回 403";
-        go_on: "Other requests continue", "其他请求继续处理";
-        existing_files: "Static files, if a file matches", "有匹配的文件时提供静态文件";
-        files: "Static files", "静态文件";
-        not_authenticated: "Rejected if authentication fails", "认证失败时拒绝";
-        no_token: "401 without a valid token", "没有有效令牌时返回 401";
-        nothing: "Unreachable: earlier rules handle all requests", "不可达：所有请求都已由前面的规则处理";
-        not_read: "Could not load the rules", "无法读取规则";
-        pool_gone: "Pool not found", "找不到服务器池";
-        rest: "All other requests", "所有其他请求";
-        shared: "Member request counts include all virtual servers that use the member.", "成员的请求数包含使用该成员的所有虚拟服务器的请求。";
-        skipped: "No effect", "不起作用";
-        title: "Request path", "请求路径";
-    }
-}
-
 /// Renders the Request path card.
 pub(super) fn draw(site: Site) -> AnyView {
-    let words = Words::chosen();
     let branches = move || {
         let branches = site.branches.get();
         if branches.is_empty() {
             return match site.problem.get() {
-                Some(problem) => view! { <Failure title=words.not_read problem /> }.into_any(),
+                Some(problem) => {
+                    view! { <Failure title=tr!("Could not load the rules") problem /> }.into_any()
+                }
                 None => view! { <Loading /> }.into_any(),
             };
         }
@@ -70,14 +48,14 @@ pub(super) fn draw(site: Site) -> AnyView {
     view! {
         <section class="card" aria-labelledby="way-head">
             <div class="card-head">
-                <h2 id="way-head">{words.title}</h2>
+                <h2 id="way-head">{tr!("Request path")}</h2>
             </div>
             <div class="way">
                 {listeners(site)}
                 {branches}
             </div>
             <Show when=move || is_shared.get()>
-                <p class="hint">{words.shared}</p>
+                <p class="hint">{tr!("Member request counts include all virtual servers that use the member.")}</p>
             </Show>
         </section>
     }
@@ -109,8 +87,7 @@ fn listeners(site: Site) -> AnyView {
         }
     };
     let list = move || site.seen.with(|seen| seen.listeners.iter().map(listener).collect_view());
-    view! { <ul class="way-entry" aria-label=texts().addresses>{list} {http3(site)}</ul> }
-        .into_any()
+    view! { <ul class="way-entry" aria-label=tr!("Addresses")>{list} {http3(site)}</ul> }.into_any()
 }
 
 /// The share of requests that used HTTP/3. It stays at 0 if a firewall blocks the UDP port.
@@ -130,12 +107,9 @@ fn http3(site: Site) -> AnyView {
         let (count, all) = (traffic.http3_requests_total, traffic.requests_total);
         let (part, total) = (format::count(count), format::count(all.max(count)));
         let share = match (count, all) {
-            (0, 0) => say!("No requests yet", "尚无请求"),
-            (0, _) => say!(
-                "Not used yet. Check that firewalls allow the UDP port.",
-                "尚未被使用。请确认防火墙已放行该 UDP 端口。"
-            ),
-            _ => say!("{part} of {total} requests", "{total} 个请求中有 {part} 个使用 HTTP/3"),
+            (0, 0) => say!("No requests yet"),
+            (0, _) => say!("Not used yet. Check that firewalls allow the UDP port."),
+            _ => say!("{part} of {total} requests", part, total),
         };
         Some((share, false))
     });
@@ -151,43 +125,51 @@ fn http3(site: Site) -> AnyView {
 
 /// One destination of requests, with the rules that send requests there.
 fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
-    let words = Words::chosen();
     let Branch { end, pool, rules, more_count, is_rest, is_unreachable } = branch;
     let more = (more_count > 0).then(|| {
-        let text = say!("and {more_count} more rules", "以及另外 {more_count} 条规则");
+        let text = say!("and {more_count} more rules", more_count);
         view! { <li class="quiet">{text}</li> }
     });
     let rest = match (is_rest, rules.is_empty()) {
-        (true, _) => Some(if has_rules { words.rest } else { words.all }),
-        (false, true) if end != Destination::Omitted => Some(words.nothing),
+        (true, _) => Some(if has_rules { tr!("All other requests") } else { tr!("All requests") }),
+        (false, true) if end != Destination::Omitted => {
+            Some(tr!("Unreachable: earlier rules handle all requests"))
+        }
         (false, _) => None,
     };
     let check = |text: String| {
-        let go_on = (!is_unreachable).then(|| view! { <p class="quiet small">{words.go_on}</p> });
+        let go_on = (!is_unreachable)
+            .then(|| view! { <p class="quiet small">{tr!("Other requests continue")}</p> });
         view! { <div class="way-stop">{text} {go_on}</div> }.into_any()
     };
     let end = match end {
         Destination::Answer(status) => {
             let text = match status {
-                301..=303 | 307 | 308 => say!("Redirect: {status}", "重定向：{status}"),
-                _ => say!("Direct response: {status}", "直接响应：{status}"),
+                301..=303 | 307 | 308 => say!("Redirect: {status}", status),
+                _ => say!("Direct response: {status}", status),
             };
             view! { <div class="way-stop">{text}</div> }.into_any()
         }
-        Destination::Files => view! { <div class="way-stop">{words.files}</div> }.into_any(),
-        Destination::ExistingFiles => check(words.existing_files.to_owned()),
-        Destination::NotAuthenticated => check(words.not_authenticated.to_owned()),
-        Destination::Closed => view! { <div class="way-stop">{words.closed}</div> }.into_any(),
+        Destination::Files => {
+            view! { <div class="way-stop">{tr!("Static files")}</div> }.into_any()
+        }
+        Destination::ExistingFiles => check(tr!("Static files, if a file matches").to_owned()),
+        Destination::NotAuthenticated => check(tr!("Rejected if authentication fails").to_owned()),
+        Destination::Closed => {
+            view! { <div class="way-stop">{tr!("Connection closed")}</div> }.into_any()
+        }
         Destination::Copies => view! {
             <div class="way-stop">
                 <ObjectLink resource=ResourceRef { kind: Kind::Pool, name: pool } />
-                <p class="quiet small">{words.copies}</p>
+                <p class="quiet small">{tr!("Mirrored traffic; responses are discarded")}</p>
             </div>
         }
         .into_any(),
-        Destination::DeniedAddress => check(words.denied_address.to_owned()),
-        Destination::DeniedRegion => check(words.denied_region.to_owned()),
-        Destination::NoToken => check(words.no_token.to_owned()),
+        Destination::DeniedAddress => {
+            check(tr!("403 for addresses that are not allowed").to_owned())
+        }
+        Destination::DeniedRegion => check(tr!("403 for denied regions").to_owned()),
+        Destination::NoToken => check(tr!("401 without a valid token").to_owned()),
         Destination::AboveRate { requests, interval_s } => check(above_rate(requests, interval_s)),
         Destination::Omitted => ().into_any(),
         Destination::Pool if is_unreachable => view! {
@@ -198,7 +180,8 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
         .into_any(),
         Destination::Pool => pool_and_members(site, pool),
     };
-    let skipped = is_unreachable.then(|| view! { <p class="way-stop reason">{words.skipped}</p> });
+    let skipped =
+        is_unreachable.then(|| view! { <p class="way-stop reason">{tr!("No effect")}</p> });
     view! {
         <li class="way-branch" class:unreachable=is_unreachable>
             <ul class="way-rules">
@@ -214,20 +197,17 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
 
 fn above_rate(requests: u64, interval_s: u64) -> String {
     match interval_s {
-        1 => say!("Rejected above {requests} per second", "超过每秒 {requests} 次时拒绝"),
-        60 => say!("Rejected above {requests} per minute", "超过每分钟 {requests} 次时拒绝"),
-        3_600 => say!("Rejected above {requests} per hour", "超过每小时 {requests} 次时拒绝"),
-        _ => say!(
-            "Rejected above {requests} per {interval_s} s",
-            "超过每 {interval_s} 秒 {requests} 次时拒绝"
-        ),
+        1 => say!("Rejected above {requests} per second", requests),
+        60 => say!("Rejected above {requests} per minute", requests),
+        3_600 => say!("Rejected above {requests} per hour", requests),
+        _ => say!("Rejected above {requests} per {interval_s} s", requests, interval_s),
     }
 }
 
 fn rule(rule: Rule) -> AnyView {
     let Rule { name, when, percent, covered_by } = rule;
     let never = covered_by.map(|earlier| {
-        let text = say!("Unreachable: {earlier} matches first", "不可达：{earlier} 会先匹配");
+        let text = say!("Unreachable: {earlier} matches first", earlier);
         view! { <p class="reason">{text}</p> }
     });
     // A name without a policy prefix refers to a setting of the virtual server.
@@ -237,7 +217,7 @@ fn rule(rule: Rule) -> AnyView {
         None => view! { <code>{name}</code> }.into_any(),
     };
     let percent = percent.map(|percent| format!(" {percent} %"));
-    let when = if when.is_empty() { Words::chosen().all.to_owned() } else { when };
+    let when = if when.is_empty() { tr!("All requests").to_owned() } else { when };
     view! {
         <li>
             <p>{when}</p>
@@ -255,14 +235,16 @@ fn pool_and_members(site: Site, pool: String) -> AnyView {
     let health = move || {
         rows.with(|rows| match rows {
             Some(rows) => view! { <HealthBar counts=summary::counts(rows) /> }.into_any(),
-            None => view! { <p class="reason">{Words::chosen().pool_gone}</p> }.into_any(),
+            None => {
+                view! { <p class="reason">{tr!("Pool not found" @ "request path")}</p> }.into_any()
+            }
         })
     };
     let path = kind::path(Kind::Pool, &pool);
     let more = move || {
         let count = rows.with(|rows| rows.as_ref().map_or(0, Vec::len));
         let more_count = count.saturating_sub(names.with(Vec::len));
-        let text = say!("and {more_count} more", "以及另外 {more_count} 个");
+        let text = say!("and {more_count} more", more_count);
         let href = path.clone();
         (more_count > 0).then(|| view! { <li><A href>{text}</A></li> })
     };
@@ -274,7 +256,7 @@ fn pool_and_members(site: Site, pool: String) -> AnyView {
             <ObjectLink resource />
             {health}
         </div>
-        <ul class="way-members" aria-label=texts().members>
+        <ul class="way-members" aria-label=tr!("Members")>
             <For each=move || names.get() key=String::clone children=one />
             {more}
         </ul>
@@ -301,10 +283,10 @@ fn member(site: Site, pool: String, name: String, rows: Memo<Option<Vec<MemberRo
     let rates = move || {
         let rates = site.live.meter.with(|meter| meter.rates(&subject))?;
         let requests = format::rate(rates.requests);
-        let requests = say!("{requests} requests/s", "{requests} 请求/秒");
+        let requests = say!("{requests} requests/s", requests);
         let failures = (rates.failures >= 0.05).then(|| {
             let failures = format::rate(rates.failures);
-            let text = say!("{failures} failed/s", "{failures} 失败/秒");
+            let text = say!("{failures} failed/s", failures);
             view! { <strong class="bad">{text}</strong> }
         });
         Some(view! { <span class="quiet small">{requests}</span> {failures} })

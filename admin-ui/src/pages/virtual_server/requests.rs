@@ -17,39 +17,13 @@ use crate::components::{
     Badge, Button, Empty, Icon, Symbol, Table, TextField, Tone, focus_first_fault,
 };
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::live::{Live, clock};
 use crate::session::Session;
 use crate::virtual_server::served::{By, FilterInput, Log, Served, filter};
 
 /// How long a hidden tab keeps its stream open, in ms. A node allows only a limited number of viewers.
 const HIDDEN_MAX_MS: u64 = 10 * 60 * 1_000;
-
-words! {
-    /// UI strings of the card.
-    Words {
-        all: "All", "全部";
-        apply: "Apply", "应用";
-        errors: "Errors", "错误";
-        failures: "Failures", "失败";
-        filter: "Filter", "筛选";
-        hint: "Requests are not stored, and secrets are redacted.", "请求不会被保存，机密信息已脱敏。";
-        member: "Member", "成员";
-        needs_operator: "Watching requests requires the operator role.", "查看实时请求需要操作员角色。";
-        nothing_yet: "No matching requests yet", "尚无匹配的请求";
-        pause: "Pause", "暂停";
-        paused: "Paused", "已暂停";
-        refused: "The node has reached its limit of live viewers. Close other pages that show live requests, then try again.", "节点的实时查看数已达上限。请关闭其他正在查看请求的页面，然后重试。";
-        request: "Request", "请求";
-        show: "Show", "显示";
-        time: "Time", "时间";
-        title: "Live requests", "实时请求";
-        took: "Duration", "耗时";
-        watch: "Watch", "开始查看";
-        watch_hint: "Select Watch to see requests as they are served", "点击“开始查看”即可实时查看请求";
-        which_rule: "Show matching rules", "查看匹配的规则";
-    }
-}
 
 /// The connection state of the live stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,7 +167,6 @@ impl Watch {
 
 /// Renders the Live requests card.
 pub(super) fn draw(site: Site) -> AnyView {
-    let words = Words::chosen();
     let content = move || match site.session.may(Role::Operator) {
         true => view! {
             {controls(site.watch)}
@@ -201,13 +174,16 @@ pub(super) fn draw(site: Site) -> AnyView {
             {list(site)}
         }
         .into_any(),
-        false => view! { <p class="quiet">{words.needs_operator}</p> }.into_any(),
+        false => {
+            view! { <p class="quiet">{tr!("Watching requests requires the operator role.")}</p> }
+                .into_any()
+        }
     };
     view! {
         <section class="card stack" aria-labelledby="requests-head">
             <div class="card-head">
                 <h2 id="requests-head" tabindex="-1">
-                    {words.title}
+                    {tr!("Live requests")}
                 </h2>
                 {move || state(site.watch)}
             </div>
@@ -219,25 +195,23 @@ pub(super) fn draw(site: Site) -> AnyView {
 
 /// A badge with the connection state of the stream.
 fn state(watch: Watch) -> Option<AnyView> {
-    let t = texts();
     let (tone, symbol, text) = match watch.link.get() {
         StreamState::Off if watch.log.with(|log| log.served.is_empty()) => return None,
-        StreamState::Off => (Tone::Neutral, Symbol::Disabled, Words::chosen().paused),
-        StreamState::Opening => (Tone::Neutral, Symbol::Checking, t.connecting),
-        StreamState::Open => (Tone::Good, Symbol::Up, t.live),
-        StreamState::Refused => (Tone::Bad, Symbol::Down, t.no_contact),
+        StreamState::Off => (Tone::Neutral, Symbol::Disabled, tr!("Paused")),
+        StreamState::Opening => (Tone::Neutral, Symbol::Checking, tr!("Connecting")),
+        StreamState::Open => (Tone::Good, Symbol::Up, tr!("Live")),
+        StreamState::Refused => (Tone::Bad, Symbol::Down, tr!("Disconnected")),
     };
     Some(view! { <span role="status"><Badge tone symbol text /></span> }.into_any())
 }
 
 /// The filter controls: buttons for common filters, and a form for all others.
 fn controls(watch: Watch) -> AnyView {
-    let words = Words::chosen();
     let usual = [
-        (words.all, FilterInput::new()),
-        (words.errors, FilterInput::from([(By::Status, "400-599".to_owned())])),
+        (tr!("All"), FilterInput::new()),
+        (tr!("Errors"), FilterInput::from([(By::Status, "400-599".to_owned())])),
         ("5xx", FilterInput::from([(By::Status, "5xx".to_owned())])),
-        (words.failures, FilterInput::from([(By::Reason, ANY_REASON.to_owned())])),
+        (tr!("Failures"), FilterInput::from([(By::Reason, ANY_REASON.to_owned())])),
     ];
     let usual = usual.map(|(text, wanted)| {
         let own = wanted.clone();
@@ -265,7 +239,7 @@ fn controls(watch: Watch) -> AnyView {
     let toggle = move |_| if is_off.get_untracked() { watch.start() } else { watch.stop() };
     view! {
         <div class="watch-bar">
-            <div class="tabs" role="group" aria-label=words.show>
+            <div class="tabs" role="group" aria-label=tr!("Show")>
                 {usual.collect_view()}
             </div>
             <span class="spacer"></span>
@@ -276,15 +250,15 @@ fn controls(watch: Watch) -> AnyView {
                 class:primary=move || is_off.get()
                 on:click=toggle
             >
-                {move || if is_off.get() { words.watch } else { words.pause }}
+                {move || if is_off.get() { tr!("Watch" @ "start") } else { tr!("Pause") }}
             </button>
         </div>
         <details class="watch-filter">
-            <summary>{words.filter}</summary>
+            <summary>{tr!("Filter")}</summary>
             <form class="grid" novalidate=true on:submit=apply>
                 {fields.collect_view()}
                 <div class="button-row">
-                    <Button text=words.apply submit=true />
+                    <Button text=tr!("Apply") submit=true />
                 </div>
             </form>
         </details>
@@ -303,7 +277,7 @@ fn chosen(watch: Watch) -> Option<AnyView> {
         let mut without = applied.clone();
         without.remove(&by);
         let name = by.name();
-        let label = say!("Remove filter: {name} {text}", "移除筛选条件：{name} {text}");
+        let label = say!("Remove filter: {name} {text}", name, text);
         view! {
             <li>
                 <button
@@ -340,7 +314,7 @@ fn in_common(watch: Watch) -> AnyView {
             common.with(|(all, common)| {
                 let found = common.iter().find(|it| (it.0, &it.1) == (wanted.0, &wanted.1));
                 let count = found.map_or(0, |found| found.2);
-                say!("{count} of {all}", "{count} / {all}")
+                say!("{count} of {all}", count, all)
             })
         };
         let text = value.clone();
@@ -364,7 +338,7 @@ fn in_common(watch: Watch) -> AnyView {
     view! {
         <Show when=move || names.with(|names| !names.is_empty())>
             <p class="small">
-                {either("Most failed requests share these attributes:", "多数失败请求的共同点：")}
+                {tr!("Most failed requests share these attributes:")}
             </p>
         </Show>
         <ul class="chips">
@@ -375,31 +349,33 @@ fn in_common(watch: Watch) -> AnyView {
 }
 
 fn list(site: Site) -> AnyView {
-    let (words, t, watch) = (Words::chosen(), texts(), site.watch);
+    let watch = site.watch;
     let is_empty = Memo::new(move |_| watch.log.with(|log| log.served.is_empty()));
     let left_out = move || watch.log.with(|log| notes(log.left_out_count, &log.silent));
-    let content = move || match (is_empty.get(), watch.link.get()) {
+    let content = move || {
+        match (is_empty.get(), watch.link.get()) {
         (_, StreamState::Refused) => {
-            view! { <p class="reason" role="alert">{words.refused}</p> }.into_any()
+            view! { <p class="reason" role="alert">{tr!("The node has reached its limit of live viewers. Close other pages that show live requests, then try again.")}</p> }.into_any()
         }
         (true, StreamState::Off) => {
-            view! { <Empty symbol=Symbol::Search title=words.watch_hint hint=words.hint /> }
+            view! { <Empty symbol=Symbol::Search title=tr!("Select Watch to see requests as they are served") hint=tr!("Requests are not stored, and secrets are redacted.") /> }
                 .into_any()
         }
-        (true, _) => view! { <Empty symbol=Symbol::Waiting title=words.nothing_yet /> }.into_any(),
+        (true, _) => view! { <Empty symbol=Symbol::Waiting title=tr!("No matching requests yet") /> }.into_any(),
         (false, _) => ().into_any(),
+    }
     };
     let heads = vec![
-        (words.time, ""),
-        (t.state, ""),
-        (words.request, "wide"),
-        (words.member, ""),
-        (words.took, "number"),
+        (tr!("Time"), ""),
+        (tr!("State"), ""),
+        (tr!("Request"), "wide"),
+        (tr!("Member"), ""),
+        (tr!("Duration" @ "request"), "number"),
     ];
     let table = move || {
         let each = move || watch.log.with(|log| log.served.iter().cloned().collect::<Vec<_>>());
         view! {
-            <Table caption=words.title heads=heads.clone()>
+            <Table caption=tr!("Live requests") heads=heads.clone()>
                 <For each key=|served| served.key children=move |served| row(site, served) />
             </Table>
         }
@@ -421,7 +397,7 @@ fn newer(watch: Watch) -> AnyView {
     };
     let button = move || {
         let count = watch.newer_count.get();
-        let text = say!("Show {count} newer requests", "显示 {count} 个新请求");
+        let text = say!("Show {count} newer requests", count);
         view! { <Button text press /> }
     };
     let is_there = move || watch.opened.with(Option::is_some) && watch.newer_count.get() > 0;
@@ -434,12 +410,12 @@ fn notes(left_out_count: u64, silent: &BTreeMap<String, String>) -> AnyView {
         let count = format::count(left_out_count);
         let text = say!(
             "{count} more requests arrived than can be shown. Add a filter to narrow them down.",
-            "另有 {count} 个请求未能显示。请使用筛选查看所需的请求。"
+            count
         );
         view! { <p class="hint">{text}</p> }
     });
     let silent = silent.iter().map(|(node, why)| {
-        let text = say!("Requests on node {node} are not shown:", "未显示节点 {node} 的请求：");
+        let text = say!("Requests on node {node} are not shown:", node);
         let why = why.clone();
         view! { <p class="reason">{text} " " <span lang="en">{why}</span></p> }
     });
@@ -473,7 +449,7 @@ fn row(site: Site, served: Served) -> AnyView {
     let target = format!("{}{}", served.text("host"), served.text("uri"));
     let member = match (served.text("member"), served.text("filter")) {
         ("", "") => "–".to_owned(),
-        ("", filter) => say!("Filter {filter}", "过滤器 {filter}"),
+        ("", filter) => say!("Filter {filter}", filter),
         (member, _) => member.to_owned(),
     };
     let took = served.number("total_us").map(format::duration);
@@ -522,7 +498,7 @@ fn facts(site: Site, served: &Served) -> AnyView {
     let asked = served.clone();
     let ask = (!served.text("method").is_empty()).then(|| {
         let press = move || site.tester.explain(&asked);
-        view! { <Button symbol=Symbol::Policies text=Words::chosen().which_rule press /> }
+        view! { <Button symbol=Symbol::Policies text=tr!("Show matching rules") press /> }
     });
     view! {
         <tr class="record-facts">

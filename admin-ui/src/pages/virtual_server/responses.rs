@@ -10,7 +10,7 @@ use crate::components::{
     Button, Empty, Failure, Foreign, Icon, Loading, Said, Symbol, Tone, clock_to_s,
 };
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::measured::marks::{TimelineEvent, timeline_events};
 use crate::virtual_server::answers::{NO_RESPONSE, ResponseStats, percent};
 use crate::virtual_server::served::{By, FilterInput};
@@ -18,32 +18,24 @@ use crate::virtual_server::served::{By, FilterInput};
 /// Width of the bar, in SVG user units.
 const BAR_WIDTH: u64 = 1_000;
 
-words! {
-    /// UI strings of the card.
-    Words {
-        by_others: "These errors came from members or policy rules, not from a load balancer failure.", "这些错误由成员或策略规则返回，并非负载均衡器故障所致。";
-        no_answer: "no response", "无响应";
-        none: "No requests in this time range", "此时间范围内没有请求";
-        not_read: "Could not load metrics", "无法读取监控数据";
-        title: "Responses in the last hour", "最近一小时的响应";
-        watch: "Watch", "查看";
-        why: "Failure reasons", "请求失败的原因";
-    }
-}
-
 /// Renders the card of recent responses.
 pub(super) fn draw(site: Site) -> AnyView {
-    let (words, past) = (Words::chosen(), site.past);
+    let past = site.past;
     let read = Memo::new(move |_| past.with(ResponseStats::new));
     let answers = Memo::new(move |_| read.get().unwrap_or_default());
     let is_read = Memo::new(move |_| read.with(Option::is_some));
     let is_empty = Memo::new(move |_| answers.with(|it| it.requests == 0 && it.failed == 0));
     let content = move || match (is_read.get(), is_empty.get()) {
         (false, _) => match past.problem.get() {
-            Some(problem) => view! { <Failure title=words.not_read problem /> }.into_any(),
+            Some(problem) => {
+                view! { <Failure title=tr!("Could not load metrics") problem /> }.into_any()
+            }
             None => view! { <Loading /> }.into_any(),
         },
-        (true, true) => view! { <Empty symbol=Symbol::Waiting title=words.none /> }.into_any(),
+        (true, true) => {
+            view! { <Empty symbol=Symbol::Waiting title=tr!("No requests in this time range") /> }
+                .into_any()
+        }
         (true, false) => view! {
             {since(answers)}
             {site.is_http().then(|| classes(site, answers))}
@@ -54,7 +46,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     let missing = move || {
         let part = |part: MissingPart| {
             let MissingPart { node, why } = part;
-            let text = say!("No data from node {node}:", "缺少节点 {node} 的数据：");
+            let text = say!("No data from node {node}:", node);
             view! { <p class="reason">{text} " " <Foreign text=why /></p> }
         };
         answers.with(|it| it.missing.iter().cloned().map(part).collect_view())
@@ -62,7 +54,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     view! {
         <section class="card" aria-labelledby="answers-head">
             <div class="card-head">
-                <h2 id="answers-head">{words.title}</h2>
+                <h2 id="answers-head">{tr!("Responses in the last hour")}</h2>
             </div>
             {content}
             {missing}
@@ -79,12 +71,11 @@ fn since(answers: Memo<ResponseStats>) -> AnyView {
     let notice = move || {
         let (since_ms, causes) = began.get()?;
         let at = clock_to_s(since_ms);
-        let title =
-            say!("Requests have been failing since about {at}", "请求自 {at} 左右起持续失败");
+        let title = say!("Requests have been failing since about {at}", at);
         let before = (!causes.is_empty()).then(|| {
             let lines = timeline_events(&causes).into_iter().map(cause).collect_view();
             view! {
-                <p>{either("Around that time:", "同一时段的事件：")}</p>
+                <p>{tr!("Around that time:")}</p>
                 <ul>{lines}</ul>
             }
         });
@@ -149,7 +140,7 @@ fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
     };
     let one = move |name: String| {
         let text = match name.as_str() {
-            NO_RESPONSE => Words::chosen().no_answer.to_owned(),
+            NO_RESPONSE => tr!("no response").to_owned(),
             name => name.to_owned(),
         };
         let number = {
@@ -171,11 +162,11 @@ fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
                 {bar}
             </svg>
         </div>
-        <ul class="answer-classes" aria-label=either("By status", "按状态码")>
+        <ul class="answer-classes" aria-label=tr!("By status")>
             <For each=move || names.get() key=String::clone children=one />
         </ul>
         <Show when=is_elsewhere>
-            <p class="hint">{Words::chosen().by_others}</p>
+            <p class="hint">{tr!("These errors came from members or policy rules, not from a load balancer failure.")}</p>
         </Show>
     }
     .into_any()
@@ -197,7 +188,7 @@ fn watched(site: Site, wanted: FilterInput, content: AnyView) -> AnyView {
         return content;
     }
     let press = move |_| site.watch.show(wanted.clone());
-    let title = either("Watch these requests", "查看此类请求");
+    let title = tr!("Watch these requests");
     view! {
         <button type="button" class="head" title=title on:click=press>
             {content}
@@ -233,11 +224,11 @@ fn failures(site: Site, answers: Memo<ResponseStats>) -> AnyView {
                 }
             }
         };
-        let label = format!("{} {code}", Words::chosen().watch);
+        let label = format!("{} {code}", tr!("Watch"));
         let wanted = FilterInput::from([(By::Reason, code)]);
         let watch = untrack(|| site.session.may(Role::Operator)).then(|| {
             let press = move || site.watch.show(wanted.clone());
-            view! { <Button text=Words::chosen().watch label press /> }
+            view! { <Button text=tr!("Watch") label press /> }
         });
         view! {
             <li class="failure">
@@ -249,9 +240,9 @@ fn failures(site: Site, answers: Memo<ResponseStats>) -> AnyView {
     };
     view! {
         <Show when=move || codes.with(|codes| !codes.is_empty())>
-            <h3 class="answers-why">{Words::chosen().why}</h3>
+            <h3 class="answers-why">{tr!("Failure reasons")}</h3>
         </Show>
-        <ul class="lines" aria-label=texts().failures>
+        <ul class="lines" aria-label=tr!("Failures")>
             <For each=move || codes.get() key=String::clone children=reason />
         </ul>
     }

@@ -10,14 +10,13 @@ use crate::components::{Button, Dialog, Icon, Look, Symbol, Toasts};
 use crate::document;
 use crate::editor::Editor;
 use crate::format;
-use crate::i18n::{either, say, texts};
+use crate::i18n::{say, tr};
 use crate::rates::Subject;
 use crate::session::{explain, may_be_done};
 use crate::writing::Writer;
 
 /// Renders the Enable/Disable button, if the user may edit virtual servers, and its confirmation dialog.
 pub(super) fn draw(site: Site) -> AnyView {
-    let t = texts();
     let (editor, writer, toasts) = (Editor::here(), Writer::here(), Toasts::here());
     let (is_asked, busy) = (RwSignal::new(false), RwSignal::new(false));
     let is_enabled =
@@ -28,8 +27,8 @@ pub(super) fn draw(site: Site) -> AnyView {
         spawn_local(async move {
             if let Err(problem) = set_enabled(site, writer, &name, is_enabled).await {
                 let title = match may_be_done(&problem) {
-                    true => say!("{name} may have been changed", "{name} 可能已更改"),
-                    false => say!("{name} was not changed", "{name} 未更改"),
+                    true => say!("{name} may have been changed", name),
+                    false => say!("{name} was not changed", name),
                 };
                 toasts.bad(title, &problem);
             }
@@ -42,11 +41,11 @@ pub(super) fn draw(site: Site) -> AnyView {
         true => is_asked.set(true),
         false => switch(true),
     };
-    let text = move || if is_enabled.get() { either("Disable…", "停用…") } else { t.enable };
+    let text = move || if is_enabled.get() { tr!("Disable…") } else { tr!("Enable") };
     let symbol = move || if is_enabled.get() { Symbol::Disabled } else { Symbol::Up };
     let title = Signal::derive(move || {
         let name = site.name.get_value();
-        say!("Disable {name}?", "停用 {name}？")
+        say!("Disable {name}?", name)
     });
     let dismiss = Callback::new(move |()| is_asked.set(false));
     view! {
@@ -67,8 +66,8 @@ pub(super) fn draw(site: Site) -> AnyView {
             <div class="stack">
                 <p>{move || consequences(site)}</p>
                 <div class="dialog-foot">
-                    <Button text=t.cancel press=dismiss />
-                    <Button look=Look::Danger text=t.disable busy press=move || switch(false) />
+                    <Button text=tr!("Cancel") press=dismiss />
+                    <Button look=Look::Danger text=tr!("Disable") busy press=move || switch(false) />
                 </div>
             </div>
         </Dialog>
@@ -83,7 +82,7 @@ fn consequences(site: Site) -> String {
     let rate = format::rate(rates.requests);
     say!(
         "Clients will no longer be able to connect, and open connections will close after their current request. Current traffic is {rate} requests per second.",
-        "客户端将无法连接，已有连接在完成当前请求后关闭。当前每秒有 {rate} 个请求。"
+        rate
     )
 }
 

@@ -15,35 +15,12 @@ use crate::components::{
     focus_first_fault, fresh_id,
 };
 use crate::forms::rules::{self, Span};
-use crate::i18n::{Language, either, language, say, texts, translated, words};
+use crate::i18n::{self, say, tr, translated};
 use crate::kind;
 use crate::pages::test_request::{Answer, filter_steps, http3_note};
 use crate::session::{Session, explain};
 use crate::virtual_server::asked::{Asked, RequestFormErrors, outcome};
 use crate::virtual_server::served::Served;
-
-words! {
-    /// UI strings of the card.
-    Words {
-        address: "URL", "URL";
-        address_hint: "Enter a full URL or just a path.", "请输入完整的 URL 或仅输入路径。";
-        certificate: "Client certificate (PEM)", "客户端证书（PEM）";
-        headers: "Headers", "请求头";
-        hint: "Shows which rules match a request and where it would be routed. Nothing is sent.", "显示请求匹配哪些规则、将路由到何处，不会实际发送。";
-        method: "Method", "方法";
-        more: "Headers and client address", "请求头、客户端地址";
-        no_rules: "No rule matches", "没有匹配的规则";
-        not_told: "Could not run the test", "未能执行测试";
-        not_sent: "Could not send the request", "未能发送请求";
-        others: "Rules that don't match", "不匹配的规则";
-        port: "Virtual server port", "虚拟服务器端口";
-        send: "Send request", "发送请求";
-        sni: "TLS server name (SNI)", "TLS 服务器名称（SNI）";
-        source: "Client address", "客户端地址";
-        test: "Test", "测试";
-        title: "Test a request", "测试请求";
-    }
-}
 
 /// The form's input and the test results. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -164,45 +141,49 @@ impl Tester {
 
 /// Renders the request test card.
 pub(super) fn draw(site: Site) -> AnyView {
-    let (words, tester) = (Words::chosen(), site.tester);
+    let tester = site.tester;
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
         tester.run();
     };
-    let result = move || match (tester.problem.get(), tester.report.get()) {
-        (Some(problem), _) => view! { <Failure title=words.not_told problem /> }.into_any(),
+    let result = move || {
+        match (tester.problem.get(), tester.report.get()) {
+        (Some(problem), _) => view! { <Failure title=tr!("Could not run the test") problem /> }.into_any(),
         (None, Some(report)) => told(site, report),
-        (None, None) => view! { <p class="hint">{words.hint}</p> }.into_any(),
+        (None, None) => view! { <p class="hint">{tr!("Shows which rules match a request and where it would be routed. Nothing is sent.")}</p> }.into_any(),
+    }
     };
     let answer = move || {
         tester.answer.get().map(|answer| match answer {
             Ok(report) => view! { <Answer report way=None /> }.into_any(),
-            Err(problem) => view! { <Failure title=words.not_sent problem /> }.into_any(),
+            Err(problem) => {
+                view! { <Failure title=tr!("Could not send the request") problem /> }.into_any()
+            }
         })
     };
     let may_send = move || tester.report.with(Option::is_some) && tester.session.may(Role::Editor);
     view! {
         <section class="card stack" aria-labelledby="trial-head">
             <h2 id="trial-head" tabindex="-1">
-                {words.title}
+                {tr!("Test a request")}
             </h2>
             <form class="stack" novalidate=true on:submit=submit>
                 <div class="trial-request">
-                    <TextField label=words.method value=tester.method placeholder="GET" />
+                    <TextField label=tr!("Method") value=tester.method placeholder="GET" />
                     <TextField
-                        label=words.address
+                        label=tr!("URL")
                         value=tester.address
                         placeholder="https://shop.example/cart?id=1"
-                        hint=words.address_hint
+                        hint=tr!("Enter a full URL or just a path.")
                     />
-                    <Button look=Look::Primary text=words.test submit=true busy=tester.busy />
+                    <Button look=Look::Primary text=tr!("Test") submit=true busy=tester.busy />
                 </div>
                 <details>
-                    <summary>{words.more}</summary>
+                    <summary>{tr!("Headers and client address")}</summary>
                     <div class="stack">
                         {headers(tester)}
                         <TextField
-                            label=words.source
+                            label=tr!("Client address")
                             value=tester.source
                             placeholder="127.0.0.1"
                             error=Signal::derive(move || tester.faults.get().source)
@@ -216,7 +197,7 @@ pub(super) fn draw(site: Site) -> AnyView {
                 <div class="button-row start">
                     <Button
                         symbol=Symbol::Move
-                        text=words.send
+                        text=tr!("Send request")
                         busy=tester.busy
                         press=move || tester.send()
                     />
@@ -234,7 +215,7 @@ fn headers(tester: Tester) -> AnyView {
     let described = format!("{id}-error");
     let write = move |event: leptos::ev::Event| tester.headers.set(event_target_value(&event));
     view! {
-        <Labelled label=Words::chosen().headers id=id.clone() hint=None error>
+        <Labelled label=tr!("Headers") id=id.clone() hint=None error>
             <textarea
                 id=id
                 rows="3"
@@ -253,18 +234,18 @@ fn headers(tester: Tester) -> AnyView {
 
 /// The properties of the connection that rules can match.
 fn connection(tester: Tester) -> AnyView {
-    let (words, id) = (Words::chosen(), fresh_id());
+    let id = fresh_id();
     let write = move |event: leptos::ev::Event| tester.certificate.set(event_target_value(&event));
     let no_error = Signal::derive(|| None::<String>);
     view! {
         <TextField
-            label=words.port
+            label=tr!("Virtual server port")
             value=tester.port
             numeric=true
             error=Signal::derive(move || tester.faults.get().port)
         />
-        <TextField label=words.sni value=tester.sni />
-        <Labelled label=words.certificate id=id.clone() hint=None error=no_error>
+        <TextField label=tr!("TLS server name (SNI)") value=tester.sni />
+        <Labelled label=tr!("Client certificate (PEM)") id=id.clone() hint=None error=no_error>
             <textarea
                 id=id
                 rows="3"
@@ -312,13 +293,13 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
                 {why}
             </div>
         </div>
-        {is_alone.then(|| view! { <p class="quiet">{Words::chosen().no_rules}</p> })}
+        {is_alone.then(|| view! { <p class="quiet">{tr!("No rule matches")}</p> })}
         <ol class="trial-steps">{met.into_iter().map(|it| step(site, it)).collect_view()}</ol>
         {(others_count > 0)
             .then(|| {
                 view! {
                     <details>
-                        <summary>{Words::chosen().others} " (" {others_count} ")"</summary>
+                        <summary>{tr!("Rules that don't match")} " (" {others_count} ")"</summary>
                         <ol class="trial-steps">{others.into_iter().map(|it| step(site, it)).collect_view()}</ol>
                     </details>
                 }
@@ -332,12 +313,12 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
 
 /// The node explains steps in English. Other languages get the rule's action, or the condition that did not match.
 fn translated_rule(site: Site, policy: &str, rule: &str, matched: bool) -> Option<String> {
-    if language() == Language::English {
+    if i18n::is_english() {
         return None;
     }
     // The API's placeholder for the rules of a policy that a scoped account may not see.
     if rule == "(hidden)" {
-        return Some("应用了您范围之外的策略".to_owned());
+        return Some(tr!("A policy outside your scope applied").to_owned());
     }
     let spans = site.policies.with_untracked(|policies| {
         let policy = policies.iter().find(|it| it["name"] == policy)?;
@@ -346,15 +327,15 @@ fn translated_rule(site: Site, policy: &str, rule: &str, matched: bool) -> Optio
     })?;
     let text: String =
         spans.into_iter().map(|(Span::Text(text) | Span::Value(text))| text).collect();
-    Some(if matched { text } else { say!("Requires: {text}", "匹配条件：{text}") })
+    Some(if matched { text } else { say!("Requires: {text}", text) })
 }
 
 /// A rule, and what it does or why it does not match.
 fn step(site: Site, step: ExplainStep) -> AnyView {
     let ExplainStep { policy, rule, matched, why, does, .. } = step;
     let (class, symbol, word) = match matched {
-        true => ("met", Symbol::Up, either("matches", "匹配")),
-        false => ("quiet", Symbol::Remove, either("does not match", "不匹配")),
+        true => ("met", Symbol::Up, tr!("matches")),
+        false => ("quiet", Symbol::Remove, tr!("does not match")),
     };
     let href = kind::path(Kind::Policy, &policy);
     let text = match translated_rule(site, &policy, &rule, matched) {
@@ -380,16 +361,16 @@ fn members(members: Vec<MemberStatus>, chosen: Option<&str>) -> AnyView {
     let one = |member: MemberStatus| {
         let is_chosen = chosen == Some(member.member.as_str());
         let count = member.in_flight;
-        let busy = say!("{count} in flight", "{count} 处理中");
+        let busy = say!("{count} in flight", count);
         view! {
             <li class:met=is_chosen>
                 <HealthBadge health=member.health />
                 <strong>{member.member}</strong>
                 <span class="quiet small">{busy}</span>
-                {is_chosen.then(|| either("would be selected", "将被选中"))}
+                {is_chosen.then(|| tr!("would be selected"))}
             </li>
         }
     };
     let members = members.into_iter().map(one).collect_view();
-    view! { <ul class="trial-members" aria-label=texts().members>{members}</ul> }.into_any()
+    view! { <ul class="trial-members" aria-label=tr!("Members")>{members}</ul> }.into_any()
 }

@@ -7,25 +7,12 @@ use leptos::prelude::*;
 use super::{Site, switch};
 use crate::components::{Icon, Said, Symbol};
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{say, tr};
 use crate::measured::panels::{RecentErrors, recent_errors};
 use crate::rates::Subject;
 use crate::site::hosts::is_host_specific;
 use crate::summary::{self, ServerState, server_state};
 use crate::virtual_server::problems::about;
-
-words! {
-    /// The headline for each status.
-    Words {
-        degraded: "Degraded: some sites are unavailable", "部分故障：部分站点不可用";
-        disabled: "Disabled: clients cannot connect", "已停用：客户端无法连接";
-        fails: "High error rate", "错误率高";
-        refuses: "Service unavailable", "服务不可用";
-        serves: "Serving traffic", "正常为客户端提供服务";
-        serves_somehow: "Serving traffic, but needs attention", "正在为客户端提供服务，但有问题需要处理";
-        starting: "Starting", "正在启动";
-    }
-}
 
 /// The overall status of a virtual server.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,15 +51,20 @@ impl Verdict {
     }
 
     fn look(self) -> (&'static str, Symbol, &'static str) {
-        let words = Words::chosen();
         match self {
-            Self::Degraded => ("verdict bad", Symbol::Partial, words.degraded),
-            Self::Disabled => ("verdict", Symbol::Disabled, words.disabled),
-            Self::Fails => ("verdict bad", Symbol::Down, words.fails),
-            Self::Refuses => ("verdict bad", Symbol::Down, words.refuses),
-            Self::Serves => ("verdict good", Symbol::Up, words.serves),
-            Self::NeedsAttention => ("verdict warning", Symbol::Partial, words.serves_somehow),
-            Self::Starting => ("verdict", Symbol::Checking, words.starting),
+            Self::Degraded => {
+                ("verdict bad", Symbol::Partial, tr!("Degraded: some sites are unavailable"))
+            }
+            Self::Disabled => {
+                ("verdict", Symbol::Disabled, tr!("Disabled: clients cannot connect"))
+            }
+            Self::Fails => ("verdict bad", Symbol::Down, tr!("High error rate")),
+            Self::Refuses => ("verdict bad", Symbol::Down, tr!("Service unavailable")),
+            Self::Serves => ("verdict good", Symbol::Up, tr!("Serving traffic")),
+            Self::NeedsAttention => {
+                ("verdict warning", Symbol::Partial, tr!("Serving traffic, but needs attention"))
+            }
+            Self::Starting => ("verdict", Symbol::Checking, tr!("Starting")),
         }
     }
 }
@@ -94,14 +86,13 @@ pub(super) fn draw(site: Site) -> AnyView {
             view! { <li class:minor=is_minor><Said diagnostic /></li> }
         };
         let errors = errors.get().map(|RecentErrors { share, .. }| {
-            let text =
-                say!("{share} of recent requests returned an error", "最近 {share} 的请求返回错误");
+            let text = say!("{share} of recent requests returned an error", share);
             view! { <li>{text}</li> }
         });
         view! { {problems.get().into_iter().map(line).collect_view()} {errors} }
     };
     view! {
-        <section class=move || verdict.get().look().0 aria-label=texts().state>
+        <section class=move || verdict.get().look().0 aria-label=tr!("State")>
             {icon}
             <div class="server-verdict">
                 <p class="verdict-title" role="status">
@@ -118,7 +109,6 @@ pub(super) fn draw(site: Site) -> AnyView {
 
 /// The current rates per second, and the number of open connections.
 fn traffic(site: Site) -> AnyView {
-    let t = texts();
     let subject = Subject::VirtualServer(site.name.get_value());
     let rates = site.live.meter.with(|meter| meter.rates(&subject));
     let connections = site.live.status.with(|status| {
@@ -132,19 +122,11 @@ fn traffic(site: Site) -> AnyView {
     let rate = |read: fn(f64) -> String, value: Option<f64>| value.map_or("–".to_owned(), read);
     let failures = rates.map(|rates| rates.failures);
     let facts = [
-        (t.requests_per_second, rate(format::rate, rates.map(|it| it.requests)), false),
-        (t.failures_per_second, rate(format::rate, failures), failures >= Some(0.05)),
-        (t.connections, format::count(connections), false),
-        (
-            either("From clients", "来自客户端"),
-            rate(format::bit_rate, rates.map(|it| it.received_bytes)),
-            false,
-        ),
-        (
-            either("To clients", "发往客户端"),
-            rate(format::bit_rate, rates.map(|it| it.sent_bytes)),
-            false,
-        ),
+        (tr!("Requests per second"), rate(format::rate, rates.map(|it| it.requests)), false),
+        (tr!("Failures per second"), rate(format::rate, failures), failures >= Some(0.05)),
+        (tr!("Connections"), format::count(connections), false),
+        (tr!("From clients"), rate(format::bit_rate, rates.map(|it| it.received_bytes)), false),
+        (tr!("To clients"), rate(format::bit_rate, rates.map(|it| it.sent_bytes)), false),
     ];
     let fact = |(name, value, is_bad): (&'static str, String, bool)| {
         view! { <li class:bad=is_bad>{name} " " <strong>{value}</strong></li> }

@@ -1,6 +1,5 @@
 //! `ha`: who owns which traffic group, what became of it, what would, and moving it.
 
-mod reason;
 mod render;
 
 use ballast_client::HaEventsQuery;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::Language;
-use crate::note::TRANSLATIONS;
+use crate::note::CHINESE;
 
 fn collect_templates(directory: &Path, templates: &mut BTreeSet<String>) {
     for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
@@ -27,10 +27,10 @@ fn collect_templates(directory: &Path, templates: &mut BTreeSet<String>) {
 fn each_template_has_a_translation_with_all_arguments() {
     let mut templates = BTreeSet::new();
     collect_templates(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut templates);
-    let translated: BTreeSet<_> = TRANSLATIONS.keys().map(|it| (*it).to_owned()).collect();
+    let translated: BTreeSet<_> = CHINESE.entries("import").map(|it| it.0.to_owned()).collect();
     let unmatched: Vec<_> = templates.symmetric_difference(&translated).collect();
-    assert!(unmatched.is_empty(), "update zh-CN.txt for {unmatched:#?}");
-    for (template, translation) in TRANSLATIONS.iter() {
+    assert!(unmatched.is_empty(), "update admin-ui/locales/zh-CN.txt for {unmatched:#?}");
+    for (template, translation) in CHINESE.entries("import") {
         for index in 0..template.matches("{}").count() {
             assert!(translation.contains(&format!("{{{index}}}")), "{translation}");
         }

@@ -23,7 +23,7 @@ pub const CLAUSES: &str = "clauses";
 /// Builds a [`Message`] from an ID, an English template and the template's parameters.
 ///
 /// A parameter is another message or anything that implements [`Display`]. Every placeholder must be passed, so that
-/// the key holds all the facts of the text. Each ID needs a line in `admin-ui/assets/messages.txt`.
+/// the key holds all the facts of the text. Each ID needs a line in the catalogs in `admin-ui/locales`.
 ///
 /// ```
 /// let max = 8;

@@ -1,8 +1,8 @@
 //! BGP, global load balancing and GeoIP databases.
 
+use ballast_model::bgp::RouteReason;
 use ballast_model::diagnostic::RoutingProblem;
-
-use crate::routing::{route_reason_zh, target_state_zh};
+use ballast_model::gslb::TargetState;
 
 pub(super) fn problem(problem: &RoutingProblem) -> String {
     let list = |nodes: &[String]| nodes.join("、");
@@ -53,5 +53,30 @@ pub(super) fn problem(problem: &RoutingProblem) -> String {
             list(nodes)
         ),
         _ => problem.to_string(),
+    }
+}
+
+fn route_reason_zh(reason: RouteReason) -> &'static str {
+    match reason {
+        RouteReason::AddressFailed => "无法将地址添加到环回接口（需要 CAP_NET_ADMIN）",
+        RouteReason::DataPlaneFailed => "数据平面无法转发流量",
+        RouteReason::HoldDown => "故障恢复后，路由抖动抑制正在延迟通告",
+        RouteReason::Maintenance => "节点处于维护状态",
+        RouteReason::Offline => "节点已离线或正在停止",
+        RouteReason::Starting => "节点正在启动",
+        RouteReason::TrackedPoolDown => "被跟踪的服务器池中正常成员过少",
+        RouteReason::Unused => "没有已启用的虚拟服务器或 DNS 区域使用该地址",
+        RouteReason::VirtualServerDown => "该地址上的虚拟服务器不可用",
+    }
+}
+
+fn target_state_zh(state: TargetState) -> &'static str {
+    match state {
+        TargetState::Drained => "站点已排空",
+        TargetState::PoolDown => "其服务器池中没有正常且已启用的成员",
+        TargetState::ReportedDown => "站点报告该虚拟服务器无法提供服务",
+        TargetState::UnknownVirtualServer => "站点上没有该名称的虚拟服务器",
+        TargetState::Unreachable => "站点没有报告状态，且其服务器池没有健康检查",
+        TargetState::Up => "站点正常",
     }
 }

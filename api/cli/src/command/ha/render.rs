@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use ballast_model::Availability;
+use ballast_model::diagnostic::transition_summary;
 use ballast_model::ha::{
     FailoverReport, GroupOverview, GroupPart, GroupState, HaOverview, HaTimeline, HaTransition,
     MoveReport, NodeLoad, Preview, TrackedStatus,
@@ -134,7 +135,7 @@ fn part_row(group: &str, part: &GroupPart) -> Vec<Field> {
             "{other} also claims to be the owner, but its advertisements are not received on this network"
         )
     } else if status.degraded.is_empty() {
-        super::reason::describe(&status.reason).to_owned()
+        transition_summary(&status.reason).unwrap_or(&status.reason).to_owned()
     } else {
         let dated: Vec<_> = status.degraded.iter().map(|why| dated(why, &status.tracked)).collect();
         format!("degraded: {}", dated.join("; "))

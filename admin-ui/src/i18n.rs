@@ -5,7 +5,6 @@
 //! text must not be kept in a static; use [`Localized`] there.
 
 mod common;
-mod zh;
 
 use std::cell::Cell;
 use std::fmt::Display;
@@ -19,7 +18,6 @@ use ballast_model::{Diagnostic, FieldError, MessageKey, Problem};
 pub(crate) use common::{
     action_title, behind, concern, in_pools, node_count, problem_count, state_changed,
 };
-pub(crate) use zh::text as chinese_diagnostic;
 
 /// Translates a text into a `&'static str`. If the same English needs another translation here, add a context:
 /// `tr!("Time" @ "duration")`.
@@ -62,7 +60,7 @@ thread_local! {
 }
 
 /// Translates a status problem or a reason.
-pub(crate) type TranslateDiagnostic = fn(&Catalog, &Diagnostic) -> Option<String>;
+pub(crate) type TranslateDiagnostic = fn(&Diagnostic, &Catalog) -> Option<String>;
 
 /// A language of the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -241,7 +239,7 @@ pub(crate) fn failover_reason(code: &str) -> Option<&'static str> {
 /// A status problem or a reason in the chosen language. `None` if it is available in English only.
 pub(crate) fn diagnostic(diagnostic: &Diagnostic) -> Option<String> {
     match catalog() {
-        Some(catalog) => TRANSLATE_DIAGNOSTIC.get()?(catalog, diagnostic),
+        Some(catalog) => TRANSLATE_DIAGNOSTIC.get()?(diagnostic, catalog),
         None => Some(diagnostic.message.clone()),
     }
 }

@@ -3,6 +3,7 @@
 //!
 //! `cargo xtask` splits the module at each function marked `wasm_split`. Code that only it needs goes into its chunk.
 
+use ballast_model::Diagnostic;
 use futures_util::FutureExt as _;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -132,7 +133,7 @@ fn traffic(page: TrafficPage) -> ChunkView {
 /// The code that translates problems and reasons. English does not need it.
 #[wasm_split(translation, fallible)]
 fn translation() -> Result<i18n::TranslateDiagnostic, SplitLoaderError> {
-    Ok(i18n::chinese_diagnostic)
+    Ok(Diagnostic::translate)
 }
 
 /// Fetches that code. Without it, problems are shown in English.

@@ -23,7 +23,7 @@ fn load_and_choose(language: Language) {
     if !language.is_loaded() {
         language.load(&file(language.tag()));
     }
-    load_diagnostics(chinese_diagnostic);
+    load_diagnostics(Diagnostic::translate);
     choose(language);
 }
 

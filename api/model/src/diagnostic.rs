@@ -13,52 +13,8 @@ use serde_json::{Map, Value, json};
 use crate::base::kind::Kind;
 use crate::base::message::{Message, MessageKey};
 
-/// Declares the problems of one area: for each what it means, its severity, its code and its parameters. The
-/// tables in `docs/problems.md` are made from this.
-macro_rules! diagnoses {
-    (
-        $(#[$meta:meta])*
-        $Name:ident {
-            $(
-                $(#[doc = $doc:literal])+
-                $Variant:ident($severity:ident, $code:literal) {
-                    $( $(#[$field_meta:meta])* $field:ident: $type:ty ),* $(,)?
-                }
-            )*
-        }
-    ) => {
-        $(#[$meta])*
-        #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-        #[serde(tag = "code", content = "parameters")]
-        #[allow(missing_docs, reason = "parameters are named for what they hold, with their units")]
-        pub enum $Name {
-            $(
-                $(#[doc = $doc])+
-                #[serde(rename = $code)]
-                $Variant { $( $(#[$field_meta])* $field: $type ),* },
-            )*
-        }
-
-        impl $crate::diagnostic::Coded for $Name {
-            const CODES: &'static [$crate::diagnostic::Code] = &[$(
-                $crate::diagnostic::Code {
-                    code: $code,
-                    severity: $crate::diagnostic::Severity::$severity,
-                    meaning: &[$( $doc ),+],
-                    parameters: &[$( stringify!($field) ),*],
-                }
-            ),*];
-
-            fn code(&self) -> &'static str {
-                match self { $( Self::$Variant { .. } => $code, )* }
-            }
-
-            fn severity(&self) -> $crate::diagnostic::Severity {
-                match self { $( Self::$Variant { .. } => $crate::diagnostic::Severity::$severity, )* }
-            }
-        }
-    };
-}
+#[macro_use]
+mod macros;
 
 mod adaptive;
 mod areas;
@@ -72,6 +28,7 @@ mod identity;
 mod issuance;
 mod mesh;
 mod packets;
+mod phrase;
 mod routing;
 #[cfg(any(test, feature = "testing"))]
 pub mod samples;
@@ -191,20 +148,23 @@ pub trait Diagnosis: Coded + fmt::Display + Serialize + DeserializeOwned {
     }
 }
 
+/// What `diagnoses!` implements besides the public traits.
+trait Declared: Diagnosis {
+    /// Its sentence.
+    fn phrase(&self) -> phrase::Phrase;
+
+    /// One problem of each code.
+    #[cfg(any(test, feature = "testing"))]
+    fn samples() -> Vec<Self>;
+}
+
 impl<D: Diagnosis> From<D> for Diagnostic {
     fn from(diagnosis: D) -> Self {
-        let parameters = match serde_json::to_value(&diagnosis) {
-            Ok(Value::Object(mut tagged)) => tagged.remove("parameters"),
-            Ok(_) | Err(_) => None,
-        };
         Self {
             code: diagnosis.code().to_owned(),
             severity: diagnosis.severity(),
             resource: diagnosis.resource(),
-            parameters: match parameters {
-                Some(Value::Object(parameters)) => parameters,
-                _ => Map::new(),
-            },
+            parameters: parameters_of(&diagnosis),
             message: diagnosis.to_string(),
             message_key: None,
         }
@@ -290,18 +250,15 @@ pub fn short(text: &str) -> String {
 
 /// A time in words, in the unit that fits.
 pub fn span(s: i64) -> String {
-    match (s / 86_400, s / 3_600) {
-        (0, 0) if s < 60 => format!("{s} s"),
-        (0, 0) => format!("{} min", s / 60),
-        (0, hours) => format!("{hours} h"),
-        (1, _) => "1 day".to_owned(),
-        (days, _) => format!("{days} days"),
-    }
+    phrase::duration(s).english()
 }
 
-/// Names that stand behind a word, such as ` on a, b`; nothing where there are none.
-fn named(before: &str, names: &[String]) -> String {
-    if names.is_empty() { String::new() } else { format!("{before}{}", names.join(", ")) }
+fn parameters_of(problem: &impl Serialize) -> Map<String, Value> {
+    let mut tagged = serde_json::to_value(problem).unwrap_or_default();
+    match tagged.get_mut("parameters").map(Value::take) {
+        Some(Value::Object(parameters)) => parameters,
+        _ => Map::new(),
+    }
 }
 
 #[cfg(test)]

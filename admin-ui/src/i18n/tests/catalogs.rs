@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::bgp::RouteReason;
 use ballast_model::catalog::{Catalog, fill};
-use ballast_model::diagnostic::{Coded, TransitionReason, transition_summary};
+use ballast_model::diagnostic::{AREAS, Area, Coded, TransitionReason, transition_summary};
 use ballast_model::gslb::{ChoiceReason, TargetState};
 use ballast_model::packets::DropReason;
+use ballast_model::status::RootFault;
 use ballast_model::{FieldErrors, Kind, Message, message};
 use serde::de::DeserializeOwned;
 
@@ -15,8 +16,7 @@ use super::sources::{Arguments, calls, literals, sources};
 use super::{each_catalog, file};
 
 const FOLDERS: [&str; 4] = ["admin-ui", "api", "node", "raft-store"];
-const SECTIONS: &str =
-    "console drops errors failover faults fields import kinds language messages phrases reasons";
+const SECTIONS: &str = "console drops errors failover faults fields import kinds language messages phrases problems reasons";
 
 type Names = BTreeSet<String>;
 
@@ -96,7 +96,8 @@ fn every_message_has_one_text_and_one_translation_with_the_same_parameters() {
 }
 
 #[test]
-fn every_kind_and_reason_is_translated() {
+fn every_kind_problem_and_reason_is_translated() {
+    check("problems", &keys(AREAS.iter().flat_map(Area::codes).map(|it| it.code)));
     check("kinds", &keys(Kind::ALL.iter().map(|kind| kind.singular())));
     check("drops", &keys(DropReason::ALL.iter().map(|reason| reason.as_str())));
     let codes = TransitionReason::CODES.iter().map(|it| it.code);
@@ -105,10 +106,14 @@ fn every_kind_and_reason_is_translated() {
 
 #[test]
 fn every_phrase_is_translated() {
-    let mut wanted = keys([", ", "; "]);
-    wanted.extend(keys(
-        ["ha", "health", "kernel", "proxy", "store"].map(|it| format!("{it} @plane")),
-    ));
+    let sources = sources(&FOLDERS);
+    let mut wanted: Wanted = calls(&sources, "phrase!(").iter().filter_map(template).collect();
+    // The values of a term are not known here. A catalog needs those that any catalog has.
+    for context in calls(&sources, "term(").iter().flat_map(literals) {
+        let all = each_catalog().flat_map(|(_, catalog)| catalog.entries("phrases").map(|it| it.0));
+        wanted.extend(keys(all.filter(|key| key.ends_with(&format!(" @{context}")))));
+    }
+    wanted.extend(keys(variants().map(|fault: RootFault| fault.to_string())));
     wanted.extend(keys(variants().map(RouteReason::describe)));
     wanted.extend(keys(variants().map(TargetState::describe)));
     wanted.extend(keys(variants().map(ChoiceReason::describe)));

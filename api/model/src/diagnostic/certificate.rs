@@ -1,10 +1,9 @@
 //! What is wrong with a certificate.
 
-use std::fmt;
-
 use serde_json::json;
 
-use super::{Diagnosis, Diagnostic, Subject, named, short, span};
+use super::phrase::{Phrase, duration, if_any};
+use super::{Declared, Diagnostic, Subject, short};
 use crate::base::kind::Kind;
 
 diagnoses! {
@@ -12,43 +11,26 @@ diagnoses! {
     CertificateFault {
         /// The certificate has expired, so clients reject it.
         Expired(Critical, "certificate_expired") { expired_before_s: i64 }
+        says "expired {expired_before} ago", expired_before = duration(*expired_before_s);
         /// The certificate is not yet valid, so clients reject it.
         NotYetValid(Critical, "certificate_not_yet_valid") { valid_in_s: i64 }
+        says "is not valid yet; it becomes valid in {valid_in}", valid_in = duration(*valid_in_s);
         /// The certificate expires within its `expiry_warning_days`.
         Expiring(Warning, "certificate_expiring") { expires_in_s: i64 }
+        says "expires in {expires_in}", expires_in = duration(*expires_in_s);
         /// The chain is missing intermediate certificates between the certificate and a trusted CA.
         ChainIncomplete(Warning, "certificate_chain_incomplete") {}
+        says "has an incomplete chain: an intermediate certificate is missing, so some clients cannot verify \
+            it";
         /// The certificates in the chain are in the wrong order.
         ChainUnordered(Warning, "certificate_chain_unordered") { error: String }
+        says "has its chain in the wrong order: {error}";
         /// The certificate requires OCSP stapling (Must-Staple), but there is no response to staple.
         StapleMissing(Warning, "certificate_staple_missing") {}
+        says "requires OCSP stapling (Must-Staple), but has no OCSP response to staple";
         /// An OCSP response could not be fetched for stapling.
         OcspFailed(Warning, "certificate_ocsp_failed") { error: String }
-    }
-}
-
-impl Diagnosis for CertificateFault {}
-
-impl fmt::Display for CertificateFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Expired { expired_before_s } => {
-                write!(f, "expired {} ago", span(*expired_before_s))
-            }
-            Self::NotYetValid { valid_in_s } => {
-                write!(f, "is not valid yet; it becomes valid in {}", span(*valid_in_s))
-            }
-            Self::Expiring { expires_in_s } => write!(f, "expires in {}", span(*expires_in_s)),
-            Self::ChainIncomplete {} => {
-                f.write_str("has an incomplete chain: an intermediate certificate is missing, so some clients cannot \
-                    verify it")
-            }
-            Self::ChainUnordered { error } => write!(f, "has its chain in the wrong order: {error}"),
-            Self::StapleMissing {} => {
-                f.write_str("requires OCSP stapling (Must-Staple), but has no OCSP response to staple")
-            }
-            Self::OcspFailed { error } => write!(f, "has an OCSP stapling error: {error}"),
-        }
+        says "has an OCSP stapling error: {error}";
     }
 }
 
@@ -85,12 +67,16 @@ impl From<CertificateProblem> for Diagnostic {
     }
 }
 
-impl fmt::Display for CertificateProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "certificate {} {}", self.certificate, short(&self.fault.message))?;
-        match self.nodes.as_slice() {
-            [] => Ok(()),
-            some => write!(f, "{})", named(" (node ", some)),
-        }
+impl CertificateProblem {
+    pub(super) fn phrase(&self) -> Phrase {
+        let fault = self.fault.read::<CertificateFault>().map(|fault| fault.phrase());
+        phrase!(
+            "certificate {certificate} {fault}{nodes}",
+            certificate = &self.certificate,
+            fault = fault.unwrap_or_default().in_english(short(&self.fault.message)),
+            nodes = if_any(&self.nodes, |nodes| phrase!(" (node {nodes})", nodes)),
+        )
     }
 }
+
+display_phrase!(CertificateProblem);

@@ -5,7 +5,9 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Awaited, CheckFailure, Diagnostic};
+use super::phrase::{Phrase, list};
+use super::{Awaited, CheckFailure, Diagnostic, areas, short};
+use crate::base::catalog::Catalog;
 use crate::base::message::MessageKey;
 
 const ERROR_KEY: &str = "error_key";
@@ -17,6 +19,22 @@ const STANDBY: &str = "standby";
 const PATH_MAX_CHARS: usize = 100;
 
 impl Diagnostic {
+    /// The message in a catalog's language. Returns `None` if the code is unknown, as with a problem from a newer node.
+    pub fn translate(&self, catalog: &Catalog) -> Option<String> {
+        let mut this = self.clone();
+        if let Some(error) = self.error_key().and_then(|key| catalog.message(&key)) {
+            this.parameters.insert("error".to_owned(), short(&error).into());
+        }
+        let mut phrase = areas::phrase(&this).unwrap_or_else(|| Phrase::Message(self.to_message()));
+        if let Some((request, failure)) = self.request().zip(self.read()) {
+            phrase = with_request(request, &failure, phrase.translate(catalog)?.into());
+        }
+        if let Some(monitor) = self.monitor() {
+            phrase = with_monitor(monitor, phrase.translate(catalog)?.into());
+        }
+        phrase.translate(catalog)
+    }
+
     /// Adds the key of the `error` parameter, so that the console can translate it.
     #[must_use]
     pub fn with_error_key(mut self, key: Option<&MessageKey>) -> Self {
@@ -33,7 +51,7 @@ impl Diagnostic {
 
     /// Names the monitor that reported this.
     pub fn set_monitor(&mut self, monitor: &str) {
-        self.message = format!("monitor {monitor}: {}", self.message);
+        self.message = with_monitor(monitor, (&self.message).into()).english();
         self.parameters.insert(MONITOR.to_owned(), monitor.into());
     }
 
@@ -64,20 +82,17 @@ impl Diagnostic {
             None => format!("{method} {path}"),
         };
         self.message = match self.read() {
-            Some(CheckFailure::HttpStatus { status, took_ms, expected }) => {
-                let expected = expected.join(", ");
-                format!("{request} returned {status}, expected {expected} (took {took_ms} ms)")
-            }
             Some(
-                CheckFailure::HttpBody { .. }
+                failure @ (CheckFailure::HttpStatus { .. }
+                | CheckFailure::HttpBody { .. }
                 | CheckFailure::TimedOut { awaited: Awaited::Response, .. }
                 | CheckFailure::ConnectionReset { after_ms: Some(_), .. }
                 | CheckFailure::ConnectionClosed { .. }
                 | CheckFailure::NoResponse { .. }
                 | CheckFailure::OtherProtocol { .. }
                 | CheckFailure::NotPassedOn { .. }
-                | CheckFailure::UnexpectedAnswer { .. },
-            ) => format!("{request}: {}", self.message),
+                | CheckFailure::UnexpectedAnswer { .. }),
+            ) => with_request(&request, &failure, (&self.message).into()).english(),
             _ => return,
         };
         self.parameters.insert(REQUEST.to_owned(), request.into());
@@ -86,6 +101,23 @@ impl Diagnostic {
     /// The request of a failed HTTP health check, as in `GET /health`.
     pub fn request(&self) -> Option<&str> {
         self.parameters.get(REQUEST).and_then(Value::as_str)
+    }
+}
+
+fn with_monitor(monitor: &str, text: Phrase) -> Phrase {
+    phrase!("monitor {monitor}: {text}", monitor, text)
+}
+
+fn with_request(request: &str, failure: &CheckFailure, text: Phrase) -> Phrase {
+    match failure {
+        CheckFailure::HttpStatus { status, took_ms, expected } => phrase!(
+            "{request} returned {status}, expected {expected} (took {took_ms} ms)",
+            request,
+            status,
+            expected = list(expected),
+            took_ms
+        ),
+        _ => phrase!("{request}: {text}", request, text),
     }
 }
 

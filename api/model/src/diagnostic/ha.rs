@@ -1,10 +1,9 @@
 //! What is wrong with traffic groups, with the nodes that may own them, and what keeps a node from owning one.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-use super::{Diagnosis, Diagnostic, Subject, short};
+use super::phrase::{Phrase, clauses, join, term};
+use super::{Diagnostic, Subject, short};
 use crate::base::kind::Kind;
 use crate::base::reason::TrackedKind;
 use crate::base::words::counted;
@@ -14,14 +13,32 @@ diagnoses! {
     HaProblem {
         /// No node owns the group's floating addresses.
         GroupUnowned(Critical, "group_unowned") { group: String, nodes: Vec<NodeHindrance> }
+        about Subject::new(Kind::TrafficGroup, group);
+        says "traffic group {group} has no owner: {nodes}",
+            nodes = match nodes.is_empty() {
+                true => phrase!("no eligible node has taken it over yet"),
+                false => clauses(nodes.iter().map(|NodeHindrance { node, cause }| {
+                    phrase!("{node}: {cause}", node, cause = Phrase::cause(cause))
+                })),
+            };
         /// The owner is sending VRRP advertisements but is not responding on the cluster connection.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
+        about Subject::new(Kind::TrafficGroup, group);
+        says "traffic group {group}: its owner {owner} is sending VRRP advertisements, but is not responding to \
+            the cluster";
         /// Multiple nodes own the group's floating addresses (split brain).
         GroupOwnedTwice(Critical, "group_owned_twice") {
             group: String,
             owners: Vec<String>,
             hear_each_other: bool,
         }
+        about Subject::new(Kind::TrafficGroup, group);
+        says "traffic group {group} is owned by {owners} at the same time (split brain){why}",
+            owners = join(owners, phrase!(" and ")),
+            why = match hear_each_other {
+                true => Phrase::default(),
+                false => phrase!(": they are not receiving each other's VRRP advertisements"),
+            };
         /// No other node is able to take over the group.
         NoStandby(Warning, "group_without_standby") {
             group: String,
@@ -29,30 +46,59 @@ diagnoses! {
             #[serde(default)]
             excluded_nodes: Vec<String>,
         }
+        about Subject::new(Kind::TrafficGroup, group);
+        says "traffic group {group} has no standby{why}",
+            why = match excluded_nodes.is_empty() {
+                true => phrase!(" left: if {owner} fails, its floating addresses become unreachable", owner),
+                false => phrase!(
+                    ": only {owner} may own it; add {others} to the group's `nodes`",
+                    owner,
+                    others = join(excluded_nodes, phrase!(" or ")),
+                ),
+            };
         /// A standby node is unable to take over the group.
         StandbyUnable(Warning, "standby_unable") { group: String, node: String, cause: Diagnostic }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: {node} cannot take over: {cause}";
         /// Another router uses the group's VRID.
         VridClash(Warning, "group_vrid_clash") { group: String, node: String, cause: Diagnostic }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}, node {node}: {cause}";
         /// A node is ready to take over the group, but the takeover is blocked.
         TakeoverWaits(Warning, "takeover_waits") { group: String, node: String, cause: Diagnostic }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: takeover by {node} is blocked: {cause}";
         /// Another node reports that it owns the group, but the owner is not receiving its advertisements.
         OtherOwnerNotHeard(Critical, "other_owner_not_heard") {
             group: String,
             node: String,
             other: String,
         }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: both {node} and {other} report that they own it (split brain); they are \
+            not receiving each other's VRRP advertisements";
         /// A gateway, network or pool that the group tracks has failed on a node.
         NodeDegraded(Warning, "node_degraded") {
             group: String,
             node: String,
             causes: Vec<Diagnostic>,
         }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: {node} is degraded: {causes}",
+            causes = clauses(causes.iter().map(Phrase::cause))
+                .in_english(short(&clauses(causes.iter().map(|cause| &cause.message)).english()));
         /// A node has just started and is not taking any groups yet.
         NodeHeldDown(Warning, "node_held_down") { node: String, awaited: String }
+        about Subject::new(Kind::Node, node);
+        says "node {node} is starting and cannot own traffic groups yet: {awaited}";
         /// A node is not receiving heartbeats from another node over the cluster connection.
         HeartbeatLost(Warning, "heartbeat_lost") { node: String, other: String }
+        about Subject::new(Kind::Node, node);
+        says "node {node} is not receiving heartbeats from {other}";
         /// A node has a high availability error, described by `cause`.
         NodeFault(Warning, "node_ha_fault") { node: String, cause: Diagnostic }
+        about Subject::new(Kind::Node, node);
+        says "node {node}: {cause}";
         /// A failover hook is failing on the group's owner, so traffic may still go to the previous owner.
         GainedHookFailed(Critical, "gained_hook_failed") {
             group: String,
@@ -61,6 +107,9 @@ diagnoses! {
             attempt_count: u64,
             error: String,
         }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: traffic may not reach its owner {node}: {hook} failed (attempt \
+            {attempt_count}): {error}";
         /// A failover hook is failing on a node that lost the group.
         LostHookFailed(Warning, "lost_hook_failed") {
             group: String,
@@ -69,8 +118,14 @@ diagnoses! {
             attempt_count: u64,
             error: String,
         }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: {hook} failed after {node} lost the group (attempt {attempt_count}): \
+            {error}";
         /// The API is reachable on floating addresses, and `node.toml` does not say whether that is intended.
         ApiOnFloatingAddresses(Warning, "api_on_floating_addresses") { node: String }
+        about Subject::new(Kind::Node, node);
+        says "node {node} serves the API and the console on floating addresses: set api.on_floating_addresses \
+            in its node.toml to false, or to true if that is intended";
     }
 }
 
@@ -79,19 +134,26 @@ diagnoses! {
     HaFault {
         /// The VRRP thread is not running.
         ThreadDown(Critical, "vrrp_thread_down") { error: String }
+        says "the VRRP thread is not running and is being restarted: {error}";
         /// The VRRP thread failed recently and was restarted.
         ThreadRestarted(Warning, "vrrp_thread_restarted") { failure_count: u64, error: String }
+        says "the VRRP thread failed and was restarted (total failures: {failure_count}): {error}";
         /// The VRRP thread does not have real-time priority.
         NotRealtime(Warning, "vrrp_not_realtime") { error: String }
+        says "the VRRP thread has no real-time priority ({error}); grant the process CAP_SYS_NICE, or high CPU \
+            load may cause a false failover";
         /// A tracked gateway cannot be probed.
         GatewayNotWatched(Warning, "gateway_not_watched") { gateway: String, error: String }
+        says "cannot probe gateway {gateway}: {error}";
         /// More gateways are tracked than a node can probe.
         GatewaysNotWatched(Warning, "gateways_not_watched") {
             gateway_count: usize,
             watched_count: usize,
         }
+        says "this node tracks {gateway_count} gateways, but probes only the first {watched_count}";
         /// The kernel rejected an operation on an address, interface or socket.
         KernelRefused(Warning, "ha_not_carried_out") { error: String }
+        says "{error}";
     }
 }
 
@@ -100,42 +162,66 @@ diagnoses! {
     Hindrance {
         /// The node is forced offline.
         NodeOffline(Warning, "node_offline") {}
+        says "the node is forced offline";
         /// The node's data plane is not forwarding traffic.
         NotForwarding(Warning, "not_forwarding") { error: String }
+        says "the data plane is not fully operational: {error}";
         /// The node is starting.
         NodeStarting(Warning, "node_starting") { awaited: String }
+        says "the node is starting: {awaited}";
         /// The node is stopping.
         NodeStopping(Warning, "node_stopping") {}
+        says "the node is stopping";
         /// The node cannot run the group with the interfaces and addresses that it has.
         NotRunnable(Warning, "group_not_runnable") { error: String }
+        says "{error}";
         /// The node has no interface on the network of one of the group's addresses.
         NoInterface(Warning, "address_without_interface") { address: String, error: String }
+        says "no interface for {address}: {error}";
         /// One of the group's interfaces has no link.
         NoLink(Warning, "device_without_link") { device: String }
+        says "{device} has no link";
         /// The group's interface has no IP address of its own.
         NoAddress(Warning, "device_without_address") { device: String }
+        says "{device} has no IP address of its own";
         /// A gateway, network or pool that the group tracks has failed.
         TrackedLost(Warning, "tracked_lost") { kind: TrackedKind, name: String, loss: Loss }
+        says "{kind} {name}{colon} {loss}",
+            kind = term("tracked", kind.as_str()),
+            colon = if *kind == TrackedKind::Network && *loss != Loss::Recovering { ":" } else { "" },
+            loss = loss.phrase();
         /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}
+        says "the node has not reached the cluster since it started, so its configuration may be out of date";
         /// The node is in maintenance.
         InMaintenance(Warning, "node_in_maintenance") {}
+        says "the node is in maintenance";
         /// Another router uses the group's VRID.
         VridTaken(Warning, "vrid_taken") { by: String }
+        says "the group's VRID is in use by {by}";
         /// Takeovers are paused because the node has taken groups back too often (flap damping).
         TakeoverPaused(Warning, "takeover_paused") { takeover_count: usize }
+        says "takeover is paused to prevent flapping: {groups} returned to this node within a minute",
+            groups = counted(*takeover_count, "group", "groups");
         /// No advertisements arrive from the owner, but it reports that it is still serving.
         OwnerNotHeard(Warning, "owner_not_heard") { owner: String }
+        says "no VRRP advertisements arrive from node {owner}, but it reports that it is still serving, so it \
+            keeps the group";
         /// The node is not listed in the group's failover order.
         NotInOrder(Warning, "not_in_order") {}
+        says "the node is not in the group's node order";
         /// The node is configured as offline.
         DeclaredOffline(Warning, "declared_offline") {}
+        says "the node is offline";
         /// The node is not responding.
         NotAnswering(Warning, "not_answering") {}
+        says "the node is not responding";
         /// The node has not received the group's configuration yet.
         GroupNotKnown(Warning, "group_not_known") {}
+        says "the node has not received the group's configuration yet";
         /// The node is waiting for a startup condition before it takes its first group.
         HeldDown(Warning, "held_down") { awaited: String }
+        says "{awaited}";
     }
 }
 
@@ -177,219 +263,25 @@ pub enum Loss {
     Recovering,
 }
 
-impl Diagnosis for HaProblem {
-    fn resource(&self) -> Option<Subject> {
-        let of_group = |name: &str| Subject::new(Kind::TrafficGroup, name);
-        Some(match self {
-            Self::GroupUnowned { group, .. }
-            | Self::OwnerSilent { group, .. }
-            | Self::GroupOwnedTwice { group, .. }
-            | Self::NoStandby { group, .. } => of_group(group),
-            Self::StandbyUnable { group, node, .. }
-            | Self::VridClash { group, node, .. }
-            | Self::TakeoverWaits { group, node, .. }
-            | Self::OtherOwnerNotHeard { group, node, .. }
-            | Self::GainedHookFailed { group, node, .. }
-            | Self::LostHookFailed { group, node, .. }
-            | Self::NodeDegraded { group, node, .. } => of_group(group).on(node),
-            Self::NodeHeldDown { node, .. }
-            | Self::HeartbeatLost { node, .. }
-            | Self::ApiOnFloatingAddresses { node }
-            | Self::NodeFault { node, .. } => Subject::new(Kind::Node, node),
-        })
-    }
-}
-
-impl fmt::Display for HaProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Loss {
+    pub(super) fn phrase(&self) -> Phrase {
         match self {
-            Self::GroupUnowned { group, nodes } => {
-                let reasons = nodes.iter();
-                let reasons: Vec<_> = reasons
-                    .map(|it| format!("{}: {}", it.node, short(&it.cause.message)))
-                    .collect();
-                let reasons = match reasons.as_slice() {
-                    [] => "no eligible node has taken it over yet".to_owned(),
-                    some => some.join("; "),
-                };
-                write!(f, "traffic group {group} has no owner: {reasons}")
+            Self::NoAnswer { device, is_ipv6: true } => {
+                phrase!("is not responding to neighbor discovery on {device}", device)
             }
-            Self::OwnerSilent { group, owner } => {
-                write!(
-                    f,
-                    "traffic group {group}: its owner {owner} is sending VRRP advertisements, but is not responding \
-                     to the cluster"
-                )
+            Self::NoAnswer { device, is_ipv6: false } => {
+                phrase!("is not responding to ARP on {device}", device)
             }
-            Self::GroupOwnedTwice { group, owners, hear_each_other } => {
-                let owners = owners.join(" and ");
-                write!(
-                    f,
-                    "traffic group {group} is owned by {owners} at the same time (split brain)"
-                )?;
-                match hear_each_other {
-                    true => Ok(()),
-                    false => {
-                        f.write_str(": they are not receiving each other's VRRP advertisements")
-                    }
-                }
-            }
-            Self::NoStandby { group, owner, excluded_nodes } if !excluded_nodes.is_empty() => {
-                write!(
-                    f,
-                    "traffic group {group} has no standby: only {owner} may own it; add {} to the group's `nodes`",
-                    excluded_nodes.join(" or ")
-                )
-            }
-            Self::NoStandby { group, owner, .. } => write!(
-                f,
-                "traffic group {group} has no standby left: if {owner} fails, its floating addresses become unreachable"
+            Self::NoLink { device } => phrase!("{device} has no link", device),
+            Self::NoDevice => phrase!("the node has no interface configured for this network"),
+            Self::MembersDown { up_percent, wanted_percent } => phrase!(
+                "has {up_percent}% of its members up, below the minimum of {wanted_percent}%",
+                up_percent,
+                wanted_percent
             ),
-            Self::StandbyUnable { group, node, cause } => {
-                write!(
-                    f,
-                    "traffic group {group}: {node} cannot take over: {}",
-                    short(&cause.message)
-                )
-            }
-            Self::VridClash { group, node, cause } => {
-                write!(f, "traffic group {group}, node {node}: {}", short(&cause.message))
-            }
-            Self::TakeoverWaits { group, node, cause } => {
-                write!(
-                    f,
-                    "traffic group {group}: takeover by {node} is blocked: {}",
-                    short(&cause.message)
-                )
-            }
-            Self::OtherOwnerNotHeard { group, node, other } => write!(
-                f,
-                "traffic group {group}: both {node} and {other} report that they own it (split brain); they are not \
-                 receiving each other's VRRP advertisements"
-            ),
-            Self::NodeDegraded { group, node, causes } => {
-                let causes: Vec<_> = causes.iter().map(|cause| cause.message.as_str()).collect();
-                let causes = short(&causes.join("; "));
-                write!(f, "traffic group {group}: {node} is degraded: {causes}")
-            }
-            Self::NodeHeldDown { node, awaited } => {
-                write!(f, "node {node} is starting and cannot own traffic groups yet: {awaited}")
-            }
-            Self::HeartbeatLost { node, other } => {
-                write!(f, "node {node} is not receiving heartbeats from {other}")
-            }
-            Self::NodeFault { node, cause } => write!(f, "node {node}: {}", short(&cause.message)),
-            Self::GainedHookFailed { group, node, hook, attempt_count, error } => write!(
-                f,
-                "traffic group {group}: traffic may not reach its owner {node}: {hook} failed (attempt \
-                 {attempt_count}): {error}"
-            ),
-            Self::LostHookFailed { group, node, hook, attempt_count, error } => write!(
-                f,
-                "traffic group {group}: {hook} failed after {node} lost the group (attempt {attempt_count}): {error}"
-            ),
-            Self::ApiOnFloatingAddresses { node } => write!(
-                f,
-                "node {node} serves the API and the console on floating addresses: set \
-                 api.on_floating_addresses in its node.toml to false, or to true if that is intended"
-            ),
+            Self::Recovering => phrase!("has recovered, but has not been stable for long enough"),
         }
     }
 }
 
-impl Diagnosis for HaFault {}
-
-impl fmt::Display for HaFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ThreadDown { error } => {
-                write!(f, "the VRRP thread is not running and is being restarted: {error}")
-            }
-            Self::ThreadRestarted { failure_count, error } => write!(
-                f,
-                "the VRRP thread failed and was restarted (total failures: {failure_count}): {error}"
-            ),
-            Self::NotRealtime { error } => write!(
-                f,
-                "the VRRP thread has no real-time priority ({error}); grant the process CAP_SYS_NICE, or high CPU \
-                 load may cause a false failover"
-            ),
-            Self::GatewayNotWatched { gateway, error } => {
-                write!(f, "cannot probe gateway {gateway}: {error}")
-            }
-            Self::GatewaysNotWatched { gateway_count, watched_count } => write!(
-                f,
-                "this node tracks {gateway_count} gateways, but probes only the first {watched_count}"
-            ),
-            Self::KernelRefused { error } => f.write_str(error),
-        }
-    }
-}
-
-impl Diagnosis for Hindrance {}
-
-impl fmt::Display for Hindrance {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NodeOffline {} => f.write_str("the node is forced offline"),
-            Self::NotForwarding { error } => write!(f, "the data plane is not fully operational: {error}"),
-            Self::NodeStarting { awaited } => write!(f, "the node is starting: {awaited}"),
-            Self::NodeStopping {} => f.write_str("the node is stopping"),
-            Self::NotRunnable { error } => f.write_str(error),
-            Self::NoInterface { address, error } => {
-                write!(f, "no interface for {address}: {error}")
-            }
-            Self::NoLink { device } => write!(f, "{device} has no link"),
-            Self::NoAddress { device } => write!(f, "{device} has no IP address of its own"),
-            Self::TrackedLost { kind, name, loss } => match kind {
- TrackedKind::Network if *loss == Loss::Recovering => write!(f, "network {name} {loss}"),
-                TrackedKind::Gateway => write!(f, "gateway {name} {loss}"),
-                TrackedKind::Network => write!(f, "network {name}: {loss}"),
-                TrackedKind::Pool => write!(f, "pool {name} {loss}"),
-            },
-            Self::ConfigurationOld {} => {
-                f.write_str(
-                "the node has not reached the cluster since it started, so its configuration may be out of date")
-            }
-            Self::InMaintenance {} => f.write_str("the node is in maintenance"),
-            Self::VridTaken { by } => write!(f, "the group's VRID is in use by {by}"),
-            Self::TakeoverPaused { takeover_count } => write!(
-                f,
-                "takeover is paused to prevent flapping: {} returned to this node within a \
-                 minute", counted(*takeover_count, "group", "groups")
-            ),
-            Self::OwnerNotHeard { owner } => write!(
-                f,
-                "no VRRP advertisements arrive from node {owner}, but it reports that it is still serving, so it \
-                 keeps the group"
-            ),
-            Self::NotInOrder {} => f.write_str("the node is not in the group's node order"),
-            Self::DeclaredOffline {} => f.write_str("the node is offline"),
-            Self::NotAnswering {} => f.write_str("the node is not responding"),
-            Self::GroupNotKnown {} => {f.write_str("the node has not received the group's configuration yet")}
-            Self::HeldDown { awaited } => f.write_str(awaited),
-        }
-    }
-}
-
-impl fmt::Display for Loss {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoAnswer { device, is_ipv6 } => {
-                let question = if *is_ipv6 { "neighbor discovery" } else { "ARP" };
-                write!(f, "is not responding to {question} on {device}")
-            }
-            Self::NoLink { device } => write!(f, "{device} has no link"),
-            Self::NoDevice => f.write_str("the node has no interface configured for this network"),
-            Self::MembersDown { up_percent, wanted_percent } => {
-                write!(
-                    f,
-                    "has {up_percent}% of its members up, below the minimum of {wanted_percent}%"
-                )
-            }
-            Self::Recovering => {
-                f.write_str("has recovered, but has not been stable for long enough")
-            }
-        }
-    }
-}
+display_phrase!(Loss);

@@ -1,8 +1,7 @@
 //! Problems with automatic (ACME) certificates.
 
-use std::fmt;
-
-use super::{Diagnosis, Subject, span};
+use super::Subject;
+use super::phrase::duration;
 use crate::base::kind::Kind;
 
 diagnoses! {
@@ -14,6 +13,10 @@ diagnoses! {
             error: String,
             next_try_in_s: i64,
         }
+        about Subject::new(Kind::Certificate, certificate);
+        says "certificate {certificate} could not be issued: {error}; fix the cause and run `ballastctl \
+            certificate renew {certificate}`, or wait for the next attempt in {next_try_in}",
+            next_try_in = duration(*next_try_in_s);
         /// A certificate is long overdue for renewal, or cannot be issued for the currently configured names.
         NotRenewed(Warning, "certificate_not_renewed") {
             certificate: String,
@@ -21,48 +24,17 @@ diagnoses! {
             error: String,
             next_try_in_s: i64,
         }
+        about Subject::new(Kind::Certificate, certificate);
+        says "certificate {certificate} could not be renewed and {end}: {error}; fix the cause and run \
+            `ballastctl certificate renew {certificate}`, or wait for the next attempt in {next_try_in}",
+            end = match ends_in_s {
+                ..=0 => phrase!("expired {time} ago", time = duration(-ends_in_s)),
+                _ => phrase!("expires in {time}", time = duration(*ends_in_s)),
+            },
+            next_try_in = duration(*next_try_in_s);
         /// The first certificate is being ordered.
         Awaited(Info, "certificate_awaited") { certificate: String }
-    }
-}
-
-impl Diagnosis for IssuanceProblem {
-    fn resource(&self) -> Option<Subject> {
-        let (Self::NotObtained { certificate, .. }
-        | Self::NotRenewed { certificate, .. }
-        | Self::Awaited { certificate }) = self;
-        Some(Subject::new(Kind::Certificate, certificate))
-    }
-}
-
-impl fmt::Display for IssuanceProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotObtained { certificate, error, next_try_in_s } => write!(
-                f,
-                "certificate {certificate} could not be issued: {error}; fix the cause and run `ballastctl \
-                 certificate renew {certificate}`, or wait for the next attempt in {}",
-                span(*next_try_in_s)
-            ),
-            Self::NotRenewed { certificate, ends_in_s, error, next_try_in_s } => {
-                write!(f, "certificate {certificate} could not be renewed and ")?;
-                match ends_in_s {
-                    ..=0 => write!(f, "expired {} ago", span(-ends_in_s))?,
-                    _ => write!(f, "expires in {}", span(*ends_in_s))?,
-                }
-                write!(
-                    f,
-                    ": {error}; fix the cause and run `ballastctl certificate renew {certificate}`, or wait for the \
-                     next attempt in {}",
-                    span(*next_try_in_s)
-                )
-            }
-            Self::Awaited { certificate } => {
-                write!(
-                    f,
-                    "certificate {certificate} is being ordered and cannot be served until the CA issues it"
-                )
-            }
-        }
+        about Subject::new(Kind::Certificate, certificate);
+        says "certificate {certificate} is being ordered and cannot be served until the CA issues it";
     }
 }

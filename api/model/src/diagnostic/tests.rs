@@ -20,6 +20,7 @@ fn each_code_is_declared_once_and_has_a_sample() {
 fn sentences_can_be_made_anew_and_leave_no_parameter_out() {
     for sample in samples::all() {
         let code = &sample.code;
+        assert!(!sample.message.contains('{'), "{code} has an unknown placeholder");
         assert_eq!(samples::english(&sample).as_ref(), Some(&sample.message), "{code}");
         assert_eq!(samples::left_out(&sample, samples::english), [""; 0], "{code}");
     }

@@ -24,9 +24,25 @@ const API: &[&str] = &[
     "operations",
     "http",
 ];
+/// The same for the model.
+const MODEL: &[&str] = &[
+    "base",
+    "encoding",
+    "spec",
+    "diagnostic",
+    "config",
+    "plan",
+    "log",
+    "state",
+    "report",
+    "api",
+    "testing",
+];
 
 pub(super) fn check() -> Result<()> {
-    for (sources, layers) in [("node/proxy/l7/src", L7), ("api/server/src", API)] {
+    for (sources, layers) in
+        [("node/proxy/l7/src", L7), ("api/server/src", API), ("api/model/src", MODEL)]
+    {
         let root = workspace::root().join(sources);
         let mut faults = Vec::new();
         for file in workspace::files(&root, &["rs"]) {
@@ -49,6 +65,9 @@ fn violations(layers: &[&str], name: &str, text: &str) -> Vec<String> {
         return vec![format!("{name}: {module} is not a layer")];
     };
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    // An exported macro is at the crate root, and names other items by their public paths.
+    let code =
+        code.replace("$crate::", "").replace("crate::message;", "").replace("crate::message!", "");
     // This many `super`s reach the crate root.
     let to_root = "super::".repeat(name.split('/').count());
     let mut faults = Vec::new();
@@ -75,6 +94,7 @@ mod tests {
             ("codec/http1.rs", "fn f() { super::super::session::own_scheme(); }", 1),
             ("codec.rs", "use crate::{io, server};", 1),
             ("codec/http1/tests.rs", "use crate::server;", 0),
+            ("io.rs", "use crate::message;\nuse crate::message::Message;", 1),
             ("cache.rs", "", 1),
         ] {
             assert_eq!(violations(L7, name, text).len(), count, "{name}: {text}");

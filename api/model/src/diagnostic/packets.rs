@@ -2,8 +2,8 @@
 
 use super::Subject;
 use super::phrase::{Phrase, if_any, on, plural, some_of};
-use crate::spec::virtual_server::Mode;
 use crate::base::kind::Kind;
+use crate::spec::virtual_server::Mode;
 
 diagnoses! {
     /// A problem with packet forwarding in a node's kernel.

@@ -2,8 +2,8 @@
 
 use super::Subject;
 use super::phrase::described;
-use crate::base::reason::RouteReason;
 use crate::base::kind::Kind;
+use crate::base::reason::RouteReason;
 use crate::base::reason::TargetState;
 
 diagnoses! {

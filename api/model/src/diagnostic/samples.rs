@@ -7,11 +7,11 @@ use super::{
     Awaited, CertificateFault, CertificateProblem, Clients, Declared, Diagnostic, Heard, Hindrance,
     Loss, NodeHindrance, Received, Withheld, areas,
 };
+use crate::base::kind::Kind;
+use crate::base::reason::RootFault;
 use crate::base::reason::RouteReason;
 use crate::base::reason::TargetState;
 use crate::base::reason::TrackedKind;
-use crate::base::reason::RootFault;
-use crate::base::kind::Kind;
 use crate::spec::virtual_server::Mode;
 
 /// One problem of each code; none of its parameters is empty where the sentence would leave it out then.

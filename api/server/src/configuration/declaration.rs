@@ -36,27 +36,6 @@ pub(crate) use export::export;
 use pruning::Pruning;
 pub(crate) use pruning::some;
 
-/// What a declaration may hold, so that what is named stands before what names it.
-const DECLARED: [Kind; 18] = [
-    Kind::Monitor,
-    Kind::Pool,
-    Kind::Region,
-    Kind::CredentialSet,
-    Kind::JwtProvider,
-    Kind::Script,
-    Kind::WafRuleSet,
-    Kind::Policy,
-    Kind::Mesh,
-    Kind::MeshService,
-    Kind::AcmeAccount,
-    Kind::Certificate,
-    Kind::BgpPeer,
-    Kind::TrafficGroup,
-    Kind::VirtualServer,
-    Kind::DnsZone,
-    Kind::GlobalSite,
-    Kind::GlobalName,
-];
 /// How often an apply is planned anew because somebody else changed something meanwhile.
 const APPLY_ATTEMPT_COUNT: usize = 10;
 
@@ -332,7 +311,7 @@ impl Declared {
             return Err(Failure::invalid(errors));
         }
         let mut declared = Self::default();
-        for kind in DECLARED {
+        for &kind in Kind::DECLARED {
             match lists.remove(kind.field()) {
                 None | Some(Value::Null) => {}
                 Some(Value::Array(list)) => {

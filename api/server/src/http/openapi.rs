@@ -37,13 +37,7 @@ use ballast_model::sign_in::{
 };
 use ballast_model::spec::policy::{CertificateMatch, FieldMatch, PathMatch, PoolDown, UriMatch};
 use ballast_model::status::{ClusterStatus, NodeStatus};
-use ballast_model::{
-    AcmeAccountSpec, BgpPeerSpec, CertificateSpec, CredentialSetSpec, Declaration, DnsZoneSpec,
-    Draft, GlobalNameSpec, GlobalSiteSpec, IdentityProviderSpec, JwtProviderSpec, MemberSpec,
-    MeshServiceSpec, MeshSpec, MonitorSpec, NodeSpec, Plan, PolicySpec, PoolSpec, Problem,
-    RegionSpec, Resource, ScriptSpec, TokenSpec, TrafficGroupSpec, UndoneChange, UserSpec,
-    VirtualServerSpec, WafRuleSetSpec,
-};
+use ballast_model::{Declaration, MemberSpec, Plan, Problem, UndoneChange};
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
 
@@ -55,7 +49,7 @@ use crate::http::routes::routes;
 
 use text::DocumentText;
 
-/// Every type that requests and answers hold.
+/// The types in requests and responses, except those of resource kinds and features.
 #[derive(OpenApi)]
 #[openapi(components(schemas(
     AccountInfo,
@@ -69,28 +63,6 @@ use text::DocumentText;
     Credentials,
     Declaration,
     ConnectionList,
-    Draft<AcmeAccountSpec>,
-    Draft<CertificateSpec>,
-    Draft<IdentityProviderSpec>,
-    Draft<CredentialSetSpec>,
-    Draft<JwtProviderSpec>,
-    Draft<MonitorSpec>,
-    Draft<NodeSpec>,
-    Draft<TrafficGroupSpec>,
-    Draft<PolicySpec>,
-    Draft<PoolSpec>,
-    Draft<RegionSpec>,
-    Draft<ScriptSpec>,
-    Draft<WafRuleSetSpec>,
-    Draft<BgpPeerSpec>,
-    Draft<DnsZoneSpec>,
-    Draft<GlobalNameSpec>,
-    Draft<GlobalSiteSpec>,
-    Draft<MeshSpec>,
-    Draft<MeshServiceSpec>,
-    Draft<TokenSpec>,
-    Draft<UserSpec>,
-    Draft<VirtualServerSpec>,
     DrainRequest,
     Event,
     ExplainReport,
@@ -115,28 +87,6 @@ use text::DocumentText;
     PacketReport,
     Page<AuditEntry>,
     Page<HistoryEntry>,
-    Page<Resource<AcmeAccountSpec>>,
-    Page<Resource<CertificateSpec>>,
-    Page<Resource<IdentityProviderSpec>>,
-    Page<Resource<CredentialSetSpec>>,
-    Page<Resource<JwtProviderSpec>>,
-    Page<Resource<MonitorSpec>>,
-    Page<Resource<NodeSpec>>,
-    Page<Resource<TrafficGroupSpec>>,
-    Page<Resource<PolicySpec>>,
-    Page<Resource<PoolSpec>>,
-    Page<Resource<RegionSpec>>,
-    Page<Resource<ScriptSpec>>,
-    Page<Resource<WafRuleSetSpec>>,
-    Page<Resource<BgpPeerSpec>>,
-    Page<Resource<DnsZoneSpec>>,
-    Page<Resource<GlobalNameSpec>>,
-    Page<Resource<GlobalSiteSpec>>,
-    Page<Resource<MeshSpec>>,
-    Page<Resource<MeshServiceSpec>>,
-    Page<Resource<TokenSpec>>,
-    Page<Resource<UserSpec>>,
-    Page<Resource<VirtualServerSpec>>,
     PasswordChange,
     PathMatch,
     PoolDown,
@@ -148,28 +98,6 @@ use text::DocumentText;
     ProviderTestReport,
     ProviderTestRequest,
     RecoveryCodes,
-    Resource<AcmeAccountSpec>,
-    Resource<CertificateSpec>,
-    Resource<IdentityProviderSpec>,
-    Resource<CredentialSetSpec>,
-    Resource<JwtProviderSpec>,
-    Resource<MonitorSpec>,
-    Resource<NodeSpec>,
-    Resource<TrafficGroupSpec>,
-    Resource<PolicySpec>,
-    Resource<PoolSpec>,
-    Resource<RegionSpec>,
-    Resource<ScriptSpec>,
-    Resource<WafRuleSetSpec>,
-    Resource<BgpPeerSpec>,
-    Resource<DnsZoneSpec>,
-    Resource<GlobalNameSpec>,
-    Resource<GlobalSiteSpec>,
-    Resource<MeshSpec>,
-    Resource<MeshServiceSpec>,
-    Resource<TokenSpec>,
-    Resource<UserSpec>,
-    Resource<VirtualServerSpec>,
     ResourceIndex,
     RollbackRequest,
     CacheReport,
@@ -206,6 +134,7 @@ pub(crate) fn serve(call: &Call) -> Response {
 /// The document.
 pub fn document(features: &Features) -> Value {
     let mut schemas = Schemas::openapi();
+    schemas.merge(ballast_model::kind_schemas());
     features.iter().for_each(|feature| schemas.merge(feature.schemas()));
     let mut components = serde_json::to_value(schemas)
         .ok()

@@ -17,46 +17,29 @@ const ADMIN_STATE: &str = "\"admin_state\"";
 /// One resource list of a configuration file. `None` if the list is missing or `null`.
 type List<'a> = Option<Vec<&'a RawValue>>;
 
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Lists<'a> {
-    #[serde(borrow)]
-    acme_accounts: List<'a>,
-    #[serde(borrow)]
-    certificates: List<'a>,
-    #[serde(borrow)]
-    credential_sets: List<'a>,
-    #[serde(borrow)]
-    jwt_providers: List<'a>,
-    #[serde(borrow)]
-    meshes: List<'a>,
-    #[serde(borrow)]
-    mesh_services: List<'a>,
-    #[serde(borrow)]
-    monitors: List<'a>,
-    #[serde(borrow)]
-    policies: List<'a>,
-    #[serde(borrow)]
-    pools: List<'a>,
-    #[serde(borrow)]
-    regions: List<'a>,
-    #[serde(borrow)]
-    scripts: List<'a>,
-    #[serde(borrow)]
-    waf_rule_sets: List<'a>,
-    #[serde(borrow)]
-    traffic_groups: List<'a>,
-    #[serde(borrow)]
-    virtual_servers: List<'a>,
-    #[serde(borrow)]
-    bgp_peers: List<'a>,
-    #[serde(borrow)]
-    dns_zones: List<'a>,
-    #[serde(borrow)]
-    global_sites: List<'a>,
-    #[serde(borrow)]
-    global_names: List<'a>,
+macro_rules! lists {
+    ($( $(#[$doc:meta])* $Variant:ident $spec:tt {
+        names: [$field:ident, $($names:tt)*], $(since: $since:ident,)?
+        $(declared: [$rank:literal, $description:literal],)?
+    } )*) => {
+        /// A struct, unlike a map, refuses a list that appears twice.
+        #[derive(Default, Deserialize)]
+        #[serde(default, deny_unknown_fields)]
+        struct Lists<'a> {
+            $($( #[doc = $description] #[serde(borrow)] $field: List<'a>, )?)*
+        }
+
+        impl<'a> Lists<'a> {
+            /// The lists that are present, in the order of [`Kind::DECLARED`].
+            fn in_order(self) -> Vec<(Kind, Vec<&'a RawValue>)> {
+                let mut lists = [$($( ($rank, Kind::$Variant, self.$field), )?)*];
+                lists.sort_by_key(|(rank, ..)| *rank);
+                lists.into_iter().filter_map(|(_, kind, list)| Some((kind, list?))).collect()
+            }
+        }
+    };
 }
+ballast_model::for_each_kind!(lists);
 
 /// Returns the resources of each kind in the file, or `None` if the file needs the slow path.
 pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
@@ -64,33 +47,12 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
     if !text.trim_start().starts_with('{') {
         return None;
     }
-    let lists: Lists<'_> = serde_json::from_str(text).ok()?;
-    let named = [
-        (Kind::Monitor, lists.monitors),
-        (Kind::Pool, lists.pools),
-        (Kind::Region, lists.regions),
-        (Kind::CredentialSet, lists.credential_sets),
-        (Kind::JwtProvider, lists.jwt_providers),
-        (Kind::Script, lists.scripts),
-        (Kind::WafRuleSet, lists.waf_rule_sets),
-        (Kind::Policy, lists.policies),
-        (Kind::Mesh, lists.meshes),
-        (Kind::MeshService, lists.mesh_services),
-        (Kind::AcmeAccount, lists.acme_accounts),
-        (Kind::Certificate, lists.certificates),
-        (Kind::BgpPeer, lists.bgp_peers),
-        (Kind::TrafficGroup, lists.traffic_groups),
-        (Kind::VirtualServer, lists.virtual_servers),
-        (Kind::DnsZone, lists.dns_zones),
-        (Kind::GlobalSite, lists.global_sites),
-        (Kind::GlobalName, lists.global_names),
-    ];
-    let count: usize = named.iter().filter_map(|(_, list)| list.as_ref()).map(Vec::len).sum();
-    if count > EDIT_MAX_COUNT {
+    let named = serde_json::from_str::<Lists<'_>>(text).ok()?.in_order();
+    if named.iter().map(|(_, list)| list.len()).sum::<usize>() > EDIT_MAX_COUNT {
         return None;
     }
-    let named = named.into_iter().filter_map(|(kind, list)| Some((kind, list?)));
     named
+        .into_iter()
         .map(|(kind, list)| {
             // Drafts are large, so preallocate to avoid copying them as the vector grows.
             let mut drafts = Vec::with_capacity(list.len());

@@ -1,10 +1,11 @@
 //! BER encoding and decoding of the LDAP messages (RFC 4511) that sign-in needs.
 //!
-//! No library is used. Of the existing ones, one panics on malformed responses and does not limit the message size,
-//! and the other has an incompatible license.
+//! `asn1-rs` handles the BER elements, but no LDAP library is used. Of the existing ones, one panics on malformed
+//! responses and does not limit the message size, and the other has an incompatible license.
 //!
 //! Invariant: no server response can cause a panic, and decoding never nests deeper than the fixed structure below.
 
+use asn1_rs::{Any, FromBer, Integer, Length, ToDer};
 use ballast_model::spec::identity_provider::filter::{Comparison, Filter};
 
 /// The tag that starts every message.
@@ -154,31 +155,13 @@ fn encode_filter(filter: &Filter) -> Vec<u8> {
 }
 
 fn integer(tag: u8, number: u32) -> Vec<u8> {
-    let octets = number.to_be_bytes();
-    let zeros = octets.iter().take(3).take_while(|octet| **octet == 0).count();
-    let mut content = octets[zeros..].to_vec();
-    // If the high bit were set, the number would be negative.
-    if content.first().is_some_and(|first| *first >= 0x80) {
-        content.insert(0, 0);
-    }
-    element(tag, &content)
+    element(tag, Integer::from(number).as_ref())
 }
 
 fn element(tag: u8, content: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(content.len() + 6);
-    bytes.push(tag);
-    match u8::try_from(content.len()) {
-        Ok(length) if length < 0x80 => bytes.push(length),
-        _ => {
-            let octets = content.len().to_be_bytes();
-            let zeros = octets.iter().take_while(|octet| **octet == 0).count();
-            // At most 8.
-            bytes.push(0x80 | (octets.len() - zeros) as u8);
-            bytes.extend_from_slice(&octets[zeros..]);
-        }
-    }
-    bytes.extend_from_slice(content);
-    bytes
+    // Fails only for 4 GiB or more.
+    let length = Length::Definite(content.len()).to_der_vec().unwrap_or_default();
+    [&[tag], &length[..], content].concat()
 }
 
 /// Decodes the content of a message into its message ID and response. Returns `None` if it is malformed.
@@ -235,15 +218,15 @@ fn expected<'a>(bytes: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
 
 /// Consumes the next element of `bytes`, and returns its tag and content.
 fn take<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
-    let (tag, rest) = bytes.split_first()?;
-    let (first, rest) = rest.split_first()?;
-    let (octets, rest) = rest.split_at_checked(length_octets(*first)?)?;
-    let (content, rest) = rest.split_at_checked(length(*first, octets))?;
+    let (rest, Any { header, data }) = Any::from_ber(bytes).ok()?;
+    let &[tag] = header.raw_tag()? else { return None };
     *bytes = rest;
-    Some((*tag, content))
+    // LDAP allows only definite lengths (RFC 4511 §5.1), but they need not be minimal.
+    header.length().is_definite().then_some((tag, data))
 }
 
-/// Returns how many length octets follow `first` (X.690 §8.1.3), or `None` for an indefinite or oversized length.
+/// For reading a message from a stream: returns how many length octets follow `first` (X.690 §8.1.3), or `None` for an
+/// indefinite or oversized length.
 pub fn length_octets(first: u8) -> Option<usize> {
     match first {
         0..=0x7f => Some(0),

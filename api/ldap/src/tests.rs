@@ -41,3 +41,11 @@ fn responses_are_decoded_and_truncated_or_corrupt_ones_never_panic() {
     let refused = [integer(INTEGER, 1), element(BIND_RESPONSE, &refused.concat())].concat();
     assert_eq!(read(&refused), Some((1, Answer::Done { code: 49, text: "no".to_owned() })));
 }
+
+#[test]
+fn lengths_may_be_padded_as_by_active_directory_but_not_indefinite() {
+    let padded = b"\x02\x01\x01\x61\x84\0\0\0\x07\x0a\x01\0\x04\0\x04\0";
+    assert_eq!(read(padded), Some((1, Answer::Done { code: 0, text: String::new() })));
+    assert_eq!(read(b"\x02\x01\x01\x61\x80\x0a\x01\0\x04\0\x04\0\0\0"), None);
+    assert_eq!(read(b"\x02\x01\x01\x61\x88\xff\xff\xff\xff\xff\xff\xff\xff"), None);
+}

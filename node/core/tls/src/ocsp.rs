@@ -11,6 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::crypto::aws_lc_rs as provider;
 use rustls_pki_types::CertificateDer;
+use x509_parser::asn1_rs::Tag;
 use x509_parser::certificate::X509Certificate;
 
 use self::der::{Der, encode};
@@ -148,18 +149,15 @@ impl<'a> Subject<'a> {
     /// (RFC 5019 §2.1.1): it only names the issuer.
     pub fn request(&self) -> Vec<u8> {
         let [name, key] = self.issuer_hashes(&digest::SHA1_FOR_LEGACY_USE_ONLY);
-        let algorithm = encode(0x30, &[&encode(0x06, &[OID_SHA1]), &[0x05, 0x00]]);
-        let id = encode(
-            0x30,
-            &[
-                &algorithm,
-                &encode(0x04, &[name.as_ref()]),
-                &encode(0x04, &[key.as_ref()]),
-                &encode(0x02, &[self.leaf.raw_serial()]),
-            ],
-        );
+        let sequence = |parts: &[&[u8]]| encode(Tag::Sequence, parts);
+        let id = sequence(&[
+            &sequence(&[&encode(Tag::Oid, &[OID_SHA1]), &encode(Tag::Null, &[])]),
+            &encode(Tag::OctetString, &[name.as_ref()]),
+            &encode(Tag::OctetString, &[key.as_ref()]),
+            &encode(Tag::Integer, &[self.leaf.raw_serial()]),
+        ]);
         // OCSPRequest { tbsRequest { requestList { Request { reqCert } } } }
-        encode(0x30, &[&encode(0x30, &[&encode(0x30, &[&encode(0x30, &[&id])])])])
+        sequence(&[&sequence(&[&sequence(&[&sequence(&[&id])])])])
     }
 
     /// Looks at an answer. `now_s` is the time since the Unix epoch.

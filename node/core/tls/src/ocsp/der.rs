@@ -1,10 +1,13 @@
-//! As much of DER (X.690) as OCSP needs.
+//! A cursor over DER elements (X.690), which `asn1-rs` decodes and encodes.
 //!
 //! Invariant: what is read lies within what it was read from.
 
-use x509_parser::asn1_rs::{FromDer, GeneralizedTime};
+use x509_parser::asn1_rs::{Any, FromDer, GeneralizedTime, Tag, ToDer};
 
 use super::StapleError;
+
+/// The longest header: a tag of one byte, and a length of up to three bytes after its own first byte.
+const HEADER_MAX_BYTES: usize = 5;
 
 /// Elements one after another.
 #[derive(Clone, Copy, Debug)]
@@ -55,41 +58,20 @@ impl<'a> Der<'a> {
         Ok(time.unix_timestamp())
     }
 
-    /// Takes the next element off: whole, and its content. Tags of one byte, lengths of up to three.
+    /// Consumes the next element, and returns it with and without its header.
     fn split(&mut self) -> Result<(&'a [u8], &'a [u8]), StapleError> {
-        let malformed = StapleError::Malformed;
-        let [tag, first, rest @ ..] = self.0 else { return Err(malformed) };
-        let (length_bytes, length) = match (*first, rest) {
-            (short @ 0..=0x7f, _) => (0, usize::from(short)),
-            (0x81, [a, ..]) => (1, usize::from(*a)),
-            (0x82, [a, b, ..]) => (2, usize::from(*a) << 8 | usize::from(*b)),
-            (0x83, [a, b, c, ..]) => {
-                (3, usize::from(*a) << 16 | usize::from(*b) << 8 | usize::from(*c))
-            }
-            _ => return Err(malformed),
-        };
-        let start = 2 + length_bytes;
-        let end = start + length;
-        if tag & 0x1f == 0x1f || end > self.0.len() {
-            return Err(malformed);
+        let (rest, element) = Any::from_der(self.0).map_err(|_| StapleError::Malformed)?;
+        let whole = &self.0[..self.0.len() - rest.len()];
+        if whole.len() - element.data.len() > HEADER_MAX_BYTES {
+            return Err(StapleError::Malformed);
         }
-        let (whole, left) = self.0.split_at(end);
-        self.0 = left;
-        Ok((whole, &whole[start..]))
+        self.0 = rest;
+        Ok((whole, element.data))
     }
 }
 
-/// An element of those parts; up to 65,535 bytes of them.
-pub(super) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let length: usize = parts.iter().map(|part| part.len()).sum();
-    let mut element = vec![tag];
-    match length {
-        0..0x80 => element.push(length as u8),
-        0x80..0x100 => element.extend([0x81, length as u8]),
-        _ => element.extend([0x82, (length >> 8) as u8, length as u8]),
-    }
-    for part in parts {
-        element.extend_from_slice(part);
-    }
-    element
+/// Encodes an element whose content is these parts.
+pub(super) fn encode(tag: Tag, parts: &[&[u8]]) -> Vec<u8> {
+    // Fails only for 4 GiB or more.
+    Any::from_tag_and_data(tag, &parts.concat()).to_der_vec().unwrap_or_default()
 }

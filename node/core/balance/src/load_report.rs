@@ -4,6 +4,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use prost::encoding::{DecodeContext, WireType, decode_key, double, skip_field};
 use serde_json::Value;
 
 const HEADER: &[u8] = b"endpoint-load-metrics";
@@ -11,7 +12,7 @@ const REPORT_MAX_BYTES: usize = 4_096;
 /// Utilization may exceed 1 when a member bursts beyond its quota. Larger values count as this.
 const UTILIZATION_MAX: f64 = 10.0;
 /// The fields that are used, in order of preference: their name, JSON name and protobuf number.
-const FIELDS: [(&str, &str, u64); 2] = [
+const FIELDS: [(&str, &str, u32); 2] = [
     ("application_utilization", "applicationUtilization", 9),
     ("cpu_utilization", "cpuUtilization", 1),
 ];
@@ -62,30 +63,15 @@ fn parse_binary(text: &str) -> Option<Values> {
     let bytes = STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok()?;
     let (mut rest, mut values) = (&bytes[..], Values::default());
     while !rest.is_empty() {
-        let key = varint(&mut rest)?;
-        let length = match key & 7 {
-            0 => varint(&mut rest).map(|_| 0)?,
-            1 => 8,
-            2 => usize::try_from(varint(&mut rest)?).ok()?,
-            5 => 4,
-            _ => return None,
-        };
-        let field = rest.split_off(..length)?;
-        if let Some(at) = FIELDS.iter().position(|(.., number)| key == (number << 3 | 1)) {
-            values[at] = Some(f64::from_le_bytes(field.try_into().ok()?));
+        let (number, wire_type) = decode_key(&mut rest).ok()?;
+        let context = DecodeContext::default();
+        match FIELDS.iter().position(|it| it.2 == number && wire_type == WireType::SixtyFourBit) {
+            Some(at) => double::merge(wire_type, values[at].insert(0.0), &mut rest, context),
+            None => skip_field(wire_type, number, &mut rest, context),
         }
+        .ok()?;
     }
     Some(values)
-}
-
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    let length = rest.iter().take(10).position(|byte| byte & 0x80 == 0)? + 1;
-    Some(
-        rest.split_off(..length)?
-            .iter()
-            .rev()
-            .fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)),
-    )
 }
 
 #[cfg(test)]

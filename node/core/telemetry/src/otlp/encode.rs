@@ -5,6 +5,8 @@
 
 use std::net::SocketAddr;
 
+use prost::encoding::{WireType, encode_key, encode_varint, fixed32, fixed64, uint64};
+
 use crate::reason::FailureReason;
 
 /// One request that was recorded: a span of its own, and one for each attempt.
@@ -152,11 +154,10 @@ impl RequestSpans<'_> {
         }
         // Paths are too many to be names (semantic conventions, HTTP spans).
         bytes(span, 5, &lossy(self.method));
-        varint_field(span, 6, kind);
-        fixed64(span, 7, time_us.0.saturating_mul(1_000));
-        fixed64(span, 8, time_us.1.max(time_us.0).saturating_mul(1_000));
-        tag(span, 16, 5);
-        span.extend_from_slice(&FLAG_SAMPLED.to_le_bytes());
+        uint64::encode(6, &kind, span);
+        fixed64::encode(7, &time_us.0.saturating_mul(1_000), span);
+        fixed64::encode(8, &time_us.1.max(time_us.0).saturating_mul(1_000), span);
+        fixed32::encode(16, &FLAG_SAMPLED, span);
     }
 }
 
@@ -186,7 +187,7 @@ fn outcome(span: &mut Vec<u8>, error: Option<&str>) {
         text(span, 9, "error.type", error.as_bytes());
         message(span, 15, |status| {
             bytes(status, 2, error.as_bytes());
-            varint_field(status, 3, STATUS_ERROR);
+            uint64::encode(3, &STATUS_ERROR, status);
         });
     }
 }
@@ -201,7 +202,7 @@ fn text(out: &mut Vec<u8>, field: u32, key: &str, value: &[u8]) {
 /// The same; 0 means none.
 fn number(out: &mut Vec<u8>, field: u32, key: &str, value: u64) {
     if value != 0 {
-        attribute(out, field, key, |any| varint_field(any, 3, value));
+        attribute(out, field, key, |any| uint64::encode(3, &value, any));
     }
 }
 
@@ -227,29 +228,7 @@ fn message(out: &mut Vec<u8>, field: u32, content: impl FnOnce(&mut Vec<u8>)) {
 }
 
 fn bytes(out: &mut Vec<u8>, field: u32, value: &[u8]) {
-    tag(out, field, 2);
-    varint(out, value.len() as u64);
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(value.len() as u64, out);
     out.extend_from_slice(value);
-}
-
-fn varint_field(out: &mut Vec<u8>, field: u32, value: u64) {
-    tag(out, field, 0);
-    varint(out, value);
-}
-
-fn fixed64(out: &mut Vec<u8>, field: u32, value: u64) {
-    tag(out, field, 1);
-    out.extend_from_slice(&value.to_le_bytes());
-}
-
-fn tag(out: &mut Vec<u8>, field: u32, wire_type: u32) {
-    varint(out, (field << 3 | wire_type).into());
-}
-
-fn varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
 }

@@ -12,6 +12,7 @@ use ballast_model::diagnostic::CheckFailure;
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::client::SendRequest;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field, string};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
@@ -69,14 +70,7 @@ fn request(question: &HealthQuestion<'_>) -> Result<Request<()>, Fault> {
 fn message(service: &str) -> Bytes {
     let mut message = Vec::new();
     if !service.is_empty() {
-        message.push(0x0a);
-        let mut length = service.len();
-        while length >= 0x80 {
-            message.push((length & 0x7f) as u8 | 0x80);
-            length >>= 7;
-        }
-        message.push(length as u8);
-        message.extend_from_slice(service.as_bytes());
+        string::encode(1, &service.to_owned(), &mut message);
     }
     let mut framed = vec![0];
     // Names of services are short: validation sees to it.
@@ -193,34 +187,15 @@ fn serving_status(framed: &[u8]) -> Option<u64> {
     }
     let mut status = 0;
     while !rest.is_empty() {
-        let key = varint(&mut rest)?;
-        match (key >> 3, key & 7) {
-            // The last counts.
-            (1, 0) => status = varint(&mut rest)?,
-            (_, 0) => drop(varint(&mut rest)?),
-            (_, 1) => rest = rest.get(8..)?,
-            (_, 2) => {
-                let length = usize::try_from(varint(&mut rest)?).ok()?;
-                rest = rest.get(length..)?;
+        match decode_key(&mut rest).ok()? {
+            // The last one counts.
+            (1, WireType::Varint) => status = decode_varint(&mut rest).ok()?,
+            (number, wire_type) => {
+                skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok()?;
             }
-            (_, 5) => rest = rest.get(4..)?,
-            _ => return None,
         }
     }
     Some(status)
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (first, rest) = bytes.split_first()?;
-        *bytes = rest;
-        value |= u64::from(first & 0x7f) << shift;
-        if first & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
 }
 
 /// The name of a status (gRPC status codes).

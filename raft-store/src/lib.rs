@@ -17,11 +17,11 @@ pub mod identity;
 pub mod keys;
 mod raft;
 pub mod recovery;
-pub mod source;
 mod storage;
 mod store;
 mod transport;
 
+pub use ballast_net::source;
 pub use connect::connect;
 pub use history::{History, NotKept, Record};
 pub use identity::{Identity, IdentityError, ServerCertificate};

@@ -14,13 +14,14 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use ballast_net::{Limits, Listener, Permit};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -30,7 +31,6 @@ use super::{
     BULK_HEADER, DROPPED_HEADER, REFUSAL_COPY, REFUSAL_HEADER, REFUSAL_REMOVED, START_HEADER,
 };
 use crate::identity::authority::node_id_of;
-use crate::source::{Share, Shares};
 use crate::store::starts::{Speaker, Start};
 
 /// Connections of nodes at the same time.
@@ -46,8 +46,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long one without a certificate may be open altogether.
 const STRANGER_TIMEOUT: Duration = Duration::from_secs(60);
-/// Pause after a failure to accept, such as too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Who is at the other end of a connection: the node whose certificate it showed, if any.
 #[derive(Clone, Copy, Debug)]
@@ -100,8 +98,13 @@ pub(crate) struct Server {
 impl Server {
     /// Accepts connections until told to stop.
     pub(crate) async fn run(self, listener: TcpListener) {
-        let handshakes = Arc::new(Semaphore::new(HANDSHAKE_MAX_COUNT));
-        let shares = Shares::default();
+        let mut listener = Listener::new(listener, |error| {
+            tracing::warn!(%error, "cannot accept a cluster connection");
+        });
+        let on_refused = |peer| {
+            tracing::debug!(%peer, "too many concurrent handshakes from one source address");
+        };
+        let handshakes = Limits::new(HANDSHAKE_MAX_COUNT, |_| HANDSHAKE_PER_SOURCE_MAX_COUNT);
         let connection = Arc::new(Connection {
             nodes: Semaphore::new(CONNECTION_MAX_COUNT),
             tls: TlsAcceptor::from(Arc::clone(&self.tls)),
@@ -111,29 +114,11 @@ impl Server {
         });
         let accepting = async {
             loop {
-                // The semaphore is never closed.
-                let Ok(permit) = Arc::clone(&handshakes).acquire_owned().await else { return };
-                match listener.accept().await {
-                    Ok((stream, peer)) => {
-                        let share = shares.take(peer.ip(), HANDSHAKE_PER_SOURCE_MAX_COUNT);
-                        let Some(share) = share else {
-                            tracing::debug!(
-                                %peer,
-                                "too many concurrent handshakes from one source address"
-                            );
-                            continue;
-                        };
-                        let (connection, stop) = (Arc::clone(&connection), self.stop.clone());
-                        self.tasks.spawn(async move {
-                            stop.run_until_cancelled(connection.serve(stream, (permit, share)))
-                                .await;
-                        });
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot accept a cluster connection");
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                    }
-                }
+                let (stream, _, permit) = listener.accept_within(&handshakes, on_refused).await;
+                let (connection, stop) = (Arc::clone(&connection), self.stop.clone());
+                self.tasks.spawn(async move {
+                    stop.run_until_cancelled(connection.serve(stream, permit)).await;
+                });
             }
         };
         self.stop.run_until_cancelled(accepting).await;
@@ -149,7 +134,7 @@ struct Connection {
 }
 
 impl Connection {
-    async fn serve(&self, stream: TcpStream, handshake: (OwnedSemaphorePermit, Share)) {
+    async fn serve(&self, stream: TcpStream, handshake: Permit) {
         let Ok(address) = stream.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
         if stream.set_nodelay(true).is_err() {
             return;

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use ballast_client::WriteOptions;
 use ballast_mesh::protocol::{
     Channel, Enrollment, FromNode, FromSidecar, HEARTBEAT_INTERVAL, NODE_MESSAGE_MAX_BYTES,
-    SidecarStatus,
+    SILENCE_LIMIT, SidecarStatus,
 };
 use ballast_mesh::{Credentials, KeyRequest, Token, TrafficReport};
 use ballast_model::PoolSpec;
@@ -156,7 +156,8 @@ async fn connect(
     ));
     let stream = TcpStream::connect(server).await?;
     stream.set_nodelay(true)?;
-    Ok(Channel::new(connector.connect(server.ip().into(), stream).await?, NODE_MESSAGE_MAX_BYTES))
+    let stream = connector.connect(server.ip().into(), stream).await?;
+    Ok(Channel::new(stream, NODE_MESSAGE_MAX_BYTES, SILENCE_LIMIT))
 }
 
 async fn enroll(server: SocketAddr, token: &Token, number: usize) -> Result<Arc<Credentials>> {

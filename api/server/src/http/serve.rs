@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use ballast_raft_store::source::Shares;
+use ballast_net::{Limits, Listener};
 use http_body_util::BodyExt as _;
 use hyper::Request;
 use hyper::body::Incoming;
@@ -23,7 +23,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -68,8 +68,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const ALPN_H2: &[u8] = b"h2";
 /// How long connections may take to finish when the API stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after a failed accept, which is mostly want of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Why the API can't be served.
 #[derive(Debug, thiserror::Error)]
@@ -107,8 +105,7 @@ pub async fn serve_readers(
     let server = Arc::new(Server {
         acceptor: TlsAcceptor::from(tls),
         router,
-        connections: Arc::new(Semaphore::new(CONNECTION_MAX_COUNT)),
-        shares: Shares::default(),
+        limits: Limits::new(CONNECTION_MAX_COUNT, per_source_max_count),
         shutdown,
         read_timeout,
     });
@@ -125,8 +122,7 @@ pub async fn serve_readers(
 struct Server {
     acceptor: TlsAcceptor,
     router: Router,
-    connections: Arc<Semaphore>,
-    shares: Shares,
+    limits: Limits,
     shutdown: CancellationToken,
     read_timeout: Duration,
 }
@@ -135,38 +131,24 @@ type Stream = TlsStream<Reading<TcpStream>>;
 
 /// Accepts until the shutdown, then waits for the connections to end.
 async fn accept(server: Arc<Server>, listener: tokio::net::TcpListener) {
+    let mut listener = Listener::new(listener, |error| {
+        tracing::warn!(%error, "accepting an API connection failed");
+    });
+    let on_refused = |peer| {
+        tracing::debug!(%peer, "API connection refused: too many connections from this source");
+    };
     let mut connections = JoinSet::new();
-    loop {
-        let permit = tokio::select! {
-            () = server.shutdown.cancelled() => break,
-            // Beyond the bound, clients wait in the kernel's queue.
-            permit = Arc::clone(&server.connections).acquire_owned() => permit,
-        };
-        let Ok(permit) = permit else { break };
-        let accepted = tokio::select! {
-            () = server.shutdown.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
+    while let Some((stream, peer, permit)) = server
+        .shutdown
+        .run_until_cancelled(listener.accept_within(&server.limits, on_refused))
+        .await
+    {
         while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((stream, peer)) => {
-                let free_count = server.connections.available_permits();
-                let share = server.shares.take(peer.ip(), per_source_max_count(free_count));
-                let Some(share) = share else {
-                    tracing::debug!(%peer, "API connection refused: too many connections from this source");
-                    continue;
-                };
-                let server = Arc::clone(&server);
-                connections.spawn(async move {
-                    serve_connection(&server, stream, peer).await;
-                    drop((permit, share));
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "accepting an API connection failed");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        let server = Arc::clone(&server);
+        connections.spawn(async move {
+            serve_connection(&server, stream, peer).await;
+            drop(permit);
+        });
     }
     drop(listener);
     let drained = async { while connections.join_next().await.is_some() {} };

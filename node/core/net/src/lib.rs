@@ -2,4 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+mod channel;
+mod listener;
 pub mod source;
+
+pub use channel::{Channel, encode};
+pub use listener::{Limits, Listener, Permit};

@@ -1,3 +1,5 @@
+use ballast_net::source::Shares;
+
 use super::*;
 
 #[tokio::test(start_paused = true)]

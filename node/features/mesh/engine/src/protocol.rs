@@ -10,16 +10,12 @@
 //! Invariant: a message that cannot be decoded does not affect the next, so a sidecar that is too old for its
 //! configuration still receives revocations and certificates.
 
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use ballast_model::mesh::{SidecarConfig, WorkloadState};
-use futures_util::StreamExt;
-use serde::de::DeserializeOwned;
+pub use ballast_net::{Channel, encode};
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
 use crate::traffic::{EdgeReport, TrafficReport};
 
@@ -142,51 +138,4 @@ pub struct NodeReport {
     pub sidecars: Vec<(String, SidecarStatus, u64)>,
     /// Their traffic.
     pub edges: Vec<EdgeReport>,
-}
-
-/// A message as it is sent.
-pub fn encode(message: &impl Serialize) -> Vec<u8> {
-    let json = serde_json::to_vec(message).unwrap_or_default();
-    [&u32::try_from(json.len()).unwrap_or(u32::MAX).to_be_bytes()[..], &json].concat()
-}
-
-/// One side of a connection.
-#[derive(Debug)]
-pub struct Channel<S>(FramedRead<S, LengthDelimitedCodec>);
-
-impl<S: AsyncRead + AsyncWrite + Unpin> Channel<S> {
-    /// A channel that receives messages of up to `max_bytes`.
-    pub fn new(stream: S, max_bytes: usize) -> Self {
-        Self(LengthDelimitedCodec::builder().max_frame_length(max_bytes).new_read(stream))
-    }
-
-    /// The next message, or why it cannot be decoded. Cancel-safe.
-    ///
-    /// # Errors
-    /// The connection has ended, or the message is too large.
-    pub async fn receive<M: DeserializeOwned>(&mut self) -> io::Result<serde_json::Result<M>> {
-        let frame = self.0.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
-        Ok(ballast_model::json::from_slice(&frame))
-    }
-
-    /// Sends a message.
-    ///
-    /// # Errors
-    /// The connection has ended, or the other side does not read.
-    pub async fn send(&mut self, message: &(impl Serialize + Sync)) -> io::Result<()> {
-        self.send_encoded(&encode(message)).await
-    }
-
-    /// Sends the result of [`encode`].
-    ///
-    /// # Errors
-    /// As for [`Self::send`].
-    pub async fn send_encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let stream = self.0.get_mut();
-        let sending = async {
-            stream.write_all(bytes).await?;
-            stream.flush().await
-        };
-        tokio::time::timeout(SILENCE_LIMIT, sending).await?
-    }
 }

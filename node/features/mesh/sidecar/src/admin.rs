@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ballast_mesh::metrics::write_sidecars;
 use ballast_model::mesh::WorkloadState;
+use ballast_net::Listener;
 use ballast_telemetry::Metrics;
 use ballast_telemetry::process::write_process;
 use futures_util::StreamExt;
@@ -20,7 +21,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Sidecar;
 use super::proxy::Proxy;
@@ -31,9 +32,9 @@ const CONNECTION_LIMIT: Duration = Duration::from_secs(5);
 /// Does not return.
 pub(super) async fn serve(listener: Option<TcpListener>, sidecar: &Sidecar, proxy: &Proxy) {
     let Some(listener) = listener else { return pending().await };
-    let connections = unfold(listener, async |listener| Some((listener.accept().await, listener)));
-    let serve = async |accepted: std::io::Result<_>| {
-        let Ok((stream, _)) = accepted else { return sleep(Duration::from_millis(100)).await };
+    let listener = Listener::new(listener, drop);
+    let connections = unfold(listener, async |mut it| Some((it.accept().await.0, it)));
+    let serve = async |stream| {
         let service = service_fn(|request: Request<Incoming>| {
             ready(Ok::<_, Infallible>(respond(request.uri().path(), sidecar, proxy)))
         });

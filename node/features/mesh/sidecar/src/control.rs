@@ -89,7 +89,7 @@ pub(super) async fn connect(
         stream.set_nodelay(true)?;
         let local = stream.local_addr()?.ip();
         let stream = connector.connect(server.ip().into(), stream).await.map_err(explain_tls)?;
-        Ok((Channel::new(stream, NODE_MESSAGE_MAX_BYTES), local))
+        Ok((Channel::new(stream, NODE_MESSAGE_MAX_BYTES, SILENCE_LIMIT), local))
     };
     timeout(CONNECT_TIMEOUT, connecting).await.ok().context("the connection timed out")?
 }

@@ -16,9 +16,7 @@ use std::time::Duration;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 mod client;
 mod server;
@@ -29,7 +27,7 @@ pub(crate) use server::{Reporter, Server};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A report is used for this long, which covers a reconnection.
 const REPORT_LIFETIME: Duration = Duration::from_secs(2);
-const FRAME_MAX_BYTES: u32 = 1024 * 1024;
+const FRAME_MAX_BYTES: usize = 1024 * 1024;
 const ALPN: &[u8] = b"ballast-site/1";
 
 /// What the node that runs the responder says about itself.
@@ -86,24 +84,4 @@ impl Credentials {
             ca_fingerprint: ca_fingerprint.to_owned(),
         })
     }
-}
-
-async fn write_frame(
-    stream: &mut (impl AsyncWrite + Unpin),
-    message: &impl Serialize,
-) -> io::Result<()> {
-    let body = serde_json::to_vec(message)?;
-    let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-    stream.write_all(&[&length.to_be_bytes()[..], &body].concat()).await?;
-    stream.flush().await
-}
-
-async fn read_frame<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
-    let length = stream.read_u32().await?;
-    if length > FRAME_MAX_BYTES {
-        return Err(io::Error::other("the message is too long"));
-    }
-    let mut body = vec![0; length as usize];
-    stream.read_exact(&mut body).await?;
-    Ok(serde_json::from_slice(&body)?)
 }

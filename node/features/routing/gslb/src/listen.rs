@@ -34,8 +34,6 @@ const STOP_INTERVAL: Duration = Duration::from_millis(500);
 const TCP_CONNECTION_MAX_COUNT: usize = 512;
 /// How long a TCP client may take for a query and its response (RFC 7766 §6.2.3).
 const TCP_IDLE_LIMIT: Duration = Duration::from_secs(10);
-/// The pause after a failed accept, which is usually for want of descriptors.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Listening sockets that are not in use yet.
 #[derive(Default)]
@@ -219,12 +217,10 @@ impl Shared {
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener) {
+        let mut listener = ballast_net::Listener::new(listener, drop);
         let mut connections = Evicting::new(TCP_CONNECTION_MAX_COUNT);
         loop {
-            let Ok((stream, source)) = listener.accept().await else {
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            };
+            let (stream, source) = listener.accept().await;
             while connections.tasks.try_join_next().is_some() {}
             if connections.spawn(Arc::clone(&self).serve_tcp(stream, source.ip())) {
                 self.catalog.load().rejected.too_many_connections.fetch_add(1, Relaxed);

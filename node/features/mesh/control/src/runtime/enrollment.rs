@@ -38,7 +38,7 @@ pub(super) async fn serve(
     stream: TlsStream<TcpStream>,
     peer: SocketAddr,
 ) -> io::Result<()> {
-    let mut channel = Channel::new(stream, ENROLLMENT_MAX_BYTES);
+    let mut channel = Channel::new(stream, ENROLLMENT_MAX_BYTES, SILENCE_LIMIT);
     let FromSidecar::Enroll(request) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
         return Err(io::ErrorKind::InvalidData.into());
     };

@@ -11,14 +11,13 @@ use std::time::Duration;
 use ballast_mesh::Identity;
 use ballast_mesh::protocol::SILENCE_LIMIT;
 use ballast_model::{Config, INGRESS};
+use ballast_net::{Limits, Listener};
 use ballast_raft_store::Store;
-use ballast_raft_store::source::Shares;
 use futures_util::FutureExt;
 use futures_util::future::{pending, select_all};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
@@ -33,8 +32,6 @@ const ANONYMOUS_PER_SOURCE_MAX_COUNT: usize = 128;
 const BACKLOG_COUNT: u32 = 4_096;
 /// How often binding is retried, and this node's certificates are checked.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// The pause after a failed accept, which usually means that file descriptors have run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What the connections of sidecars share.
 pub(super) struct Server {
@@ -42,8 +39,7 @@ pub(super) struct Server {
     pub(super) traffic: Arc<TrafficNode>,
     pub(super) feeds: Feeds,
     acceptor: TlsAcceptor,
-    anonymous: Arc<Semaphore>,
-    shares: Shares,
+    anonymous: Limits,
 }
 
 /// Serves sidecars until `stop`.
@@ -62,8 +58,7 @@ pub(crate) async fn serve(store: Store, traffic: Arc<TrafficNode>, stop: Cancell
             store: store.clone(),
             traffic: Arc::clone(&traffic),
             feeds: Feeds::default(),
-            anonymous: Arc::new(Semaphore::new(ANONYMOUS_MAX_COUNT)),
-            shares: Shares::default(),
+            anonymous: Limits::new(ANONYMOUS_MAX_COUNT, |_| ANONYMOUS_PER_SOURCE_MAX_COUNT),
         };
         accept(&Arc::new(server), &stop).await;
         *traffic.mesh.observed() = super::Observed::default();
@@ -90,28 +85,22 @@ async fn accept(server: &Arc<Server>, stop: &CancellationToken) {
                     retries.reset_immediately();
                 }
             }
-            accepted = next(&listeners) => match accepted {
-                Ok((stream, peer)) => _ = connections.spawn(serve_connection(Arc::clone(server), stream, peer)),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a sidecar's connection");
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            },
+            (stream, peer) = next(&mut listeners) => {
+                connections.spawn(serve_connection(Arc::clone(server), stream, peer));
+            }
         }
     }
     connections.shutdown().await;
 }
 
-async fn next(
-    listeners: &BTreeMap<SocketAddr, TcpListener>,
-) -> io::Result<(TcpStream, SocketAddr)> {
+async fn next(listeners: &mut BTreeMap<SocketAddr, Listener>) -> (TcpStream, SocketAddr) {
     match listeners.is_empty() {
         true => pending().await,
-        false => select_all(listeners.values().map(|it| it.accept().boxed())).await.0,
+        false => select_all(listeners.values_mut().map(|it| it.accept().boxed())).await.0,
     }
 }
 
-fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, TcpListener>) {
+fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, Listener>) {
     let Some(mesh) = config.mesh() else { return };
     let addresses = mesh.spec.addresses.iter().map(|it| SocketAddr::new(*it, mesh.spec.port));
     let wanted: Vec<_> = addresses.map(|it| server.traffic.any_address.resolve(it)).collect();
@@ -136,7 +125,7 @@ fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, T
     observed.traffic.retain(|name| name == INGRESS || config.mesh_services.get(name).is_some());
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+fn listen(address: SocketAddr) -> io::Result<Listener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
     if address.is_ipv6() {
@@ -144,13 +133,12 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
         rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
     }
     socket.bind(address)?;
-    socket.listen(BACKLOG_COUNT)
+    let on_error = |error| tracing::warn!(%error, "cannot accept a sidecar's connection");
+    Ok(Listener::new(socket.listen(BACKLOG_COUNT)?, on_error))
 }
 
 async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAddr) {
-    let permit = Arc::clone(&server.anonymous).try_acquire_owned().ok();
-    let Some(anonymous) = permit.zip(server.shares.take(peer.ip(), ANONYMOUS_PER_SOURCE_MAX_COUNT))
-    else {
+    let Some(anonymous) = server.anonymous.try_admit(peer.ip()) else {
         return tracing::debug!(%peer, "too many sidecars are connecting at once");
     };
     let served = async {

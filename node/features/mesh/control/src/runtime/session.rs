@@ -52,7 +52,7 @@ pub(super) async fn serve(
     identity: &Identity,
     anonymous: impl Send,
 ) -> io::Result<()> {
-    let mut channel = Channel::new(stream, SIDECAR_MESSAGE_MAX_BYTES);
+    let mut channel = Channel::new(stream, SIDECAR_MESSAGE_MAX_BYTES, SILENCE_LIMIT);
     let FromSidecar::Status(status) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
         return Err(io::ErrorKind::InvalidData.into());
     };

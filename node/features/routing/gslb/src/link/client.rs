@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ballast_model::GlobalSiteSpec;
 use ballast_model::gslb::{GlobalSiteStatus, SiteLink};
+use ballast_net::Channel;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error};
 use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -16,9 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::{
-    ALPN, Credentials, POLL_INTERVAL, REPORT_LIFETIME, Report, Request, read_frame, write_frame,
-};
+use super::{ALPN, Credentials, FRAME_MAX_BYTES, POLL_INTERVAL, REPORT_LIFETIME, Report, Request};
 use crate::health::{SiteView, spill_percent};
 use crate::rtt::SharedRtts;
 
@@ -180,15 +179,16 @@ impl Poller {
             stream.set_nodelay(true)?;
             connector.connect(ServerName::from(stream.peer_addr()?.ip()), stream).await
         };
-        let mut stream = timeout(CONNECT_LIMIT, connecting).await??;
+        let stream = timeout(CONNECT_LIMIT, connecting).await??;
+        let mut channel = Channel::new(stream, FRAME_MAX_BYTES, REPORT_LIFETIME);
         loop {
             let (request, next) =
                 (Arc::clone(&self.request.borrow_and_update()), Instant::now() + POLL_INTERVAL);
             let exchange = async {
-                write_frame(&mut stream, &*request).await?;
-                read_frame::<Report>(&mut stream).await
+                channel.send(&*request).await?;
+                channel.receive::<Report>().await
             };
-            let mut report = timeout(REPORT_LIFETIME, exchange).await??;
+            let mut report = timeout(REPORT_LIFETIME, exchange).await???;
             let now_s = ballast_clock::since_epoch().as_secs();
             for (network, rtt_us) in std::mem::take(&mut report.rtts) {
                 self.rtts.write().set(network, rtt_us, now_s);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use ballast_net::{Channel, Listener};
 use rustls::ServerConfig;
 use socket2::{Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -15,8 +16,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::{ALPN, Credentials, LocalNode, Report, Request, read_frame, write_frame};
-use crate::listen::{ACCEPT_PAUSE, Evicting, Inherited};
+use super::{ALPN, Credentials, FRAME_MAX_BYTES, LocalNode, Report, Request};
+use crate::listen::{Evicting, Inherited};
 use crate::rtt::{SharedRtts, network_of};
 
 /// Strangers can start handshakes, so those have a limit of their own and cannot displace sites.
@@ -62,12 +63,12 @@ impl Reporter {
         rtts.expire(now_s);
     }
 
-    async fn serve(self: Arc<Self>, mut stream: TlsStream<TcpStream>) -> io::Result<()> {
+    async fn serve(self: Arc<Self>, stream: TlsStream<TcpStream>) -> io::Result<()> {
+        let mut channel = Channel::new(stream, FRAME_MAX_BYTES, IDLE_LIMIT);
         let mut cursor = 0;
         loop {
-            let request: Request = timeout(IDLE_LIMIT, read_frame(&mut stream)).await??;
-            let report = self.report(request, &mut cursor);
-            timeout(IDLE_LIMIT, write_frame(&mut stream, &report)).await??;
+            let request: Request = timeout(IDLE_LIMIT, channel.receive()).await???;
+            channel.send(&self.report(request, &mut cursor)).await?;
         }
     }
 
@@ -140,14 +141,14 @@ impl Server {
 }
 
 async fn accept(listener: TcpListener, acceptor: TlsAcceptor, reporter: Arc<Reporter>) {
+    let mut listener = Listener::new(listener, drop);
     let (mut handshakes, mut connections) =
         (Evicting::new(HANDSHAKE_MAX_COUNT), Evicting::new(CONNECTION_MAX_COUNT));
     loop {
         // Cancel-safe: all branches only wait.
         tokio::select! {
-            accepted = listener.accept() => match accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
-                Ok(stream) => _ = handshakes.spawn(timeout(IDLE_LIMIT, acceptor.accept(stream))),
-                Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            (stream, _) = listener.accept() => if stream.set_nodelay(true).is_ok() {
+                handshakes.spawn(timeout(IDLE_LIMIT, acceptor.accept(stream)));
             },
             Some(handshake) = handshakes.tasks.join_next() => if let Ok(Ok(Ok(stream))) = handshake {
                 connections.spawn(Arc::clone(&reporter).serve(stream));

@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_model::pem::{self, Content};
-use ballast_trust::{TrustStore, accept_any_server, fingerprint, server_verifier};
+use ballast_trust::{TrustStore, accept_any_server, client_builder, fingerprint, server_verifier};
 use rustls::ClientConfig;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
@@ -89,10 +89,9 @@ fn provider() -> CryptoProvider {
 }
 
 fn believing(verifier: Arc<dyn ServerCertVerifier>) -> Result<ClientConfig, ClientError> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
-        .with_safe_default_protocol_versions()
+    let builder = client_builder(Arc::new(provider()), rustls::DEFAULT_VERSIONS, verifier)
         .map_err(|error| ClientError::Settings(format!("cannot set up TLS: {error}")))?;
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+    Ok(builder.with_no_client_auth())
 }
 
 fn bad_certificate(error: &dyn std::error::Error) -> ClientError {

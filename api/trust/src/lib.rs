@@ -16,7 +16,7 @@ mod store;
 
 pub use crl::{CrlMismatch, current_crls};
 pub use pinned_ca::pinned_ca_client_verifier;
-pub use server::{ServerChain, accept_any_server, fingerprint, server_verifier};
+pub use server::{ServerChain, accept_any_server, client_builder, fingerprint, server_verifier};
 pub use store::{TrustError, TrustStore};
 
 #[cfg(test)]

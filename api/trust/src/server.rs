@@ -8,10 +8,15 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::{
+    WantsClientCert, verify_server_cert_signed_by_trust_anchor, verify_server_name,
+};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, RootCertStore,
+    SignatureScheme, SupportedProtocolVersion,
+};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::legacy;
@@ -43,6 +48,20 @@ pub fn accept_any_server(provider: &CryptoProvider) -> Arc<dyn ServerCertVerifie
     let check = |_: &ServerChain<'_>| Ok(());
     let algorithms = provider.signature_verification_algorithms;
     Arc::new(Verifier { check, algorithms, accepts_short_keys: true })
+}
+
+/// Starts the configuration of a TLS client that checks servers with `verifier`. The caller adds its client certificate,
+/// or none.
+///
+/// # Errors
+/// The provider has no cipher suite or key exchange group for these versions.
+pub fn client_builder(
+    provider: Arc<CryptoProvider>,
+    versions: &[&'static SupportedProtocolVersion],
+    verifier: Arc<dyn ServerCertVerifier>,
+) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Error> {
+    let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions)?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(verifier))
 }
 
 /// The SHA-256 of a certificate, in lowercase hexadecimal.

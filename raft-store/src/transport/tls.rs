@@ -49,11 +49,8 @@ pub(crate) fn joining_config(
     ca_fingerprint_sha256: String,
 ) -> Result<Arc<ClientConfig>, IdentityError> {
     let verifier = any_node_verifier(ca_fingerprint_sha256);
-    let config = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&VERSIONS)?
-        .dangerous()
-        .with_custom_certificate_verifier(verifier)
-        .with_no_client_auth();
+    let config =
+        ballast_trust::client_builder(provider(), &VERSIONS, verifier)?.with_no_client_auth();
     Ok(Arc::new(config))
 }
 
@@ -62,10 +59,7 @@ pub(crate) fn rejoining_config(former: &Identity) -> Result<Arc<ClientConfig>, I
     let ca_fingerprint_sha256 = former.ca_fingerprint_sha256().to_owned();
     let verifier = any_node_verifier(ca_fingerprint_sha256);
     let (chain, key) = certificate(former)?;
-    let config = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&VERSIONS)?
-        .dangerous()
-        .with_custom_certificate_verifier(verifier)
+    let config = ballast_trust::client_builder(provider(), &VERSIONS, verifier)?
         .with_client_auth_cert(chain, key)?;
     Ok(Arc::new(config))
 }

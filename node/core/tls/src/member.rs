@@ -128,11 +128,9 @@ impl MemberTls {
         let provider =
             Arc::new(suite::provider(&settings.cipher_suites, &settings.key_exchange_groups));
         let verifier = verifier(settings, &provider, system)?;
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&versions(settings.min_version, settings.max_version))
-            .map_err(|error| MemberTlsError::Provider(error.to_string()))?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
+        let versions = versions(settings.min_version, settings.max_version);
+        let builder = ballast_trust::client_builder(provider, &versions, verifier)
+            .map_err(|error| MemberTlsError::Provider(error.to_string()))?;
         let mut template = match client {
             Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use ballast_trust::TrustStore;
+use rustls::client::WantsClientCert;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::CryptoProvider;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::VerifierBuilderError;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::{ClientConfig, ConfigBuilder, Error};
 use rustls_pki_types::CertificateRevocationListDer;
 
 use crate::pem;
@@ -30,6 +32,16 @@ impl Trusted {
     /// Verifies servers.
     pub fn server_verifier(self, provider: &CryptoProvider) -> Arc<dyn ServerCertVerifier> {
         self.0.server_verifier(provider)
+    }
+
+    /// Starts the configuration of a TLS client that trusts these servers, with the default versions and cipher suites.
+    ///
+    /// # Errors
+    /// The cryptographic provider does not support those versions.
+    pub fn client_builder(self) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Error> {
+        let provider = Arc::new(aws_lc_rs::default_provider());
+        let verifier = self.server_verifier(&provider);
+        ballast_trust::client_builder(provider, rustls::DEFAULT_VERSIONS, verifier)
     }
 
     /// Verifies the chains of servers, but not their names.

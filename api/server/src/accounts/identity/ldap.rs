@@ -13,8 +13,6 @@ use ballast_model::spec::identity_provider::filter::{Filter, escaped_for_dn, fil
 use ballast_model::spec::identity_provider::ldap::{DN, USERNAME};
 use ballast_raft_store::connect;
 use ballast_tls::{SystemRoots, Trusted};
-use rustls::ClientConfig;
-use rustls::crypto::aws_lc_rs;
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -394,14 +392,8 @@ fn address(server: &str) -> (bool, String, u16) {
 async fn connector(ca_pem: Option<String>) -> Result<TlsConnector, String> {
     let made = tokio::task::spawn_blocking(move || -> Result<TlsConnector, String> {
         let trusted = Trusted::load(ca_pem.as_deref(), &mut SystemRoots::default());
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let verifier = trusted.map_err(|error| error.to_string())?.server_verifier(&provider);
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier)
-            .with_no_client_auth();
+        let builder = trusted.map_err(|error| error.to_string())?.client_builder();
+        let config = builder.map_err(|error| error.to_string())?.with_no_client_auth();
         Ok(TlsConnector::from(Arc::new(config)))
     });
     made.await.map_err(|error| error.to_string())?

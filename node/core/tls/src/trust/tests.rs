@@ -23,7 +23,7 @@ fn params(name: &str) -> CertificateParams {
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 fn trusted(pem: &str) -> Trusted {

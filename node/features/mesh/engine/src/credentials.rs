@@ -136,12 +136,11 @@ impl Credentials {
         self: &Arc<Self>,
         check: impl Fn(&ServerChain<'_>) -> Result<(), Error> + Send + Sync + 'static,
     ) -> ClientConfig {
-        let mut config = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
-            .with_protocol_versions(&[&version::TLS13])
-            .expect("TLS 1.3 is supported")
-            .dangerous()
-            .with_custom_certificate_verifier(ballast_trust::server_verifier(&PROVIDER, check))
-            .with_client_cert_resolver(Arc::<Self>::clone(self));
+        let verifier = ballast_trust::server_verifier(&PROVIDER, check);
+        let mut config =
+            ballast_trust::client_builder(Arc::clone(&PROVIDER), &[&version::TLS13], verifier)
+                .expect("TLS 1.3 is supported")
+                .with_client_cert_resolver(Arc::<Self>::clone(self));
         config.resumption = Resumption::disabled();
         config
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use ballast_model::GlobalSiteSpec;
 use ballast_model::gslb::{GlobalSiteStatus, SiteLink};
 use ballast_net::Channel;
-use rustls::{AlertDescription, CertificateError, ClientConfig, Error};
+use rustls::{AlertDescription, CertificateError, Error};
 use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -212,10 +212,8 @@ fn connector(
             .reduce(|first, second| first.or(second))
             .unwrap_or(Err(CertificateError::UnknownIssuer.into()))
     });
-    let mut config = ClientConfig::builder_with_provider(Arc::clone(&credentials.provider))
-        .with_protocol_versions(&[&rustls::version::TLS13])?
-        .dangerous()
-        .with_custom_certificate_verifier(verifier)
+    let provider = Arc::clone(&credentials.provider);
+    let mut config = ballast_trust::client_builder(provider, &[&rustls::version::TLS13], verifier)?
         .with_client_auth_cert(credentials.chain.clone(), credentials.key.clone_key())?;
     config.alpn_protocols = vec![ALPN.to_vec()];
     Ok(Arc::new(config).into())

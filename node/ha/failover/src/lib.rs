@@ -25,10 +25,6 @@ mod handover;
 mod heartbeat;
 mod leaving;
 mod management;
-#[cfg(test)]
-#[path = "../tests/shared/namespace.rs"]
-#[expect(dead_code, reason = "the tests of several nodes need more of it")]
-mod namespace;
 mod pulse;
 mod standing;
 mod status;

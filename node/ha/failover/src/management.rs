@@ -156,8 +156,9 @@ mod tests {
     use std::net::{Ipv4Addr, TcpStream};
     use std::time::Duration;
 
+    use ballast_test_kit::namespace::{Namespace, ip};
+
     use super::*;
-    use crate::namespace::{Namespace, ip};
 
     #[test]
     fn a_closed_listener_is_silent_on_floating_addresses_however_many_there_are() {

@@ -6,8 +6,6 @@ use std::time::{Duration, Instant};
 use ballast_ha::Ha;
 use ballast_model::ha::GroupState;
 
-#[path = "shared/namespace.rs"]
-mod namespace;
 #[path = "shared/rtnl.rs"]
 mod rtnl;
 #[path = "shared/world.rs"]

@@ -7,14 +7,12 @@ use std::sync::Arc;
 use ballast_ha::Ha;
 use ballast_model::ha::GroupState;
 use ballast_model::{AdvertTransport, NodeInterface, Snapshot, TrafficGroupSpec, VirtualAddress};
+use ballast_test_kit::namespace::ip;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
-#[path = "shared/namespace.rs"]
-mod namespace;
 #[path = "shared/world.rs"]
 mod world;
 
-use namespace::ip;
 use world::{VIRTUAL_V4, VIRTUAL_V6, World, state};
 
 const GROUP: &str = "web";

@@ -6,14 +6,10 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::time::{Duration, Instant};
 
 use ballast_ha::kernel::{Datagram, Device, FrameSocket, Monitor, Netlink, VrrpSocket};
+use ballast_test_kit::namespace::{Namespace, ip};
 use ballast_vrrp::announce::gratuitous_arp;
 use ballast_vrrp::wire::{HOP_LIMIT, MULTICAST_V4, MULTICAST_V6};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-
-#[path = "shared/namespace.rs"]
-mod namespace;
-
-use namespace::{Namespace, ip};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 const LONG_LEASE: Duration = Duration::from_secs(300);

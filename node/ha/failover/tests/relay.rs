@@ -5,16 +5,14 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use ballast_ha::kernel::{ArpSuppressor, Device, Ends, Netlink, Relay};
+use ballast_test_kit::namespace::ip;
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use socket2::{Domain, SockRef, Socket, Type};
 
-#[path = "shared/namespace.rs"]
-mod namespace;
 #[path = "shared/world.rs"]
 #[expect(dead_code, reason = "the tests of the whole engine need more of it")]
 mod world;
 
-use namespace::ip;
 use world::{PATIENCE, VIRTUAL_V4, VIRTUAL_V6, World};
 
 const PORT: u16 = 80;

@@ -11,16 +11,14 @@ use ballast_ha::kernel::{Device, Netlink};
 use ballast_model::ha::GroupState;
 use ballast_model::{Snapshot, VirtualAddress};
 use ballast_telemetry::Metrics;
+use ballast_test_kit::namespace::ip;
 use ballast_vrrp::State as Part;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-#[path = "shared/namespace.rs"]
-mod namespace;
 #[path = "shared/world.rs"]
 mod world;
 
-use namespace::ip;
 use world::{PATIENCE, VIRTUAL_V4, VIRTUAL_V6, VRID, World, state};
 
 const MAC_V4: &str = "00:00:5e:00:01:33";

@@ -1,7 +1,5 @@
 //! Monitors against real servers from Debian, through the prober as the node runs it.
 
-#[path = "../../cgi/tests/shared/servers.rs"]
-mod application_servers;
 #[path = "servers/applications.rs"]
 mod applications;
 #[path = "servers/encryption.rs"]

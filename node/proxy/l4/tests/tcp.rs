@@ -8,8 +8,6 @@ mod ejection;
 mod member_down;
 #[path = "tcp/member_settings.rs"]
 mod member_settings;
-#[path = "../../../ha/failover/tests/shared/namespace.rs"]
-mod namespace;
 #[path = "tcp/passthrough.rs"]
 mod passthrough;
 #[path = "tcp/ports.rs"]

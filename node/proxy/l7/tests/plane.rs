@@ -11,8 +11,6 @@ mod admission;
 mod allocations;
 #[path = "plane/announce.rs"]
 mod announce;
-#[path = "../../cgi/tests/shared/servers.rs"]
-mod application_servers;
 #[path = "plane/applications.rs"]
 mod applications;
 #[path = "plane/balance.rs"]

@@ -18,6 +18,7 @@ use ballast_model::{
     Config, Draft, Edit, MemberSpec, Mode, PoolSpec, Protocol, Snapshot, Transport,
     VirtualServerSpec,
 };
+use ballast_test_kit::namespace::ip;
 use nix::sched::{CloneFlags, unshare};
 use rustix::mount::{MountPropagationFlags, mount_change};
 use tokio::runtime::Runtime;
@@ -128,13 +129,6 @@ fn options(devices: &[&str], pin_dir: Option<PathBuf>, is_successor: bool) -> Ke
         flow_max_count: 65_536,
         is_successor,
     }
-}
-
-fn ip(arguments: &str) -> String {
-    let output = Command::new("ip").args(arguments.split(' ')).output().expect("iproute2");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "ip {arguments}: {said}");
-    String::from_utf8(output.stdout).expect("ip writes UTF-8")
 }
 
 /// The ID of the XDP program on the device.

@@ -16,8 +16,6 @@ mod loaded;
 mod loops;
 #[path = "program/modes.rs"]
 mod modes;
-#[path = "../../../ha/failover/tests/shared/namespace.rs"]
-mod namespace;
 #[path = "program/packets.rs"]
 mod packets;
 #[path = "program/random.rs"]

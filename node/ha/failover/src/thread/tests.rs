@@ -4,15 +4,14 @@ use ballast_model::ha::GroupState;
 use ballast_model::{
     AnyDraft, Draft, Edit, NodeRole, NodeSpec, Snapshot, State, TrafficGroupSpec, testing,
 };
+use ballast_test_kit::namespace::{Namespace, ip};
+use ballast_test_kit::wait::{PATIENCE, until};
 use ballast_vrrp::State::{Active, Backup, Initialize};
 use futures_util::future::BoxFuture;
 
 use super::*;
 use crate::kernel::Netlink;
-use crate::namespace::{Namespace, ip};
 use crate::{Forwarding, Ha, HaOptions, Quiet, TrafficView};
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Idle;
 
@@ -133,16 +132,6 @@ async fn an_owner_whose_thread_panics_owns_again_and_leaves_a_recording() {
     let parts: Vec<_> = files.into_iter().map(parts).collect();
     // Listening, Active, the panic while it was; the same again, and the stop.
     assert_eq!(parts, [Backup, Active, Active, Backup, Active, Initialize]);
-}
-
-async fn until(mut is_so: impl FnMut() -> bool) {
-    let mut looks = tokio::time::interval(Duration::from_millis(5));
-    let waited = async {
-        while !is_so() {
-            looks.tick().await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, waited).await.expect("in time");
 }
 
 #[tokio::test]

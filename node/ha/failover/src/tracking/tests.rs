@@ -1,14 +1,12 @@
 //! Asking in network namespaces of its own, which need root, and what is kept of what was seen.
 
-use std::fs::File;
 use std::os::fd::AsRawFd;
-use std::process::Command;
 
 use ballast_model::{
     AnyDraft, Draft, Edit, NodeInterface, NodeRole, NodeSpec, PoolSpec, TrackedGateway,
     TrafficGroupSpec, testing,
 };
-use nix::sched::{CloneFlags, setns, unshare};
+use ballast_test_kit::namespace::{Namespace, ip};
 
 use super::*;
 use crate::kernel::Netlink;
@@ -17,19 +15,14 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The calling thread's new namespace has the device `own`; the gateway is in another one.
 struct Segment {
-    own: File,
-    gateway: File,
+    own: Namespace,
+    gateway: Namespace,
 }
 
 impl Segment {
     fn new() -> Self {
-        let namespace = || {
-            unshare(CloneFlags::CLONE_NEWNET)
-                .expect("this test makes network namespaces: run it as root");
-            File::open("/proc/thread-self/ns/net").expect("its own namespace")
-        };
-        let (gateway, own) = (namespace(), namespace());
-        let there = format!("/proc/{}/fd/{}", std::process::id(), gateway.as_raw_fd());
+        let (gateway, own) = (Namespace::new(), Namespace::new());
+        let there = format!("/proc/{}/fd/{}", std::process::id(), gateway.0.as_raw_fd());
         ip("link add own type veth peer name gateway");
         ip(&format!("link set gateway netns {there}"));
         ip("address add 192.0.2.11/24 dev own");
@@ -43,9 +36,9 @@ impl Segment {
     }
 
     fn at_the_gateway(&self, arguments: &str) {
-        setns(&self.gateway, CloneFlags::CLONE_NEWNET).expect("a namespace of this test");
+        self.gateway.enter();
         ip(arguments);
-        setns(&self.own, CloneFlags::CLONE_NEWNET).expect("a namespace of this test");
+        self.own.enter();
     }
 
     /// The own device once its link is so.
@@ -60,12 +53,6 @@ impl Segment {
             assert!(Instant::now() < deadline, "{own:?}");
         }
     }
-}
-
-fn ip(arguments: &str) {
-    let output = Command::new("ip").args(arguments.split(' ')).output().expect("iproute2");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "ip {arguments}: {said}");
 }
 
 /// Asks until the answer is as expected: an address that was just made may take a moment.

@@ -11,10 +11,9 @@ use ballast_model::ha::GroupState;
 use ballast_model::{
     AnyDraft, Draft, Edit, NodeRole, NodeSpec, Snapshot, State, TrafficGroupSpec, testing,
 };
+use ballast_test_kit::namespace::{Namespace, ip};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Runtime;
-
-use super::namespace::{Namespace, ip};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 pub(crate) const VRID: u8 = 51;

@@ -1,9 +1,9 @@
 //! HTTP monitors of FastCGI and uwsgi pools, and of members on Unix sockets.
 
 use ballast_health::Programs;
+use ballast_test_kit::application_servers::Server;
 use serde_json::{Value, json};
 
-use crate::application_servers::Server;
 use crate::harness::{Checked, Node, free_address, pool};
 
 async fn check(pool: &Value, monitor: Value) -> Checked {

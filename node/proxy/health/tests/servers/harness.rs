@@ -12,7 +12,7 @@ use ballast_balance::{Observed, PersistenceKey, PoolRegistry, ResolvedMember};
 use ballast_health::{Environment, Prober, ProberOptions, Programs};
 use ballast_model::status::{Health, MemberStatus};
 use ballast_model::{AnyDraft, Config, Edit, Kind};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use ballast_test_kit::certificates::Ca;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -156,15 +156,11 @@ pub(crate) struct Folder(TempDir);
 impl Folder {
     pub(crate) fn new() -> Self {
         let folder = Self(tempfile::tempdir().unwrap());
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.distinguished_name.push(DnType::CommonName, "test CA");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let (params, key) =
-            (CertificateParams::new(["db.test".to_owned()]), KeyPair::generate().unwrap());
-        folder.write("cert.pem", &params.unwrap().signed_by(&key, &ca).unwrap().pem(), 0o644);
-        folder.write("key.pem", &key.serialize_pem(), 0o600);
-        folder.write("ca.pem", &ca.pem(), 0o644);
+        let ca = Ca::new("test CA");
+        let leaf = ca.issue(&["db.test"]);
+        folder.write("cert.pem", &leaf.pem, 0o644);
+        folder.write("key.pem", &leaf.key_pem, 0o600);
+        folder.write("ca.pem", &ca.pem, 0o644);
         folder
     }
 

@@ -1,12 +1,11 @@
 //! The kernel's ICMP, in a network namespace of the test's thread. Capabilities and namespaces belong to threads, and
 //! the test's runtime has only this one.
 
-use std::process::Command;
-
+use ballast_test_kit::namespace::Namespace;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use serde_json::json;
 
-use crate::harness::{Checked, check, run};
+use crate::harness::{Checked, check};
 
 async fn ping(address: &str, timeout_ms: u64) -> Checked {
     check(address.parse().unwrap(), json!({ "type": "icmp", "timeout_ms": timeout_ms })).await
@@ -23,9 +22,7 @@ fn sysctl(name: &str, value: &str) {
 
 #[tokio::test]
 async fn uses_either_kind_of_socket_and_says_when_it_has_neither() {
-    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET)
-        .expect("this test makes a network namespace: run it as root");
-    run("iproute2", Command::new("ip").args(["link", "set", "lo", "up"]));
+    let _namespace = Namespace::new();
     sysctl("ping_group_range", "1 0");
     both_families_reply().await;
     // The namespace has no routes.

@@ -1,6 +1,5 @@
 //! A data plane with one pool and one TCP virtual server, and members to play with.
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,22 +12,14 @@ use ballast_model::{
     VirtualServerSpec,
 };
 use ballast_telemetry::{AccessLog, AccessLogSink, CounterRegistry, FailureReason};
+use ballast_test_kit::wait::until_some;
+pub(crate) use ballast_test_kit::wait::{PATIENCE, soon as within};
 use ballast_virtual_servers::{Pressure, PressureGauge};
 use ballast_workers::listener::trial_address;
 use ballast_workers::{DataPlane, DataPlaneConfig, Handlers, Inheritance};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
-use tokio::time::{interval, timeout};
-
-/// How long the tests wait for what must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
-/// How often they look.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
-
-pub(crate) async fn within<T>(wait: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, wait).await.expect("in time")
-}
 
 pub(crate) struct Site {
     plane: Arc<DataPlane>,
@@ -153,12 +144,12 @@ impl Site {
     }
 
     pub(crate) async fn until_member(&self, index: usize, holds: impl Fn(&MemberStatus) -> bool) {
-        until(|| holds(&self.member_status(index)).then_some(())).await;
+        until_some(|| holds(&self.member_status(index)).then_some(())).await;
     }
 
     /// Until so many connections wait for a member with room.
     pub(crate) async fn until_waiting(&self, count: usize) {
-        until(|| {
+        until_some(|| {
             let pools = self.plane.pools();
             let pools = pools.borrow();
             (pools["pool"].queue().waiting_count() == count).then_some(())
@@ -168,7 +159,7 @@ impl Site {
 
     /// Until no connection is left, and none is counted as in flight.
     pub(crate) async fn until_idle(&self) {
-        until(|| {
+        until_some(|| {
             let pools = self.plane.pools();
             let pools = pools.borrow();
             let in_flight: u64 =
@@ -182,13 +173,14 @@ impl Site {
         &self,
         holds: impl Fn(&VirtualServerStatus) -> bool,
     ) -> VirtualServerStatus {
-        until(|| self.counters.statuses().into_iter().next().filter(&holds)).await
+        until_some(|| self.counters.statuses().into_iter().next().filter(&holds)).await
     }
 
     /// Until a connection has failed for that reason.
     pub(crate) async fn until_reason(&self, code: &str) {
         let reason = FailureReason::ALL.iter().find(|reason| reason.code() == code).unwrap();
-        until(|| (self.counters.all()[0].totals().failures_for(*reason) > 0).then_some(())).await;
+        until_some(|| (self.counters.all()[0].totals().failures_for(*reason) > 0).then_some(()))
+            .await;
     }
 
     /// What the access log holds, once it holds something.
@@ -198,24 +190,10 @@ impl Site {
 
     /// What the access log holds, once it holds that much.
     pub(crate) async fn records_of(&self, count: usize) -> Vec<serde_json::Value> {
-        until(|| (self.access_log.totals().written_total >= count as u64).then_some(())).await;
+        until_some(|| (self.access_log.totals().written_total >= count as u64).then_some(())).await;
         let text = std::fs::read_to_string(self.folder.path().join("access.log")).unwrap();
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
-}
-
-/// Looks until there is something to see.
-async fn until<T>(look: impl Fn() -> Option<T>) -> T {
-    within(async {
-        let mut interval = interval(LOOK_INTERVAL);
-        loop {
-            interval.tick().await;
-            if let Some(seen) = look() {
-                return seen;
-            }
-        }
-    })
-    .await
 }
 
 pub(crate) fn member(address: SocketAddr) -> MemberSpec {

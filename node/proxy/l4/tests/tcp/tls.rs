@@ -4,13 +4,11 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use ballast_model::{
-    AnyDraft, CertificateSpec, ClientAuth, ClientAuthMode, Draft, Edit, PoolTls, Protocol,
-    ProxyProtocolVersion, ServerTls, VirtualServerSpec,
+    ClientAuth, ClientAuthMode, PoolTls, Protocol, ProxyProtocolVersion, ServerTls,
+    VirtualServerSpec,
 };
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use ballast_test_kit::certificates::{Ca, Leaf};
+use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::client::TlsStream;
@@ -20,32 +18,14 @@ use crate::site::{Server, Site, echo, exchange_much, member, within};
 
 /// An authority, and a certificate that it issued for `a.test` and the loopback address.
 struct Pki {
-    ca_pem: String,
-    pem: String,
-    key_pem: String,
+    ca: Ca,
+    leaf: Leaf,
 }
 
 impl Pki {
     fn new(name: &str) -> Self {
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().unwrap();
-        let ca_pem = params.self_signed(&key).unwrap().pem();
-        let issuer = Issuer::new(params, key);
-        let names = vec!["a.test".to_owned(), "127.0.0.1".to_owned()];
-        let key = KeyPair::generate().unwrap();
-        let leaf = CertificateParams::new(names).unwrap().signed_by(&key, &issuer).unwrap();
-        Self { ca_pem, pem: leaf.pem(), key_pem: key.serialize_pem() }
-    }
-
-    fn put(&self) -> Edit {
-        let spec = CertificateSpec {
-            chain_pem: self.pem.clone(),
-            private_key_pem: Some(self.key_pem.clone()),
-            ..CertificateSpec::default()
-        };
-        Edit::put(AnyDraft::Certificate(Draft::new("a", spec)), "uid-a")
+        let ca = Ca::new(name);
+        Self { leaf: ca.issue(&["a.test", "127.0.0.1"]), ca }
     }
 
     /// A client that trusts the authority and offers those protocols.
@@ -62,24 +42,19 @@ impl Pki {
         stream: TcpStream,
         alpn: &[&str],
     ) -> std::io::Result<TlsStream<TcpStream>> {
-        let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.ca_pem.as_bytes()).unwrap()).unwrap();
         let mut config =
-            ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+            ClientConfig::builder().with_root_certificates(self.ca.roots()).with_no_client_auth();
         config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
         let name = "a.test".try_into().unwrap();
         within(TlsConnector::from(Arc::new(config)).connect(name, stream)).await
     }
 
     fn acceptor(&self) -> TlsAcceptor {
-        let chain = vec![CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()];
-        let key = PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).unwrap();
-        let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key);
-        TlsAcceptor::from(Arc::new(config.unwrap()))
+        TlsAcceptor::from(Arc::new(self.leaf.server(rustls::DEFAULT_VERSIONS, None)))
     }
 
     fn trusted(&self) -> PoolTls {
-        PoolTls { ca_pem: Some(self.ca_pem.clone()), ..PoolTls::default() }
+        PoolTls { ca_pem: Some(self.ca.pem.clone()), ..PoolTls::default() }
     }
 }
 
@@ -95,7 +70,7 @@ fn ending(tls: ServerTls) -> impl FnOnce(&mut VirtualServerSpec) {
 async fn echoing() -> (Site, Pki, Server) {
     let (mut site, pki) = (Site::new(), Pki::new("one"));
     let (address, server) = echo().await;
-    site.edit(pki.put()).await;
+    site.edit(pki.leaf.put("a")).await;
     site.put_pool(|pool| pool.members = vec![member(address)]).await;
     (site, pki, server)
 }
@@ -123,7 +98,7 @@ async fn members_are_spoken_to_by_tls_where_their_pool_says_so() {
     let (mut site, pki) = (Site::new(), Pki::new("one"));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    site.edit(pki.put()).await;
+    site.edit(pki.leaf.put("a")).await;
     site.put_pool(|pool| {
         pool.members = vec![member(address)];
         pool.tls = Some(pki.trusted());
@@ -198,7 +173,7 @@ async fn clients_that_are_not_let_in_are_counted_and_who_only_looks_is_not() {
     let (mut site, pki, _echo) = echoing().await;
     let auth = ClientAuth {
         mode: ClientAuthMode::Required,
-        ca_pem: pki.ca_pem.clone(),
+        ca_pem: pki.ca.pem.clone(),
         crl_pem: None,
         identity_headers: true,
     };
@@ -277,7 +252,7 @@ async fn a_protocol_is_agreed_on_where_the_virtual_server_names_some() {
 #[tokio::test]
 async fn the_clients_server_name_is_sent_on_and_a_rejection_is_not_held_against_the_member() {
     let (mut site, pki, other) = (Site::new(), Pki::new("one"), Pki::new("other"));
-    site.edit(pki.put()).await;
+    site.edit(pki.leaf.put("a")).await;
     let untrusted = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let trusted = TcpListener::bind("127.0.0.1:0").await.unwrap();
     site.put_pool(|pool| {

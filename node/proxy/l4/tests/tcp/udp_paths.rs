@@ -3,9 +3,9 @@
 use std::os::fd::AsRawFd;
 
 use ballast_model::status::Health;
+use ballast_test_kit::namespace::{Namespace, ip};
 use tokio::net::UdpSocket;
 
-use crate::namespace::{Namespace, ip};
 use crate::site::{Site, member, within};
 use crate::udp::{answer, ask_patiently, client, named, udp};
 

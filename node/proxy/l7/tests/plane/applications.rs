@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use ballast_model::explain::ExplainRequest;
 use ballast_model::{MemberSpec, PoolSpec};
 use ballast_telemetry::FailureReason;
+use ballast_test_kit::application_servers::Server;
 use serde_json::{Value, json};
 
-use crate::application_servers::Server;
 use crate::harness::{Io, Message, Site, letters, until, vacant};
 use crate::http2_client::{self, Client};
 

@@ -20,6 +20,7 @@ use ballast_model::{
     TicketKey, VirtualServerSpec,
 };
 use ballast_telemetry::{AccessLog, CounterRegistry, FailureReason, VirtualServerTotals};
+pub(crate) use ballast_test_kit::wait::{PATIENCE, soon, until};
 use ballast_virtual_servers::{
     Pressure, PressureGauge, PressureLevel, RATE_LIMIT_KEY_COUNT, RateLimits, VirtualServer,
 };
@@ -32,27 +33,8 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
-/// Longest wait for anything that must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
-
 /// Of the keys of rate limits; no secret here.
 const LIMIT_KEY: [u8; 16] = [7; 16];
-
-/// `wait`, which must not take forever.
-pub(crate) async fn soon<F: Future>(wait: F) -> F::Output {
-    tokio::time::timeout(PATIENCE, wait).await.expect("it did not happen in time")
-}
-
-/// Waits until that holds.
-pub(crate) async fn until(holds: impl Fn() -> bool) {
-    let mut looks = tokio::time::interval(Duration::from_millis(5));
-    soon(async {
-        while !holds() {
-            looks.tick().await;
-        }
-    })
-    .await;
-}
 
 /// How long `what` takes, without the time for which the machine stood still.
 pub(crate) async fn duration_of(what: impl Future<Output = ()>) -> Duration {

@@ -4,124 +4,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ballast_model::{AnyDraft, CertificateSpec, Draft, Edit};
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    date_time_ymd,
-};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{HandshakeKind, RootCertStore, ServerConfig, SupportedProtocolVersion};
+pub(crate) use ballast_test_kit::certificates::{Ca, Leaf};
+use rustls::{HandshakeKind, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::harness::*;
-
-/// An authority.
-pub(crate) struct Ca {
-    pub(crate) pem: String,
-    issuer: Issuer<'static, KeyPair>,
-}
-
-/// A certificate and its key.
-#[derive(Clone)]
-pub(crate) struct Leaf {
-    pub(crate) pem: String,
-    pub(crate) key_pem: String,
-}
-
-impl Ca {
-    pub(crate) fn new(name: &str) -> Self {
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().unwrap();
-        let pem = params.self_signed(&key).unwrap().pem();
-        Self { pem, issuer: Issuer::new(params, key) }
-    }
-
-    /// A certificate for those names and addresses.
-    pub(crate) fn issue(&self, names: &[&str]) -> Leaf {
-        self.issue_as(names, |_| {})
-    }
-
-    /// The same with what `adjust` makes of it.
-    pub(crate) fn issue_as(
-        &self,
-        names: &[&str],
-        adjust: impl FnOnce(&mut CertificateParams),
-    ) -> Leaf {
-        let names = names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        let mut params = CertificateParams::new(names).unwrap();
-        params.distinguished_name.push(DnType::CommonName, "leaf");
-        adjust(&mut params);
-        let key = KeyPair::generate().unwrap();
-        let pem = params.signed_by(&key, &self.issuer).unwrap().pem();
-        Leaf { pem, key_pem: key.serialize_pem() }
-    }
-
-    /// One that expired long ago.
-    pub(crate) fn issue_expired(&self, names: &[&str]) -> Leaf {
-        self.issue_as(names, |params| {
-            params.not_before = date_time_ymd(2001, 1, 1);
-            params.not_after = date_time_ymd(2002, 1, 1);
-        })
-    }
-
-    pub(crate) fn issuer(&self) -> &Issuer<'static, KeyPair> {
-        &self.issuer
-    }
-
-    pub(crate) fn roots(&self) -> RootCertStore {
-        let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()).unwrap();
-        roots
-    }
-}
-
-impl Leaf {
-    pub(crate) fn der(&self) -> CertificateDer<'static> {
-        CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()
-    }
-
-    pub(crate) fn key(&self) -> PrivateKeyDer<'static> {
-        PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).unwrap()
-    }
-
-    /// Declares it under that name.
-    pub(crate) fn put(&self, name: &str) -> Edit {
-        let spec = CertificateSpec {
-            chain_pem: self.pem.clone(),
-            private_key_pem: Some(self.key_pem.clone()),
-            ..CertificateSpec::default()
-        };
-        Edit::put(AnyDraft::Certificate(Draft::new(name, spec)), format!("{name}-uid"))
-    }
-
-    /// A server that shows it, and asks clients for a certificate of `clients`, if given.
-    pub(crate) fn server(
-        &self,
-        versions: &[&'static SupportedProtocolVersion],
-        clients: Option<&Ca>,
-    ) -> ServerConfig {
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(versions)
-            .unwrap();
-        let builder = match clients {
-            None => builder.with_no_client_auth(),
-            Some(ca) => {
-                let roots = Arc::new(ca.roots());
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
-                builder.with_client_cert_verifier(verifier.build().unwrap())
-            }
-        };
-        builder.with_single_cert(vec![self.der()], self.key()).unwrap()
-    }
-}
 
 /// An origin that speaks TLS.
 pub(crate) struct TlsOrigin {

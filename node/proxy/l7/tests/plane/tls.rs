@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use ballast_model::{AnyDraft, CertificateSpec, Draft, Edit, Protocol, Sealed, TicketKey};
+use ballast_model::{Protocol, Sealed, TicketKey};
+use ballast_test_kit::certificates::Leaf;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, HandshakeKind, RootCertStore};
 use tokio::net::TcpStream;
@@ -11,46 +13,20 @@ use tokio_rustls::client::TlsStream;
 
 use crate::harness::*;
 
-struct Issued {
-    pem: String,
-    key_pem: String,
-    der: Vec<u8>,
-}
-
-/// A self-signed certificate for those names.
-fn issue(names: &[&str]) -> Issued {
-    let names = names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-    let issued = rcgen::generate_simple_self_signed(names).unwrap();
-    Issued {
-        pem: issued.cert.pem(),
-        key_pem: issued.signing_key.serialize_pem(),
-        der: issued.cert.der().to_vec(),
-    }
-}
-
-fn put(name: &str, issued: &Issued) -> Edit {
-    let spec = CertificateSpec {
-        chain_pem: issued.pem.clone(),
-        private_key_pem: Some(issued.key_pem.clone()),
-        ..CertificateSpec::default()
-    };
-    Edit::put(AnyDraft::Certificate(Draft::new(name, spec)), format!("{name}-uid"))
-}
-
 /// An HTTPS site with those certificates.
-async fn site(origin: &Origin, certificates: &[(&str, &Issued)]) -> Site {
+async fn site(origin: &Origin, certificates: &[(&str, &Leaf)]) -> Site {
     site_with_keys(origin, certificates, &[]).await
 }
 
 /// An HTTPS site with those certificates and keys of session tickets.
 async fn site_with_keys(
     origin: &Origin,
-    certificates: &[(&str, &Issued)],
+    certificates: &[(&str, &Leaf)],
     ticket_keys: &[TicketKey],
 ) -> Site {
     let mut site = Site::start(&[origin.address]).await;
     site.ticket_keys = ticket_keys.to_vec();
-    let edits: Vec<_> = certificates.iter().map(|(name, issued)| put(name, issued)).collect();
+    let edits: Vec<_> = certificates.iter().map(|(name, issued)| issued.put(name)).collect();
     site.edit(&edits);
     site.server.protocol = Protocol::Https;
     site.server.certificates = certificates.iter().map(|(name, _)| (*name).to_owned()).collect();
@@ -58,10 +34,10 @@ async fn site_with_keys(
     site
 }
 
-fn connector(trusted: &[&Issued]) -> TlsConnector {
+fn connector(trusted: &[&Leaf]) -> TlsConnector {
     let mut roots = RootCertStore::empty();
     for issued in trusted {
-        roots.add(issued.der.clone().into()).unwrap();
+        roots.add(issued.der()).unwrap();
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut config = ClientConfig::builder_with_provider(provider)
@@ -83,19 +59,19 @@ async fn connect(
     Ok(Io::new(soon(connector.connect(name, stream)).await?))
 }
 
-fn leaf(client: &Io<TlsStream<TcpStream>>) -> Vec<u8> {
-    client.stream.get_ref().1.peer_certificates().unwrap()[0].to_vec()
+fn leaf(client: &Io<TlsStream<TcpStream>>) -> CertificateDer<'static> {
+    client.stream.get_ref().1.peer_certificates().unwrap()[0].clone()
 }
 
 #[tokio::test]
 async fn the_certificate_is_chosen_by_name() {
     let origin = Origin::echo().await;
-    let (first, wild) = (issue(&["one.test"]), issue(&["*.two.test"]));
+    let (first, wild) = (Leaf::self_signed(&["one.test"]), Leaf::self_signed(&["*.two.test"]));
     let site = site(&origin, &[("first", &first), ("wild", &wild)]).await;
     let connector = connector(&[&first, &wild]);
     for (name, issued) in [("one.test", &first), ("a.two.test", &wild)] {
         let mut client = connect(&site, &connector, name).await.unwrap();
-        assert_eq!(leaf(&client), issued.der);
+        assert_eq!(leaf(&client), issued.der());
         assert_eq!(client.stream.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
         for _ in 0..2 {
             let response = client.get("/").await;
@@ -113,17 +89,17 @@ async fn the_certificate_is_chosen_by_name() {
 #[tokio::test]
 async fn a_new_certificate_is_used_at_once_and_old_connections_live_on() {
     let origin = Origin::echo().await;
-    let (old, new) = (issue(&["a.test"]), issue(&["a.test"]));
+    let (old, new) = (Leaf::self_signed(&["a.test"]), Leaf::self_signed(&["a.test"]));
     let mut site = site(&origin, &[("c", &old)]).await;
     let connector = connector(&[&old, &new]);
     let mut before = connect(&site, &connector, "a.test").await.unwrap();
     assert_eq!(before.get("/").await.status(), 200);
-    site.edit(&[put("c", &new)]);
+    site.edit(&[new.put("c")]);
     site.wait_applied().await;
     // Another connector has no ticket of the old session.
     let fresh = self::connector(&[&new]);
     let after = connect(&site, &fresh, "a.test").await.unwrap();
-    assert_eq!(leaf(&after), new.der);
+    assert_eq!(leaf(&after), new.der());
     assert_eq!(before.get("/").await.status(), 200);
 }
 
@@ -150,7 +126,7 @@ async fn handshake(site: &Site, connector: &TlsConnector) -> Option<HandshakeKin
 #[tokio::test]
 async fn sessions_are_resumed_by_ticket_at_any_node_of_the_cluster() {
     let origin = Origin::echo().await;
-    let issued = issue(&["a.test"]);
+    let issued = Leaf::self_signed(&["a.test"]);
     let keys = [ticket_key('b'), ticket_key('a')];
     let one = site_with_keys(&origin, &[("c", &issued)], &keys[1..]).await;
     let other = site_with_keys(&origin, &[("c", &issued)], &keys).await;
@@ -166,7 +142,7 @@ async fn sessions_are_resumed_by_ticket_at_any_node_of_the_cluster() {
 #[tokio::test]
 async fn keys_of_tickets_are_replaced_without_touching_the_virtual_server() {
     let origin = Origin::echo().await;
-    let issued = issue(&["a.test"]);
+    let issued = Leaf::self_signed(&["a.test"]);
     let mut site = site(&origin, &[("c", &issued)]).await;
     let connector = connector(&[&issued]);
     assert_eq!(handshake(&site, &connector).await, Some(HandshakeKind::Full));
@@ -185,10 +161,10 @@ async fn keys_of_tickets_are_replaced_without_touching_the_virtual_server() {
 #[tokio::test]
 async fn a_certificate_that_cannot_be_used_is_reported_and_the_last_good_one_stays() {
     let origin = Origin::echo().await;
-    let (good, other) = (issue(&["a.test"]), issue(&["a.test"]));
+    let (good, other) = (Leaf::self_signed(&["a.test"]), Leaf::self_signed(&["a.test"]));
     let mut site = site(&origin, &[("c", &good)]).await;
-    let mismatch = Issued { key_pem: other.key_pem, pem: good.pem.clone(), der: good.der.clone() };
-    site.edit(&[put("c", &mismatch)]);
+    let mismatch = Leaf { key_pem: other.key_pem, pem: good.pem.clone() };
+    site.edit(&[mismatch.put("c")]);
     site.wait_applied().await;
     let applied = site.plane.applied();
     let errors = applied.borrow().errors.clone();
@@ -201,7 +177,7 @@ async fn a_certificate_that_cannot_be_used_is_reported_and_the_last_good_one_sta
 #[tokio::test]
 async fn plain_http_on_a_tls_port_is_refused() {
     let origin = Origin::echo().await;
-    let issued = issue(&["a.test"]);
+    let issued = Leaf::self_signed(&["a.test"]);
     let site = site(&origin, &[("c", &issued)]).await;
     let mut client = site.connect().await;
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
@@ -212,7 +188,7 @@ async fn plain_http_on_a_tls_port_is_refused() {
 #[tokio::test]
 async fn whoever_looks_whether_the_port_is_open_has_not_failed() {
     let origin = Origin::echo().await;
-    let issued = issue(&["a.test"]);
+    let issued = Leaf::self_signed(&["a.test"]);
     let site = site(&origin, &[("c", &issued)]).await;
     drop(site.connect().await);
     until(|| site.totals().connections_total == 1).await;
@@ -237,8 +213,8 @@ impl Trust {
 
 /// Has the site speak HTTPS with a certificate of its own.
 pub(crate) async fn make_https(site: &mut Site) -> Trust {
-    let own = issue(&["site"]);
-    site.edit(&[put("own", &own)]);
+    let own = Leaf::self_signed(&["site"]);
+    site.edit(&[own.put("own")]);
     site.server.protocol = Protocol::Https;
     site.server.certificates = vec!["own".to_owned()];
     site.apply().await;

@@ -3,6 +3,7 @@ use ballast_model::{
     AcmeAccountSpec, AcmeSource, AnyDraft, ChallengeType, DnsMember, Draft, Edit, Kind, PolicyRule,
     PolicySpec, PoolSpec, PoolTls, RegionSpec, TemporaryNetwork,
 };
+use ballast_test_kit::certificates::Leaf;
 
 use super::*;
 use crate::challenges::tests::state;
@@ -212,14 +213,7 @@ fn another_protocol_needs_another_slot() {
 
 /// A certificate for one name, as an edit.
 fn certificate(number: usize) -> Edit {
-    let issued = rcgen::generate_simple_self_signed(vec![format!("site-{number}.test")]).unwrap();
-    let spec = CertificateSpec {
-        chain_pem: issued.cert.pem(),
-        private_key_pem: Some(issued.signing_key.serialize_pem()),
-        ..CertificateSpec::default()
-    };
-    let name = format!("c{number}");
-    Edit::put(AnyDraft::Certificate(Draft::new(&name, spec)), format!("{name}-uid"))
+    Leaf::self_signed(&[&format!("site-{number}.test")]).put(&format!("c{number}"))
 }
 
 #[test]
@@ -280,13 +274,8 @@ fn certificate_is_in_use_until_the_next_one_can_be_read() {
             spec.certificates = vec![name.to_owned()];
         })
     };
-    let [one, other] = ["one.test", "other.test"]
-        .map(|name| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap());
-    let spec = CertificateSpec {
-        chain_pem: one.cert.pem(),
-        private_key_pem: Some(other.signing_key.serialize_pem()),
-        ..CertificateSpec::default()
-    };
+    let [one, other] = ["one.test", "other.test"].map(|name| Leaf::self_signed(&[name]));
+    let spec = Leaf { key_pem: other.key_pem, ..one }.spec();
     let broken = AnyDraft::Certificate(Draft::new("broken", spec));
     bench.edit(&[certificate(1), certificate(2), Edit::put(broken, "broken-uid"), tls("c1")]);
     bench.edit(&[tls("broken")]);
@@ -299,12 +288,7 @@ fn certificate_is_in_use_until_the_next_one_can_be_read() {
 #[test]
 fn clients_are_shown_the_former_certificate_until_the_first_of_an_authority_comes() {
     let mut bench = Bench::new();
-    let issued = rcgen::generate_simple_self_signed(["site.test".to_owned()]).unwrap();
-    let own = CertificateSpec {
-        chain_pem: issued.cert.pem(),
-        private_key_pem: Some(issued.signing_key.serialize_pem()),
-        ..CertificateSpec::default()
-    };
+    let own = Leaf::self_signed(&["site.test"]).spec();
     let awaited = CertificateSpec::by_acme(AcmeSource::new("ca", ["site.test"]));
     let certificate = |name: &str, spec| {
         Edit::put(AnyDraft::Certificate(Draft::new(name, spec)), format!("{name}-uid"))

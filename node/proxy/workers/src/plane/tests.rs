@@ -7,6 +7,7 @@ use ballast_model::{
     AnyDraft, Config, Draft, Edit, Kind, PoolSpec, PoolTls, Protocol, State, VirtualServerSpec,
 };
 use ballast_telemetry::FailureReason;
+use ballast_test_kit::wait::{PATIENCE, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -21,8 +22,6 @@ use crate::listener::trial_address as vacant;
 mod admission;
 mod datagrams;
 mod handshakes;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Sends the virtual server's name, then waits to be told to end; panics if the client says `!`,
 /// and hangs with its whole thread after `?`.
@@ -144,17 +143,6 @@ fn server(name: &str, listen: SocketAddr) -> Edit {
 fn server_of(protocol: Protocol, name: &str, listen: SocketAddr) -> Edit {
     let spec = VirtualServerSpec::new(protocol, listen, "p");
     Edit::put(AnyDraft::VirtualServer(Draft::new(name, spec)), format!("{name}-uid"))
-}
-
-/// Waits until that holds.
-async fn until(holds: impl Fn() -> bool) {
-    let looks = async {
-        let mut looks = tokio::time::interval(Duration::from_millis(5));
-        while !holds() {
-            looks.tick().await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, looks).await.expect("it did not come to hold in time");
 }
 
 /// The name that a connection to that address is greeted with.

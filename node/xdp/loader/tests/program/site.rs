@@ -19,10 +19,10 @@ use ballast_l4_packet::layout::{
 use ballast_l4_packet::model::{Model, Wire};
 use ballast_l4_packet::verdict::Fate;
 use ballast_l4_packet::world::Route;
+use ballast_test_kit::namespace::{Namespace, ip};
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
 use crate::loaded::{SLOW_PATH, enter, flows, keep, loaded, set, set_by_cpu, tails};
-use crate::namespace::{Namespace, ip};
 use crate::packets::{HardwareAddress, Packet, SYN, assert_sums};
 
 /// The MAC address of the node's device.

@@ -1,7 +1,7 @@
+use ballast_test_kit::namespace::{Namespace, ip};
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 
 use super::*;
-use crate::namespace::{Namespace, ip};
 
 const PATIENCE: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 const ADDRESS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 100));

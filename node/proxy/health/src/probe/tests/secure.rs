@@ -3,20 +3,17 @@
 use std::sync::Arc;
 
 use ballast_model::PoolTls;
+use ballast_test_kit::certificates::Ca;
 use ballast_tls::SystemRoots;
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
-};
+use rcgen::{CertificateParams, date_time_ymd};
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig, version};
+use rustls::{ServerConfig, version};
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
 
 /// Issues the certificates of members.
-pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(super) struct Authority(Ca);
 
 impl Authority {
     pub(super) fn new() -> Self {
@@ -24,10 +21,7 @@ impl Authority {
     }
 
     fn named(name: &str) -> Self {
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
+        Self(Ca::new(name))
     }
 
     /// A member's settings, with a certificate for `name`.
@@ -41,33 +35,15 @@ impl Authority {
         alpn: &[&[u8]],
         change: impl FnOnce(&mut CertificateParams),
     ) -> ServerConfig {
-        let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap();
-        let (certificate, key) = self.issued(name, change);
-        let mut config =
-            builder.with_no_client_auth().with_single_cert(vec![certificate], key).unwrap();
+        let mut config = self.0.issue_as(&[name], change).server(rustls::DEFAULT_VERSIONS, None);
         config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
         config
-    }
-
-    fn issued(
-        &self,
-        name: &str,
-        change: impl FnOnce(&mut CertificateParams),
-    ) -> (rustls::pki_types::CertificateDer<'static>, PrivateKeyDer<'static>) {
-        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
-        change(&mut params);
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &self.0).unwrap();
-        let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        (certificate.der().clone(), key)
     }
 
     /// A pool that trusts this authority.
     pub(super) fn link(&self, change: impl FnOnce(&mut PoolTls)) -> Link {
         let mut settings = PoolTls {
-            ca_pem: Some(self.0.pem()),
+            ca_pem: Some(self.0.pem.clone()),
             server_name: Some("member.test".to_owned()),
             ..PoolTls::default()
         };
@@ -161,21 +137,8 @@ async fn member_is_asked_for_its_address_where_no_name_is_set() {
 #[tokio::test]
 async fn member_that_wants_a_certificate_gets_the_pools_and_refuses_without() {
     let authority = Authority::new();
-    let server = || {
-        let plain = authority.server("member.test", &[]);
-        let provider = plain.crypto_provider();
-        let mut roots = RootCertStore::empty();
-        roots.add(authority.0.der().clone()).unwrap();
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider))
-                .build()
-                .unwrap();
-        ServerConfig::builder_with_provider(Arc::clone(provider))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(verifier)
-            .with_cert_resolver(Arc::clone(&plain.cert_resolver))
-    };
+    let member = authority.0.issue(&["member.test"]);
+    let server = || member.server(rustls::DEFAULT_VERSIONS, Some(&authority.0));
     let probe = probed_by(&authority.link(|_| {}), server()).await;
     assert!(!probe.passed);
     assert!(
@@ -183,11 +146,11 @@ async fn member_that_wants_a_certificate_gets_the_pools_and_refuses_without() {
         "{probe:?}"
     );
 
-    let (certificate, key) = authority.issued("balancer.test", |_| {});
-    let key = aws_lc_rs::default_provider().key_provider.load_private_key(key).unwrap();
-    let ours = Arc::new(rustls::sign::CertifiedKey::new(vec![certificate], key));
+    let leaf = authority.0.issue(&["balancer.test"]);
+    let key = aws_lc_rs::default_provider().key_provider.load_private_key(leaf.key()).unwrap();
+    let ours = Arc::new(rustls::sign::CertifiedKey::new(vec![leaf.der()], key));
     let settings = PoolTls {
-        ca_pem: Some(authority.0.pem()),
+        ca_pem: Some(authority.0.pem.clone()),
         server_name: Some("member.test".to_owned()),
         ..PoolTls::default()
     };

@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use ballast_test_kit::application_servers::Server;
+
 use super::*;
-use crate::application_servers::Server;
 
 /// A site that serves `files` with these settings.
 async fn serving(origin: &Origin, files: &[(&str, &[u8])], mut settings: Value) -> Site {

@@ -1,7 +1,8 @@
 //! Applications behind a path prefix.
 
+use ballast_test_kit::application_servers::Server;
+
 use super::*;
-use crate::application_servers::Server;
 use crate::tls::make_https;
 
 const MOUNTED: &str = r#"[{"name": "app", "when": {"path": {"prefix": "/app"}},

@@ -1,6 +1,7 @@
 use ballast_model::AcmeSource;
 use ballast_model::spec::certificate::acme::Obtained;
 use ballast_model::status::CertificateState;
+use ballast_test_kit::certificates::Leaf;
 
 use super::*;
 
@@ -12,14 +13,13 @@ pub(crate) fn unseal() -> Unseal {
 
 /// A self-signed certificate whose key is "sealed" by being put where ciphertext belongs.
 pub(crate) fn spec(names: &[&str]) -> CertificateSpec {
-    let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-    let issued = rcgen::generate_simple_self_signed(names).unwrap();
+    let leaf = Leaf::self_signed(names);
     CertificateSpec {
-        chain_pem: issued.cert.pem(),
+        chain_pem: leaf.pem,
         private_key_sealed: Some(Sealed {
             key_id: 1,
             nonce: String::new(),
-            ciphertext: issued.signing_key.serialize_pem(),
+            ciphertext: leaf.key_pem,
         }),
         ..CertificateSpec::default()
     }

@@ -1,6 +1,7 @@
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
+use ballast_test_kit::certificates::Leaf;
 use proptest::prelude::*;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
@@ -57,14 +58,9 @@ struct Client {
 
 impl Client {
     fn new(version: &'static SupportedProtocolVersion) -> Self {
-        let issued = rcgen::generate_simple_self_signed(vec!["a.test".to_owned()]).unwrap();
-        let spec = ballast_model::CertificateSpec {
-            chain_pem: issued.cert.pem(),
-            private_key_pem: Some(issued.signing_key.serialize_pem()),
-            ..Default::default()
-        };
+        let leaf = Leaf::self_signed(&["a.test"]);
         let mut roots = RootCertStore::empty();
-        roots.add(issued.cert.der().clone()).unwrap();
+        roots.add(leaf.der()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[version])
@@ -72,7 +68,7 @@ impl Client {
             .with_root_certificates(roots)
             .with_no_client_auth();
         config.resumption = Resumption::in_memory_sessions(8);
-        let certificate = Arc::new(Certificate::read(&spec, &unseal()).unwrap());
+        let certificate = Arc::new(Certificate::read(&leaf.spec(), &unseal()).unwrap());
         Self { certificate, config: Arc::new(config) }
     }
 

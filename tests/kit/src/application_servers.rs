@@ -1,7 +1,5 @@
 //! PHP-FPM, uWSGI, gunicorn and Apache from Debian, for the tests of `node/proxy/l7` and `node/proxy/health`.
 
-#![allow(dead_code, reason = "each crate's tests use a part")]
-
 use std::fs::{self, File};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
@@ -28,7 +26,7 @@ def describe(rest):
 "#;
 
 /// A server and its workers, which are killed when this is dropped.
-pub(crate) struct Server {
+pub struct Server {
     child: Child,
     _directory: TempDir,
 }
@@ -36,7 +34,7 @@ pub(crate) struct Server {
 /// `listen` is `address:port` or the path of a Unix socket.
 impl Server {
     /// PHP-FPM with one worker, and `/ping` as its ping path. It would run a file with any extension.
-    pub(crate) async fn php_fpm(listen: &str, root: &str, files: &[(&str, &str)]) -> Self {
+    pub async fn php_fpm(listen: &str, root: &str, files: &[(&str, &str)]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         for (name, content) in files {
             let path = Path::new(root).join(name);
@@ -55,20 +53,22 @@ impl Server {
         Self::start("php-fpm", command, directory, listen).await
     }
 
-    pub(crate) async fn uwsgi(listen: &str) -> Self {
+    /// uWSGI with a Flask application that describes each request.
+    pub async fn uwsgi(listen: &str) -> Self {
         let mut command = Command::new("uwsgi_python3");
         command.args(["--socket", listen, "--wsgi-file", "app.py", "--need-app"]);
         Self::start("uwsgi-plugin-python3 and python3-flask", command, flask_app(), listen).await
     }
 
-    pub(crate) async fn gunicorn(socket: &str) -> Self {
+    /// gunicorn with the same application, on a Unix socket.
+    pub async fn gunicorn(socket: &str) -> Self {
         let mut command = Command::new("gunicorn");
         command.args(["--preload", "--bind", &format!("unix:{socket}"), "app"]);
         Self::start("gunicorn and python3-flask", command, flask_app(), socket).await
     }
 
     /// Apache with WebDAV on an empty directory. `listen` is `address:port`.
-    pub(crate) async fn apache_dav(listen: &str) -> Self {
+    pub async fn apache_dav(listen: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path();
         // When started as root, Apache switches to another user.

@@ -231,11 +231,6 @@ impl CompiledPolicy {
     pub fn pool(&self, index: PoolIndex) -> &str {
         self.pools.get(index.0 as usize).map_or("", |name| name)
     }
-
-    /// How many rules it has.
-    pub fn rule_count(&self) -> usize {
-        self.rules.len()
-    }
 }
 
 #[derive(Default)]

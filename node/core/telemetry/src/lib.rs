@@ -9,7 +9,6 @@
 
 pub mod access_log;
 pub mod address;
-pub mod clock;
 pub mod counters;
 pub mod histogram;
 pub mod memory;

@@ -192,20 +192,6 @@ fn Shell() -> impl IntoView {
 fn Navigation() -> impl IntoView {
     let session = Session::here();
     let overview = link("/".to_owned(), Symbol::Overview, tr!("Overview"));
-    let traffic = [
-        Kind::VirtualServer,
-        Kind::Pool,
-        Kind::Monitor,
-        Kind::Policy,
-        Kind::Script,
-        Kind::WafRuleSet,
-        Kind::Certificate,
-        Kind::AcmeAccount,
-        Kind::Region,
-        Kind::JwtProvider,
-        Kind::CredentialSet,
-    ];
-    let access = [Kind::User, Kind::Token, Kind::IdentityProvider];
     let all = |kinds: &[Kind]| {
         let of_kind =
             |kind: &Kind| link(kind::list_path(*kind), symbol_of(*kind), kind::many(*kind));
@@ -220,7 +206,7 @@ fn Navigation() -> impl IntoView {
             </Show>
             <p class="nav-head">{tr!("Traffic")}</p>
             {link("/sites".to_owned(), Symbol::Language, tr!("Sites"))}
-            {all(&traffic)}
+            {all(kind::TRAFFIC)}
             {link("/mesh".to_owned(), Symbol::Mesh, tr!("Service mesh"))}
             {link("/map".to_owned(), Symbol::Map, tr!("Map"))}
             <p class="nav-head">{tr!("Cluster")}</p>
@@ -231,7 +217,7 @@ fn Navigation() -> impl IntoView {
             {link("/audit".to_owned(), Symbol::Audit, tr!("Audit trail"))}
             <Show when=move || session.may(Role::Admin)>
                 <p class="nav-head">{tr!("Access")}</p>
-                {all(&access)}
+                {all(kind::ACCESS)}
                 {link("/settings".to_owned(), Symbol::Settings, tr!("Settings"))}
             </Show>
             {link("/account".to_owned(), Symbol::Account, tr!("My account"))}

@@ -28,7 +28,7 @@ pub(crate) use field::{
 };
 pub(crate) use files::{FileButton, TextOrFiles};
 pub(crate) use finder::Finder;
-pub(crate) use icon::{Icon, Symbol, symbol_of};
+pub(crate) use icon::Icon;
 pub(crate) use list::{BulkAction, Column, List, RowActions};
 pub(crate) use object::{Copyable, ObjectLink, Snippets, UsedBy, Uses};
 pub(crate) use recall::recalled;
@@ -36,3 +36,6 @@ pub(crate) use state::{
     Concerns, Empty, EnglishDetail, Failure, Foreign, Loading, Said, Table, Why,
 };
 pub(crate) use toast::{Toaster, Toasts, Undo};
+
+pub(crate) use crate::kind::symbol_of;
+pub(crate) use crate::symbol::Symbol;

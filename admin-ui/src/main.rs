@@ -42,6 +42,7 @@ mod script;
 mod site;
 mod snippets;
 mod summary;
+mod symbol;
 mod tab_message;
 mod typed;
 mod virtual_server;

@@ -113,7 +113,8 @@ fn every_phrase_is_translated() {
         let all = each_catalog().flat_map(|(_, catalog)| catalog.entries("phrases").map(|it| it.0));
         wanted.extend(keys(all.filter(|key| key.ends_with(&format!(" @{context}")))));
     }
-    wanted.extend(keys(variants().map(|fault: RootFault| fault.to_string())));
+    let faults = [RootFault::Missing, RootFault::NotAllowed, RootFault::Unreadable];
+    wanted.extend(keys(faults.map(|fault| fault.to_string())));
     wanted.extend(keys(variants().map(RouteReason::describe)));
     wanted.extend(keys(variants().map(TargetState::describe)));
     wanted.extend(keys(variants().map(ChoiceReason::describe)));

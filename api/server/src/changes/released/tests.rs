@@ -80,7 +80,7 @@ fn every_setting_since_the_last_release_has_a_line_in_added() {
             now.difference(&released).filter(|it| !is_listed(it)).map(|it| format!("{name}{it}")),
         );
     }
-    assert_eq!(missing, [""; 0], "add them to ADDED in api/model/src/format.rs");
+    assert_eq!(missing, [""; 0], "add them to ADDED in api/model/src/state/format/added.rs");
 }
 
 /// Fields that requests may omit now, and that every response still has.

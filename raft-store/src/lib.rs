@@ -21,7 +21,6 @@ mod storage;
 mod store;
 mod transport;
 
-pub use ballast_net::source;
 pub use connect::connect;
 pub use history::{History, NotKept, Record};
 pub use identity::{Identity, IdentityError, ServerCertificate};

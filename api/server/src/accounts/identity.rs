@@ -20,7 +20,7 @@ use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, SignInProvider, TicketRequest,
 };
 use ballast_model::{FieldErrors, IdentityProviderSpec, Kind, Message, Resource, Role, message};
-use ballast_raft_store::source::{Share, Shares};
+use ballast_net::source::{Share, Shares};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, SemaphorePermit};
 

@@ -12,7 +12,7 @@ use ballast_clock::now_ms;
 use ballast_model::history::Refusal;
 use ballast_model::limits::REFUSAL_MAX_COUNT;
 use ballast_model::{Command, CommandBody, Origin, Outcome};
-use ballast_raft_store::source::network;
+use ballast_net::source::network;
 
 use crate::context::accesses::{self, Accesses};
 use crate::context::app::App;

@@ -10,7 +10,7 @@ use argon2::Argon2;
 use argon2::password_hash::phc::{ParamsString, PasswordHash};
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use ballast_model::message;
-use ballast_raft_store::source::{Share, Shares};
+use ballast_net::source::{Share, Shares};
 use tokio::sync::Semaphore;
 
 use crate::base::failure::Failure;

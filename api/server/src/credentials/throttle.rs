@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ballast_raft_store::source::network;
+use ballast_net::source::network;
 
 /// Wrong attempts in a row that cost no wait.
 const FREE_ATTEMPT_COUNT: u32 = 5;

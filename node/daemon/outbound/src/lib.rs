@@ -22,7 +22,6 @@ use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use rustls::client::WantsClientCert;
-use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, ConfigBuilder};
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -407,12 +406,7 @@ pub fn tls_builder(
     ca_pem: Option<&str>,
 ) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, HttpError> {
     let trusted = Trusted::load(ca_pem, &mut SystemRoots::default())?;
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let verifier = trusted.server_verifier(&provider);
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| HttpError::Tls(error.to_string().into()))?;
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier))
+    trusted.client_builder().map_err(|error| HttpError::Tls(error.to_string().into()))
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use ballast_l4_packet::verdict::{Fate, Verdict};
 use ballast_l4_packet::world::World;
 
 use crate::frame::KernelFrame;
-use crate::maps::{EXPLAINED, NOTE, TailCallArgs, TAILS};
+use crate::maps::{EXPLAINED, NOTE, TAILS, TailCallArgs};
 use crate::world::Kernel;
 
 /// Defines one XDP program for each entry: its name, whether it has side effects, whether it sums bytes, and its
@@ -165,7 +165,9 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
                 && let Some(note) = NOTE.get_ptr_mut(0)
             {
                 // SAFETY: only this CPU writes its element.
-                unsafe { *note = TailCallArgs { detail: verdict.detail, service: verdict.service } };
+                unsafe {
+                    *note = TailCallArgs { detail: verdict.detail, service: verdict.service }
+                };
             }
             return tail_call_for(context, next);
         }

@@ -10,8 +10,8 @@ use ballast_l4_packet::layout::gate::{
     AddressBits, ENTRY_MAX_COUNT, GateCounts, NameKey, SCAN_MAX_COUNT, Scan,
 };
 use ballast_l4_packet::layout::{
-    Address, BLOCK_MAX_COUNT, Block, CHUNK_MAX_COUNT, Client, ClientKey, Counts, Drops, Explained,
-    Flow, FlowKey, FragmentKey, FragmentPorts, CachedHop, LINK_MAX_COUNT, LISTENER_MAX_COUNT, Link,
+    Address, BLOCK_MAX_COUNT, Block, CHUNK_MAX_COUNT, CachedHop, Client, ClientKey, Counts, Drops,
+    Explained, Flow, FlowKey, FragmentKey, FragmentPorts, LINK_MAX_COUNT, LISTENER_MAX_COUNT, Link,
     ListenerKey, MEMBER_MAX_COUNT, Mac, Member, MemberCounts, NETWORK_MAX_COUNT, NetworkData,
     POOL_MAX_COUNT, Pool, Proof, RANGE_MAX_COUNT, RangeData, Rate, RateKey, SERVICE_MAX_COUNT,
     SOURCE_MAX_COUNT, Selection, Service, Settings, SlotChunk, SourceAddress, program::tail,

@@ -19,8 +19,8 @@ use aya_ebpf::maps::lpm_trie::Key;
 use ballast_l4_packet::flow::Draft;
 use ballast_l4_packet::frame::Frame;
 use ballast_l4_packet::layout::{
-    Address, Client, ClientKey, Counts, Flow, FlowEvent, FlowKey, FragmentKey, FragmentPorts,
-    FrameEvent, Hop, KEPT_TAGS, CachedHop, Link, ListenerKey, Mac, Member, MemberCounts,
+    Address, CachedHop, Client, ClientKey, Counts, Flow, FlowEvent, FlowKey, FragmentKey,
+    FragmentPorts, FrameEvent, Hop, KEPT_TAGS, Link, ListenerKey, Mac, Member, MemberCounts,
     NeighbourEvent, NetworkData, Pool, Proof, RangeData, Rate, RateKey, SAMPLE_MAX_BYTES,
     SLOTS_PER_CHUNK, SampleEvent, Selection, Service, Settings, SourceAddress, event, flow_flags,
 };
@@ -487,7 +487,8 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         };
         // SAFETY: the tuple has at least `size` bytes, and the socket is read before it is released.
         unsafe {
-            let socket = bpf_skc_lookup_tcp(self.context.cast(), &raw mut tuple, size, CURRENT_NETNS, 0);
+            let socket =
+                bpf_skc_lookup_tcp(self.context.cast(), &raw mut tuple, size, CURRENT_NETNS, 0);
             if socket.is_null() {
                 return false;
             }

@@ -1,7 +1,7 @@
 # What each alert fires for, and what it stays silent for. promtool reads it: see ../monitoring.rs.
 #
 # Each test has what is wrong beside what only looks like it: the samples that are expected are all that fire.
-rule_files: [../../../../packaging/monitoring/alerts.yaml]
+rule_files: [../../../../../packaging/monitoring/alerts.yaml]
 evaluation_interval: 1m
 tests:
   # Two traffic nodes and a witness that start, elect a leader, check their members and serve. Nobody is called.

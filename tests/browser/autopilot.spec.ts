@@ -66,7 +66,12 @@ test("the Autopilot tab explains weights and answers questions", async ({ page }
   await shot(page, "autopilot");
 
   await page.getByRole("link", { name: "Summary" }).click();
-  await page.getByRole("row", { name: /web-4/ }).getByRole("button", { name: /Drain/ }).click();
-  await expect(page.getByRole("dialog")).toContainText("p99 would fall from", SLOW);
+  // The dialog simulates once when it opens, and the recording may not show a member's capacity yet.
+  await expect(async () => {
+    await page.keyboard.press("Escape");
+    await page.getByRole("row", { name: /web-4/ }).getByRole("button", { name: /Drain/ }).click();
+    await expect(page.getByRole("dialog")).not.toContainText("Simulating the drain", SLOW);
+    await expect(page.getByRole("dialog")).toContainText("p99 would fall from");
+  }).toPass(SLOW);
   await shot(page, "autopilot-drain");
 });

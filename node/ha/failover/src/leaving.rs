@@ -56,7 +56,8 @@ impl Ha {
 
 impl Inner {
     async fn let_others_take_over(&self) {
-        if !self.is_another_heard() {
+        // A node that has just started can take over before its first heartbeat arrives, so silence is no reason to skip this.
+        if self.heartbeat_statuses().is_empty() {
             return;
         }
         let until = Instant::now() + self.taken_limit();
@@ -65,10 +66,6 @@ impl Inner {
         while self.owns_any() && Instant::now() < until {
             looks.tick().await;
         }
-    }
-
-    fn is_another_heard(&self) -> bool {
-        self.heartbeat_statuses().iter().any(|status| status.alive)
     }
 
     fn taken_limit(&self) -> Duration {

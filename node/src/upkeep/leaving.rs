@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for other nodes to take over the addresses.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Waits for a leave request and carries it out, until `stop`.
+/// Waits for a leave request and applies it, until `stop`.
 pub(crate) async fn follow(store: Store, view: Arc<View>, stop: CancellationToken) {
     let mut polls = interval(POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -51,7 +51,7 @@ impl Store {
         }
     }
 
-    /// Handles a rejoin request. This grants no new access: whoever has the node's certificate has the cluster's keys.
+    /// Handles a rejoin request. This grants no new access: a caller with the node's certificate has the cluster's keys.
     pub(super) async fn handle_rejoin(&self, node_id: u64, is_store_intact: bool) -> RejoinAnswer {
         let snapshot = self.snapshot();
         let dropped = snapshot.state.dropped_node(node_id);

@@ -307,7 +307,7 @@ impl Maps {
         Ok(ByMember([read(low)?, read(high)?]))
     }
 
-    /// Clears `EXPLAINED`, so that the result of the next dry run can be told from earlier ones.
+    /// Clears `EXPLAINED`, so that the result of the next dry run can be distinguished from earlier ones.
     pub(crate) fn forget_explained(&self) -> io::Result<()> {
         let nothing = Explained { verdict: u32::MAX, ..Explained::default() };
         self.explained.set_by_cpu(0, &nothing, self.cpu_count)

@@ -266,3 +266,29 @@ async fn an_owner_that_is_stopped_loses_no_request() -> Result<()> {
     }
     Ok(())
 }
+
+/// The same happens when a standby has just restarted, and its first heartbeat has not arrived.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopping_owner_hands_over_to_a_standby_whose_heartbeats_it_does_not_receive()
+-> Result<()> {
+    let mut world = world_with_a_group().await?;
+    let vip = world.address(100);
+    let probe = world.probe(vip).await?;
+    let owner = world.wait_for_one_holder(vip).await?;
+    world.wait_for_heartbeats(1 - owner).await?;
+    let [stopping, standby] = [owner, 1 - owner].map(|index| world.cluster.nodes[index].host());
+    world.lab.partition(Segment::Cluster, &[stopping], &[standby])?;
+    let client = world.cluster.client_of(owner);
+    wait_for("the heartbeats to be missing", LIMIT, async || {
+        let ha = client.node_status().await.ok().and_then(|status| status.ha);
+        ha.is_some_and(|ha| ha.heartbeats.iter().all(|peer| !peer.alive))
+    })
+    .await?;
+    let since_us = probe::now_us();
+    world.cluster.nodes[owner].sigterm(LIMIT).await?;
+    world.wait_for_holder(vip, 1 - owner).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    let failed = probe.attempts_since(since_us).into_iter().find(|it| it.outcome.is_err());
+    ensure!(failed.is_none(), "{failed:?}");
+    Ok(())
+}

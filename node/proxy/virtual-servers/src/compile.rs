@@ -166,8 +166,10 @@ impl Compiler {
         let have_policies_changed = self.policies.take_up(config, now_ms, &self.unseal);
         if have_policies_changed {
             let unseal = |sealed: &_| (self.unseal)(sealed).ok();
-            self.filter_services.scripts.update(config, &unseal, &|it| self.policies.region(it));
-            self.filter_services.security.rule_sets.update(config);
+            self.filter_services
+                .scripts
+                .update(&config.scripts, &unseal, &|it| self.policies.region(it));
+            self.filter_services.security.rule_sets.update(&config.waf_rule_sets);
         }
         let is_same = !have_policies_changed
             && self.source.as_ref().is_some_and(|(servers, certificates)| {

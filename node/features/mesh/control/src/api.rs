@@ -94,7 +94,8 @@ pub(crate) fn check_deletions(before: &ballast_model::State, after: &Config) -> 
 }
 
 fn authority(app: &App, config: &Config) -> Answer<Option<Authority>> {
-    Authority::of(config, |sealed| app.store.keys().open(sealed).ok()).map_err(Failure::internal)
+    Authority::of(config.mesh().map(|mesh| &mesh.spec), |sealed| app.store.keys().open(sealed).ok())
+        .map_err(Failure::internal)
 }
 
 /// The service in the path. `snapshot` has only what the caller sees.

@@ -117,7 +117,9 @@ impl Mesh {
     }
 
     fn authority(&self, config: &Config) -> Result<Authority, String> {
-        let authority = Authority::of(config, |sealed| self.keys.open(sealed).ok());
+        let authority = Authority::of(config.mesh().map(|mesh| &mesh.spec), |sealed| {
+            self.keys.open(sealed).ok()
+        });
         authority
             .map_err(|error| error.to_string())?
             .ok_or_else(|| "the cluster has no mesh".to_owned())

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use ballast_model::mesh::spiffe_id;
-use ballast_model::{Config, INGRESS, Sealed};
+use ballast_model::{INGRESS, MeshSpec, Sealed};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName,
     DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
@@ -72,12 +72,12 @@ impl Authority {
     /// # Errors
     /// It cannot be decrypted or read.
     pub fn of(
-        config: &Config,
+        mesh: Option<&MeshSpec>,
         unseal: impl Fn(&Sealed) -> Option<Vec<u8>>,
     ) -> Result<Option<Self>, CertificateError> {
-        let Some(mesh) = config.mesh() else { return Ok(None) };
-        let stored = mesh.spec.ca_sealed.as_ref().and_then(unseal);
-        Self::open(&mesh.spec.trust_domain, &stored.unwrap_or_default()).map(Some)
+        let Some(mesh) = mesh else { return Ok(None) };
+        let stored = mesh.ca_sealed.as_ref().and_then(unseal);
+        Self::open(&mesh.trust_domain, &stored.unwrap_or_default()).map(Some)
     }
 
     pub(crate) fn open(trust_domain: &str, stored: &[u8]) -> Result<Self, CertificateError> {

@@ -96,7 +96,7 @@ async fn test(call: &Call) -> Answer {
     if !errors.is_empty() {
         return Err(Failure::invalid(errors));
     }
-    let run = move || ballast_script::test(&name, &spec, &snapshot.state.config, &test);
+    let run = move || ballast_script::test(&name, &spec, &snapshot.state.config.regions, &test);
     match off_runtime(run).await {
         Ok(report) => return failure::json(StatusCode::OK, &report),
         Err(TestError::Script(error)) => {

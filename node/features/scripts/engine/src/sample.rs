@@ -9,7 +9,7 @@ use ballast_http::{Headers, Method, RequestHead, ResponseHead};
 use ballast_model::script::{
     HandlerRun, SampleRequest, SampleResponse, ScriptTest, ScriptTestReport,
 };
-use ballast_model::{Config, ScriptSpec};
+use ballast_model::{RegionSpec, ScriptSpec, Table};
 use ballast_policy::CompiledRegion;
 use ballast_policy::jwt::Claims;
 use ballast_policy::limiter::Admission;
@@ -37,10 +37,10 @@ pub enum TestError {
 pub fn test(
     name: &str,
     spec: &ScriptSpec,
-    config: &Config,
+    regions: &Table<RegionSpec>,
     test: &ScriptTest,
 ) -> Result<ScriptTestReport, TestError> {
-    let script = Arc::new(compile(name, spec, config, test).map_err(TestError::Script)?);
+    let script = Arc::new(compile(name, spec, regions, test).map_err(TestError::Script)?);
     let exchange =
         Exchange { client: client(test), request: head(&test.request)?, ..Exchange::default() };
     let (run, report) = (Run::new(&script, Mode::Test), ScriptTestReport::default());
@@ -62,7 +62,7 @@ pub fn test(
 fn compile(
     name: &str,
     spec: &ScriptSpec,
-    config: &Config,
+    regions: &Table<RegionSpec>,
     test: &ScriptTest,
 ) -> Result<Script, CompileError> {
     let admission = match test.is_over_limit {
@@ -81,7 +81,7 @@ fn compile(
     }
     let script = Script::compile(name, spec, bindings, true)?;
     let regions = spec.regions.iter().filter_map(|name| {
-        Some((name.clone(), CompiledRegion::new(&config.regions.get(name)?.spec, now_ms())))
+        Some((name.clone(), CompiledRegion::new(&regions.get(name)?.spec, now_ms())))
     });
     script.program.regions.store(Arc::new(regions.collect()));
     Ok(script)

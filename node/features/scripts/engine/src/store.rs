@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use ballast_model::script::ScriptStatus;
-use ballast_model::{Config, Resource, ScriptSpec, Sealed};
+use ballast_model::{Resource, ScriptSpec, Sealed, Table};
 use ballast_policy::CompiledRegion;
 
 use crate::exchange::Handler;
@@ -49,12 +49,12 @@ impl ScriptStore {
     /// Compiles the scripts that have changed, and gives all of them their current regions.
     pub fn update(
         &self,
-        config: &Config,
+        scripts: &Table<ScriptSpec>,
         unseal: &dyn Fn(&Sealed) -> Option<Vec<u8>>,
         region: &dyn Fn(&str) -> Option<CompiledRegion>,
     ) {
         let (before, mut after) = (self.by_name.load(), BTreeMap::new());
-        for resource in config.scripts.iter() {
+        for resource in scripts.iter() {
             let known = before.get(&resource.name).filter(|it| it.lasting.uid == resource.uid);
             let entry = match known {
                 Some(known) if known.revision == resource.revision => known.clone(),

@@ -24,7 +24,7 @@ fn run_spec(spec: &ScriptSpec, sample: Value) -> ScriptTestReport {
     let config =
         testing::config([Edit::put(AnyDraft::from_value(Kind::Region, office).unwrap(), "u")]);
     let test: ScriptTest = serde_json::from_value(sample).unwrap();
-    crate::test("s", spec, &config, &test).unwrap()
+    crate::test("s", spec, &config.regions, &test).unwrap()
 }
 
 /// Runs a script that must not fail, and returns the report as JSON.

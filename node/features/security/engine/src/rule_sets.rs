@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use ballast_model::security::WafRuleSetStatus;
 use ballast_model::spec::filters::waf::{Waf, WafMode};
-use ballast_model::{Config, Resource, WafRuleSetSpec};
+use ballast_model::{Resource, Table, WafRuleSetSpec};
 use ballast_waf::{Diagnostic, RuleSet, Settings};
 
 const NOTICE_MAX_COUNT: usize = 50;
@@ -39,7 +39,7 @@ pub fn waf_settings(waf: &Waf) -> Settings {
 
 impl RuleSets {
     /// Compiles the rule sets that have changed. Requests in flight keep the old ones.
-    pub fn update(&self, config: &Config) {
+    pub fn update(&self, rule_sets: &Table<WafRuleSetSpec>) {
         let before = self.0.load_full();
         let entry = |resource: &Arc<Resource<WafRuleSetSpec>>| {
             let known = before.get(&resource.name).filter(|it| it.0 == resource.revision);
@@ -49,7 +49,7 @@ impl RuleSets {
             );
             (resource.name.clone(), (resource.revision, compiled))
         };
-        self.0.store(Arc::new(config.waf_rule_sets.iter().map(entry).collect()));
+        self.0.store(Arc::new(rule_sets.iter().map(entry).collect()));
     }
 
     /// The rule set called `name`.

@@ -23,6 +23,7 @@ mod dump;
 mod files;
 mod haproxy;
 mod keepalived;
+mod language;
 mod networks;
 mod nginx;
 mod node;
@@ -42,7 +43,7 @@ use serde_json::Value;
 
 use crate::context::Context;
 pub use crate::files::{INPUT_MAX_BYTES, MemorySource, Source};
-pub use crate::note::Language;
+pub use crate::language::Language;
 pub use crate::report::{Entry, Outcome, Remark, Report, Summary};
 
 /// A product whose configuration can be imported.

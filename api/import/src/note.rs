@@ -1,14 +1,11 @@
 //! The sentences of a report, which keep their arguments apart so that they can be translated.
 
 use std::cell::Cell;
-use std::sync::LazyLock;
 
-use ballast_model::catalog::{Catalog, fill};
-use serde::{Deserialize, Serialize};
+use ballast_model::catalog::fill;
 
-/// The notes are in its `[import]` section. In a translation, `{0}` is the first argument.
-pub(crate) static CHINESE: LazyLock<Catalog> =
-    LazyLock::new(|| Catalog::parse(include_str!("../../../admin-ui/locales/zh-CN.txt")));
+use crate::Language;
+
 /// Longer arguments are cut.
 const ARGUMENT_MAX_CHARS: usize = 200;
 
@@ -17,20 +14,6 @@ macro_rules! note {
     ($template:literal $(, $argument:expr)* $(,)?) => {
         $crate::note::Note::new($template, vec![$($argument.to_string()),*])
     };
-}
-
-/// The language of a report.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ImportLanguage))]
-#[non_exhaustive]
-pub enum Language {
-    /// English.
-    #[default]
-    #[serde(rename = "en")]
-    English,
-    /// Simplified Chinese.
-    #[serde(rename = "zh-CN")]
-    Chinese,
 }
 
 /// A difference, or the reason why something was not converted.
@@ -66,10 +49,7 @@ impl Note {
     }
 
     pub(crate) fn text(&self, language: Language) -> String {
-        let template = match language {
-            Language::English => self.template,
-            Language::Chinese => CHINESE.get("import", self.template).unwrap_or(self.template),
-        };
+        let template = language.catalog().get("import", self.template).unwrap_or(self.template);
         let next = Cell::new(0);
         let argument = |index: &str| {
             let index = index.parse().unwrap_or_else(|_| next.replace(next.get() + 1));

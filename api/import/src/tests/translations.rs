@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 
 use crate::Language;
-use crate::note::CHINESE;
 
 fn collect_templates(directory: &Path, templates: &mut BTreeSet<String>) {
     for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
@@ -27,12 +26,20 @@ fn collect_templates(directory: &Path, templates: &mut BTreeSet<String>) {
 fn each_template_has_a_translation_with_all_arguments() {
     let mut templates = BTreeSet::new();
     collect_templates(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut templates);
-    let translated: BTreeSet<_> = CHINESE.entries("import").map(|it| it.0.to_owned()).collect();
-    let unmatched: Vec<_> = templates.symmetric_difference(&translated).collect();
-    assert!(unmatched.is_empty(), "update admin-ui/locales/zh-CN.txt for {unmatched:#?}");
-    for (template, translation) in CHINESE.entries("import") {
-        for index in 0..template.matches("{}").count() {
-            assert!(translation.contains(&format!("{{{index}}}")), "{translation}");
+    assert!(Language::translated().next().is_some());
+    for language in Language::translated() {
+        let catalog = language.catalog();
+        let translated: BTreeSet<_> = catalog.entries("import").map(|it| it.0.to_owned()).collect();
+        let unmatched: Vec<_> = templates.symmetric_difference(&translated).collect();
+        assert!(
+            unmatched.is_empty(),
+            "update the catalog of {} for {unmatched:#?}",
+            serde_json::json!(language)
+        );
+        for (template, translation) in catalog.entries("import") {
+            for index in 0..template.matches("{}").count() {
+                assert!(translation.contains(&format!("{{{index}}}")), "{translation}");
+            }
         }
     }
 }
@@ -40,8 +47,10 @@ fn each_template_has_a_translation_with_all_arguments() {
 #[test]
 fn an_argument_is_not_a_template() {
     let note = crate::note::bad_value("{0}{}");
-    for language in [Language::English, Language::Chinese] {
+    let english = note.text(Language::default());
+    assert!(english.contains("`{0}{}`"));
+    for language in Language::translated() {
         assert!(note.text(language).contains("`{0}{}`"));
+        assert_ne!(english, note.text(language));
     }
-    assert_ne!(note.text(Language::English), note.text(Language::Chinese));
 }

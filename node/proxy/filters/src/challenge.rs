@@ -6,6 +6,7 @@
 use aws_lc_rs::{digest, hmac};
 use ballast_http::{RequestHead, Response};
 use ballast_model::Cidr;
+use ballast_model::catalog::Catalog;
 use ballast_model::spec::filters::challenge::{BrowserChallenge, ChallengeWhen};
 use ballast_model::spec::security::path_matches;
 use ballast_policy::limiter::{Admission, Rate};
@@ -22,40 +23,14 @@ const COOKIE: &str = "ballast_challenge=";
 const OVERLOAD_PERCENT: u8 = 70;
 const PAGE: &str = include_str!("challenge/page.html");
 const SCRIPT: &str = include_str!("challenge/solve.js");
-
-/// The placeholders of the page, in English and Chinese.
-const TEXTS: [[&str; 3]; 7] = [
-    ["{lang}", "en", "zh-CN"],
-    ["{title}", "Checking your browser", "正在验证您的浏览器"],
-    [
-        "{wait}",
-        "This takes a moment. The page will then load automatically.",
-        "请稍候，页面随后会自动加载。",
-    ],
-    [
-        "{failed}",
-        "This site needs cookies. Allow them, then try again.",
-        "本站需要 Cookie。请允许后重试。",
-    ],
-    [
-        "{manual}",
-        "Select Continue. If this page comes back, wait a minute or enable JavaScript and cookies.",
-        "请选择“继续”。如果再次出现此页面，请等待一分钟，或启用 JavaScript 和 Cookie。",
-    ],
-    [
-        "{resubmit}",
-        "Your form was not submitted. Go back and submit it again.",
-        "表单尚未提交。请返回并重新提交。",
-    ],
-    ["{continue}", "Continue", "继续"],
-];
+const TEXTS: &str = include_str!("challenge/texts.txt");
 
 #[derive(Debug)]
 pub(crate) struct ChallengeFilter {
     settings: BrowserChallenge,
     key: hmac::Key,
-    /// For links and for forms, by language.
-    pages: [[String; 2]; 2],
+    /// Each language's primary subtag, and its pages for links and for forms.
+    pages: Vec<(&'static str, [String; 2])>,
     content_policy: String,
 }
 
@@ -77,11 +52,16 @@ impl Filter for ChallengeFilter {
         let page = PAGE.replace("{script}", SCRIPT);
         // The link would repeat a form's request as a GET, without its data.
         let for_forms = page.replace("{manual}", "{resubmit}").replace("<p><a", "<p hidden><a");
-        let pages = [page, for_forms].map(|page| {
-            [1, 2].map(|language| {
-                TEXTS.iter().fold(page.clone(), |page, it| page.replace(it[0], it[language]))
-            })
+        let catalog = Catalog::parse(TEXTS);
+        let tags = TEXTS.lines().filter_map(|line| line.strip_prefix('[')?.strip_suffix(']'));
+        let pages = tags.map(|tag| {
+            let pages = [&page, &for_forms].map(|page| {
+                let fill = |page: String, (key, text)| page.replace(&format!("{{{key}}}"), text);
+                catalog.entries(tag).fold(page.replace("{lang}", tag), fill)
+            });
+            (tag.split('-').next().unwrap_or(tag), pages)
         });
+        let pages = pages.collect();
         let hash = STANDARD.encode(digest::digest(&digest::SHA256, SCRIPT.as_bytes()));
         let content_policy = format!(
             "default-src 'none'; img-src data:; style-src 'unsafe-inline'; script-src 'sha256-{hash}'"
@@ -197,12 +177,9 @@ impl ChallengeFilter {
         // Identity and payment providers send users back with a cross-site POST.
         let same_site = if cx.client.scheme == "https" { "None; Secure" } else { "Lax" };
         let attributes = format!("; Path=/; Max-Age={validity_s}; SameSite={same_site}");
-        let is_chinese = cx
-            .client
-            .request
-            .headers
-            .get("accept-language")
-            .is_some_and(|it| it.starts_with(b"zh"));
+        let accepted = cx.client.request.headers.get("accept-language").unwrap_or_default();
+        let preferred = self.pages.iter().find(|(tag, _)| accepted.starts_with(tag.as_bytes()));
+        let (_, pages) = preferred.unwrap_or(&self.pages[0]);
         let is_form = !matches!(cx.client.request.method.as_str(), "GET" | "HEAD");
         // A reload is same-origin, so it would carry another site's form past the application's CSRF checks.
         let reloads = !is_form || is_same_origin(cx);
@@ -216,9 +193,7 @@ impl ChallengeFilter {
             .with_header("Cache-Control", "no-store")
             .with_header("Content-Security-Policy", &self.content_policy)
             .with_header("X-Challenge", if bits == 0 { "cookie" } else { "proof-of-work" })
-            .with_body(
-                self.pages[usize::from(is_form)][usize::from(is_chinese)].replace("{data}", &data),
-            );
+            .with_body(pages[usize::from(is_form)].replace("{data}", &data));
         // Otherwise a late response would overwrite the proof that another tab has just stored.
         if bits == 0 {
             response.with_header("Set-Cookie", format!("{COOKIE}{token}{attributes}"))

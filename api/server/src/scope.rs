@@ -85,11 +85,23 @@ pub(crate) fn owned_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Con
     Cow::Owned(config.filtered(|kind, labels| kind.is_declarable() && scope.owns(labels)))
 }
 
-/// Whether a scoped account can change resources of this kind at all.
+/// Whether a scoped account can change resources of this kind at all. A new kind is closed until it is listed here.
 pub(crate) fn is_for_teams(kind: Kind) -> bool {
-    kind.is_declarable()
-        && !matches!(kind, Kind::AcmeAccount | Kind::Mesh | Kind::TrafficGroup)
-        && !is_routing(kind)
+    matches!(
+        kind,
+        Kind::Certificate
+            | Kind::CredentialSet
+            | Kind::GlobalName
+            | Kind::JwtProvider
+            | Kind::MeshService
+            | Kind::Monitor
+            | Kind::Policy
+            | Kind::Pool
+            | Kind::Region
+            | Kind::Script
+            | Kind::VirtualServer
+            | Kind::WafRuleSet
+    )
 }
 
 /// Whether resources of this kind decide where every team's clients go.
@@ -224,6 +236,9 @@ fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer
             "scope.acme_accounts",
             "scoped accounts cannot change ACME accounts"
         )));
+    }
+    if !is_for_teams(edit.kind) {
+        return Err(cluster_wide());
     }
     let Some(was) = was.filter(|was| !scope.owns(was.labels())) else { return Ok(()) };
     if scope.sees(was.labels()) {

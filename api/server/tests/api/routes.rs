@@ -54,13 +54,9 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             _,
         ) => Some(Role::Operator),
         (path, "nodes") if path.contains("/availability/") => Some(Role::Operator),
-        (
-            _,
-            "acme-accounts" | "certificates" | "jwt-providers" | "monitors" | "policies" | "pools"
-            | "credential-sets" | "regions" | "scripts" | "waf-rule-sets" | "traffic-groups"
-            | "virtual-servers" | "bgp-peers" | "dns-zones" | "global-names" | "global-sites"
-            | "meshes" | "mesh-services",
-        ) => Some(Role::Editor),
+        (_, noun) if ballast_model::Kind::DECLARED.iter().any(|kind| kind.plural() == noun) => {
+            Some(Role::Editor)
+        }
         _ => Some(Role::Admin),
     }
 }

@@ -59,7 +59,8 @@ options:
         type: str
       propagation_s:
         description:
-          - Time to wait for a new record to reach all name servers, in seconds (0 to 3,600). Defaults to 30.
+          - Time to wait for a new record to reach all name servers, in seconds (0 to 3,600).
+          - The default is C(30).
         type: int
   external_account:
     description:

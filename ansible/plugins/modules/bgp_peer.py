@@ -82,7 +82,7 @@ options:
     type: str
   port:
     description:
-      - TCP port of the router.
+      - TCP port of the router (1 to 65,535).
       - The default is C(179).
     type: int
   source_addresses:

@@ -32,7 +32,8 @@ options:
         type: str
       key_type:
         description:
-          - Type of the private key generated for each certificate. Defaults to C(ecdsa_p256).
+          - Type of the private key generated for each certificate.
+          - The default is C(ecdsa_p256).
         type: str
         choices:
           - ecdsa_p256
@@ -50,8 +51,8 @@ options:
       profile:
         description:
           - >-
-            Certificate profile to request if the CA offers several, such as C(shortlived). If omitted, the CA's
-            default profile is used.
+            Certificate profile to request if the CA offers several (1 to 2,048 bytes), such as C(shortlived). If
+            omitted, the CA's default profile is used.
         type: str
   chain_pem:
     description:

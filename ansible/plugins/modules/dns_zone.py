@@ -43,7 +43,7 @@ options:
     type: bool
   name_servers:
     description:
-      - The zone's NS records (1 to 8), as in its delegation.
+      - The zone's NS records, as in its delegation (1 to 8).
       - Required unless it is already set.
     type: list
     elements: dict
@@ -62,20 +62,20 @@ options:
         required: true
   negative_ttl_s:
     description:
-      - How long resolvers cache that a name or record does not exist, in seconds (0 to 86,400).
+      - How long resolvers cache that a name or record does not exist, in seconds (0 to 1 day).
       - The default is C(60).
     type: int
   port:
     description:
-      - UDP and TCP port to listen on.
+      - UDP and TCP port to listen on (1 to 65,535).
       - The default is C(53).
     type: int
   rate_limit_per_s:
     description:
       - >-
-        Maximum UDP responses per second that each node sends to one /24 or /56 network (up to 1,000,000; 0 for no
-        limit). Above it, half of the queries are dropped and half get a truncated response. Zones on one address
-        share the highest limit.
+        Maximum UDP responses per second that each node sends to one /24 or /56 network (0 to 1,000,000). Set to 0 for
+        no limit. Above the limit, half of the queries are dropped and half get a truncated response. Zones on one
+        address share the highest limit.
       - The default is C(1000).
     type: int
 """

@@ -48,7 +48,7 @@ options:
     type: bool
   targets:
     description:
-      - The sites that can be selected (1 to 16), most preferred first.
+      - The sites that can be selected, most preferred first (1 to 16).
       - Required unless it is already set.
     type: list
     elements: dict
@@ -62,7 +62,9 @@ options:
         required: true
       regions:
         description:
-          - Regions whose clients prefer this site, with any method. Other clients prefer the sites without regions.
+          - >-
+            Regions whose clients prefer this site, with any method (up to 16). Other clients prefer the sites without
+            regions.
         type: list
         elements: str
       site:
@@ -81,10 +83,11 @@ options:
           - >-
             Relative share, for the method C(weighted) (0 to 1,000). With 0, the site is used only while the others
             are down.
+          - The default is C(1).
         type: int
   ttl_s:
     description:
-      - How long resolvers cache a response, in seconds (0 to 86,400). Clients can use a dead site for this long.
+      - How long resolvers cache a response, in seconds (0 to 1 day). Clients can use a dead site for this long.
       - The default is C(30).
     type: int
   zone:

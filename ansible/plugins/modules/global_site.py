@@ -24,15 +24,16 @@ options:
   ca_fingerprints:
     description:
       - >-
-        SHA-256 fingerprints of the site's cluster CA (up to 2, for key rotation), as shown by C(ballastctl cluster
-        status) there. A cluster recognizes itself by its fingerprint. Leave empty for a third party.
+        SHA-256 fingerprints of the site's cluster CA (up to 2). C(ballastctl cluster status) shows it there. List a
+        second one during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third
+        party.
     type: list
     elements: str
   connection_capacity:
     description:
       - >-
-        Number of open client connections at which the site is full. From 80% on, a growing share of its clients
-        spills over to other sites. Requires C(ca_fingerprints).
+        Number of open client connections at which the site is full (1 to 4,294,967,295). From 80% on, a growing share
+        of its clients spills over to other sites. Requires C(ca_fingerprints).
     type: int
   drained:
     description:
@@ -66,7 +67,7 @@ options:
         type: float
   port:
     description:
-      - TCP port on which the site's nodes accept those requests.
+      - TCP port on which the site's nodes accept those requests (1 to 65,535).
       - The default is C(7401).
     type: int
 """

@@ -47,8 +47,8 @@ options:
       group:
         description:
           - >-
-            Name of the group at the provider. For LDAP, use the distinguished name (DN) or only the value of its
-            first component (C(cn)); both are case-insensitive.
+            Name of the group at the provider (1 to 2,048 bytes). For LDAP, use the distinguished name (DN) or only
+            the value of its first component (C(cn)); both are case-insensitive.
         type: str
         required: true
       role:
@@ -149,7 +149,7 @@ options:
     suboptions:
       algorithms:
         description:
-          - Signature algorithms accepted for tokens (at least one).
+          - Signature algorithms accepted for tokens (1 to 32).
           - The default is C(RS256, RS384, RS512, PS256, ES256, ES384, EdDSA).
         type: list
         elements: str
@@ -169,15 +169,15 @@ options:
         type: str
       client_id:
         description:
-          - Client ID that the provider assigned to Ballast.
+          - Client ID that the provider assigned to Ballast (1 to 2,048 bytes).
           - Required unless it is already set.
         type: str
       groups_claim:
         description:
           - >-
-            Claim that contains the user's groups, as a list or a single string. Use a name such as C(groups) or
-            C(roles), or a path such as C(realm_access.roles). If the token lacks the claim, the provider's userinfo
-            endpoint is queried.
+            Claim that contains the user's groups, as a list or a single string (1 to 2,048 bytes). Use a name such as
+            C(groups) or C(roles), or a path such as C(realm_access.roles). If the token lacks the claim, the
+            provider's userinfo endpoint is queried.
           - The default is C(groups).
         type: str
       issuer:
@@ -203,7 +203,9 @@ options:
         elements: str
       username_claim:
         description:
-          - Claim that contains the username. If the claim is missing, C(email) is used, and then C(sub).
+          - >-
+            Claim that contains the username (1 to 2,048 bytes). If the claim is missing, C(email) is used, and then
+            C(sub).
           - The default is C(preferred_username).
         type: str
   secret:
@@ -219,7 +221,7 @@ options:
     type: int
   title:
     description:
-      - Display name on the sign-in page. If empty, the provider's name is shown.
+      - Display name on the sign-in page (up to 2,048 bytes). If empty, the provider's name is shown.
     type: str
 """
 

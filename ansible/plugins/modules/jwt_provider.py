@@ -24,8 +24,8 @@ options:
   algorithms:
     description:
       - >-
-        Accepted public-key algorithms (at least one). The algorithm is determined by the signing key, not by the
-        token's header. With C(hmac), only C(hmac.algorithm) is accepted.
+        Accepted public-key algorithms (1 to 32). The algorithm is determined by the signing key, not by the token's
+        header. With C(hmac), only C(hmac.algorithm) is accepted.
       - The default is C(RS256, RS384, RS512, PS256, ES256, ES384, EdDSA).
     type: list
     elements: str
@@ -85,7 +85,7 @@ options:
         type: str
   issuer:
     description:
-      - Required value of the C(iss) claim. If omitted, the issuer is not checked.
+      - Required value of the C(iss) claim (1 to 2,048 bytes). If omitted, the issuer is not checked.
     type: str
   jwks:
     description:
@@ -103,8 +103,8 @@ options:
   refresh_s:
     description:
       - >-
-        Interval between key set fetches, in seconds (10 to 86,400). A token signed with an unknown key triggers an
-        early fetch, at most once every 10 seconds.
+        Interval between key set fetches, in seconds (10 seconds to 1 day). A token signed with an unknown key
+        triggers an early fetch, at most once every 10 seconds.
       - The default is C(300).
     type: int
   requires_expiry:

@@ -30,19 +30,19 @@ options:
   certificate_lifetime_s:
     description:
       - >-
-        Lifetime of workload certificates, in seconds (10 to 604,800). Sidecars renew after a third of it, so the mesh
-        keeps working without the cluster for at least two thirds of it.
+        Lifetime of workload certificates, in seconds (10 seconds to 7 days). Sidecars renew after a third of it, so
+        the mesh keeps working without the cluster for at least two thirds of it.
       - The default is C(86400).
     type: int
   port:
     description:
-      - TCP port on which traffic nodes accept sidecars.
+      - TCP port on which traffic nodes accept sidecars (1 to 65,535).
       - The default is C(15010).
     type: int
   trust_domain:
     description:
       - >-
-        SPIFFE trust domain, such as C(example.internal). A service's identity is
+        SPIFFE trust domain (1 to 255 bytes), such as C(example.internal). A service's identity is
         C(spiffe://TRUST_DOMAIN/service/NAME). It cannot be changed.
       - Required unless it is already set.
     type: str

@@ -35,7 +35,7 @@ options:
         required: true
       methods:
         description:
-          - HTTP methods, such as C(GET) (up to 256). If empty, every method is allowed.
+          - HTTP methods (up to 256), such as C(GET). If empty, every method is allowed.
         type: list
         elements: str
       path_prefixes:
@@ -61,7 +61,7 @@ options:
     suboptions:
       port:
         description:
-          - Loopback port on which the application reaches that service.
+          - Loopback port on which the application reaches that service (1 to 65,535).
         type: int
         required: true
       service:

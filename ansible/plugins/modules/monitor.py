@@ -41,7 +41,7 @@ options:
       send:
         description:
           - >-
-            String to send to the agent on connecting, such as the member's name and a newline (1 to 256 bytes). If
+            String to send to the agent on connecting (1 to 256 bytes), such as the member's name and a newline. If
             omitted, nothing is sent.
         type: str
   down_interval_ms:
@@ -95,7 +95,8 @@ options:
         description:
           - >-
             Whether a member's certificate must match the server name. If false, any valid certificate from the CAs in
-            C(ca_pem) is accepted, which requires C(ca_pem). Defaults to true.
+            C(ca_pem) is accepted, which requires C(ca_pem).
+          - The default is C(true).
         type: bool
   external:
     description:
@@ -113,8 +114,8 @@ options:
       variables:
         description:
           - >-
-            Values for the program (up to 32, of up to 4,096 bytes each). A variable C(NAME) is passed in the
-            environment as C(BALLAST_VAR_NAME). Names consist of up to 64 letters, digits and underscores.
+            Values that the check receives (up to 32). Each can have up to 4,096 bytes. A variable C(NAME) is passed
+            in the environment as C(BALLAST_VAR_NAME). Names consist of up to 64 letters, digits and underscores.
         type: dict
   fall:
     description:
@@ -136,7 +137,7 @@ options:
       service:
         description:
           - >-
-            Name of the service to check, such as C(shop.v1.Carts) (up to 256 bytes). If empty, the server as a whole
+            Name of the service to check (up to 256 bytes), such as C(shop.v1.Carts). If empty, the server as a whole
             is checked.
         type: str
   http:
@@ -153,7 +154,7 @@ options:
         type: str
       expect_status:
         description:
-          - Status codes that count as healthy, such as C(200) or C(200-299) (1 to 64 entries).
+          - Status codes that count as healthy (1 to 64), such as C(200) or C(200-299).
           - The default is C(200-399).
         type: list
         elements: str
@@ -246,7 +247,7 @@ options:
   port:
     description:
       - >-
-        Port to probe (1 to 65535). If omitted, the member's port is used; type C(agent) requires a port. On a port
+        Port to probe (1 to 65,535). If omitted, the member's port is used; type C(agent) requires a port. On a port
         other than the member's, C(http) uses HTTP/1.1 and C(grpc) uses HTTP/2, and the pool's C(tls) and C(protocol)
         do not apply.
     type: int
@@ -385,7 +386,7 @@ options:
   timeout_ms:
     description:
       - >-
-        Timeout for one probe, including the TLS handshake, in milliseconds (10 ms to 1 day). If a probe takes longer
+        Timeout for one probe (10 ms to 1 day), including the TLS handshake, in milliseconds. If a probe takes longer
         than the interval, the next one starts when it ends.
       - The default is C(2000).
     type: int
@@ -418,8 +419,8 @@ options:
   transition_interval_ms:
     description:
       - >-
-        Interval while a member is changing state, in milliseconds (100 ms to 1 day): after a failed probe of a member
-        that is up, and after a successful probe of one that is down. If omitted, the regular interval applies.
+        Interval while a member is changing state, in milliseconds: after a failed probe of a member that is up, and
+        after a successful probe of one that is down (100 ms to 1 day). If omitted, the regular interval applies.
     type: int
   type:
     description:

@@ -39,6 +39,7 @@ options:
           - >-
             The action of a rule: the string C("continue"), C("stop") or C("close"), or an object with exactly one
             field, such as C({"pool": "web"}).
+          - The default is C(continue).
         type: raw
       allow_sources:
         description:
@@ -117,7 +118,8 @@ options:
                     type: int
                   interval_s:
                     description:
-                      - Length of the interval, in seconds (1 to 86,400). Defaults to 1.
+                      - Length of the interval, in seconds (1 second to 1 day).
+                      - The default is C(1).
                     type: int
                   requests:
                     description:
@@ -168,7 +170,8 @@ options:
                     type: int
                   interval_s:
                     description:
-                      - Length of the interval, in seconds (1 to 86,400). Defaults to 1.
+                      - Length of the interval, in seconds (1 second to 1 day).
+                      - The default is C(1).
                     type: int
                   requests:
                     description:
@@ -178,7 +181,7 @@ options:
               realm:
                 description:
                   - >-
-                    Realm in the C(WWW-Authenticate) header (up to 256 bytes). Browsers remember one password per
+                    Realm in the C(WWW-Authenticate) header (1 to 256 bytes). Browsers remember one password per
                     realm.
                   - The default is C(Restricted).
                 type: str
@@ -215,19 +218,19 @@ options:
                 suboptions:
                   statuses:
                     description:
-                      - Status codes or ranges, such as C(200) or C(300-302) (1 to 32).
+                      - Status codes or ranges (1 to 32), such as C(200) or C(300-302).
                     type: list
                     elements: str
                     required: true
                   ttl_s:
                     description:
-                      - The lifetime, in seconds (1 to 31,536,000).
+                      - The lifetime, in seconds (1 second to 365 days).
                     type: int
                     required: true
               ignore_cookie_names:
                 description:
                   - >-
-                    Cookies (up to 32) that responses do not depend on, such as those of analytics. C(default_ttl)
+                    Cookies that responses do not depend on (up to 32), such as those of analytics. C(default_ttl)
                     applies to requests that have only these. A trailing C(*) matches any suffix, as in C(_ga*).
                     Members still receive them.
                 type: list
@@ -287,9 +290,7 @@ options:
                     type: bool
               max_object_bytes:
                 description:
-                  - >-
-                    The largest response body that is stored, in bytes (1,024 to 1,073,741,824). Larger ones are
-                    forwarded.
+                  - The largest response body that is stored, in bytes (1 KiB to 1 GiB). Larger ones are forwarded.
                   - The default is C(8388608).
                 type: int
               min_uses:
@@ -303,7 +304,7 @@ options:
                 description:
                   - >-
                     How long an expired response is still served if members are unreachable or respond with 500, 502,
-                    503 or 504, in seconds (0 to 31,536,000). The response's own C(stale-if-error) directive takes
+                    503 or 504, in seconds (0 to 365 days). The response's own C(stale-if-error) directive takes
                     precedence.
                   - The default is C(0).
                 type: int
@@ -311,7 +312,7 @@ options:
                 description:
                   - >-
                     How long an expired response is still served while it is refreshed in the background, in seconds
-                    (0 to 31,536,000). The response's own C(stale-while-revalidate) directive takes precedence.
+                    (0 to 365 days). The response's own C(stale-while-revalidate) directive takes precedence.
                   - The default is C(0).
                 type: int
               status_header:
@@ -367,7 +368,7 @@ options:
               cookie_requests_per_minute:
                 description:
                   - >-
-                    Requests per minute that an address may send with the cookie alone (up to 1,000,000). Above that,
+                    Requests per minute that an address may send with the cookie alone (0 to 1,000,000). Above that,
                     it must solve a proof of work, which needs JavaScript. With 0, every client must.
                   - The default is C(300).
                 type: int
@@ -433,7 +434,7 @@ options:
                   - deflate
               brotli_level:
                 description:
-                  - Compression level for C(brotli), from 1 (fastest) to 6 (smallest).
+                  - Compression level for C(brotli) (1 to 6). Higher levels are slower and give smaller responses.
                   - The default is C(4).
                 type: int
               content_types:
@@ -463,7 +464,9 @@ options:
                 type: int
               gzip_level:
                 description:
-                  - Compression level for C(gzip) and C(deflate), from 1 (fastest) to 9 (smallest).
+                  - >-
+                    Compression level for C(gzip) and C(deflate) (1 to 9). Higher levels are slower and give smaller
+                    responses.
                   - The default is C(1).
                 type: int
               min_bytes:
@@ -493,7 +496,7 @@ options:
                   - no_etag
               zstd_level:
                 description:
-                  - Compression level for C(zstd), from 1 (fastest) to 9 (smallest).
+                  - Compression level for C(zstd) (1 to 9). Higher levels are slower and give smaller responses.
                   - The default is C(1).
                 type: int
           cors:
@@ -514,12 +517,12 @@ options:
                 type: bool
               allow_headers:
                 description:
-                  - Request headers that preflight requests may ask for. If empty, any header is allowed.
+                  - Request headers that preflight requests may ask for (up to 256). If empty, any header is allowed.
                 type: list
                 elements: str
               allow_methods:
                 description:
-                  - Methods that preflight requests may ask for. If empty, any method is allowed.
+                  - Methods that preflight requests may ask for (up to 256). If empty, any method is allowed.
                 type: list
                 elements: str
               allow_origins:
@@ -532,19 +535,19 @@ options:
                 required: true
               expose_headers:
                 description:
-                  - Response headers that scripts may read, in addition to the CORS-safelisted ones.
+                  - Response headers that scripts may read, in addition to the CORS-safelisted ones (up to 256).
                 type: list
                 elements: str
               max_age_s:
                 description:
-                  - How long browsers may cache a preflight response, in seconds (0 to 2,592,000).
+                  - How long browsers may cache a preflight response, in seconds (0 to 30 days).
                   - The default is C(600).
                 type: int
           disable:
             description:
               - >-
-                Filters of the virtual server and of earlier rules that do not run for matching requests. Only allowed
-                in rules.
+                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 14).
+                Only allowed in rules.
             type: list
             elements: str
             choices:
@@ -674,7 +677,8 @@ options:
                     type: int
                   interval_s:
                     description:
-                      - Length of the interval, in seconds (1 to 86,400). Defaults to 1.
+                      - Length of the interval, in seconds (1 second to 1 day).
+                      - The default is C(1).
                     type: int
                   requests:
                     description:
@@ -690,7 +694,8 @@ options:
                 type: str
               timeout_ms:
                 description:
-                  - Time limit for the service's complete response, in milliseconds (1 to 60,000). Defaults to 5,000.
+                  - Time limit for the service's complete response, in milliseconds (1 to 60,000).
+                  - The default is C(5000).
                 type: int
               trust_forwarded_headers:
                 description:
@@ -902,7 +907,7 @@ options:
                     type: bool
                   replace:
                     description:
-                      - The string to insert instead (at most 16 KiB). If empty, the match is removed.
+                      - The string to insert instead (up to 16,384 bytes). If empty, the match is removed.
                     type: str
           url_mapping:
             description:
@@ -997,8 +1002,8 @@ options:
               body_max_bytes:
                 description:
                   - >-
-                    How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting the files in a
-                    multipart form.
+                    How much of a request body is inspected, in bytes, not counting the files in a multipart form (1
+                    KiB to 4 MiB).
                   - The default is C(131072).
                 type: int
               masked_parameters:
@@ -1034,7 +1039,7 @@ options:
               response_max_bytes:
                 description:
                   - >-
-                    How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (up to 4 MiB).
+                    How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (0 to 4 MiB).
                     With 0, only its status and headers are inspected.
                   - The default is C(0).
                 type: int
@@ -1057,7 +1062,7 @@ options:
                 type: int
               upload_max_bytes:
                 description:
-                  - How much of a multipart body is buffered, in bytes (1,024 to 32 MiB), including uploaded files.
+                  - How much of a multipart body is buffered, in bytes (1 KiB to 32 MiB), including uploaded files.
                   - The default is C(8388608).
                 type: int
       keep_alive:
@@ -1075,7 +1080,8 @@ options:
         suboptions:
           percent:
             description:
-              - Percentage of requests to mirror, sampled at random (0 to 100). Defaults to 100.
+              - Percentage of requests to mirror, sampled at random (0 to 100).
+              - The default is C(100).
             type: int
           pool:
             description:
@@ -1132,8 +1138,8 @@ options:
             description:
               - >-
                 For C(cookie). Name of the cookie (an RFC 9110 token of 1 to 64 characters). Each pool other than the
-                virtual server's own gets its own cookie, named with a suffix as in C(BALLAST-1f0c9a42). Defaults to
-                C(BALLAST).
+                virtual server's own gets its own cookie, named with a suffix as in C(BALLAST-1f0c9a42).
+              - For C(cookie). The default is C(BALLAST).
               - For C(header). Name of the header (an RFC 9110 token of 1 to 64 characters).
               - >-
                 For C(application_cookie). Name of the cookie, such as C(JSESSIONID) (an RFC 9110 token of 1 to 64
@@ -1143,33 +1149,40 @@ options:
           ttl_s:
             description:
               - >-
-                For C(cookie). Cookie lifetime (C(Max-Age)), in seconds (up to 400 days). If 0 or omitted, it is a
+                For C(cookie). Cookie lifetime (C(Max-Age)), in seconds (0 to 400 days). If 0 or omitted, it is a
                 session cookie.
+              - For C(cookie). The default is C(0).
             type: int
           idle_timeout_s:
             description:
               - >-
                 For C(source). How long a client is remembered after its last request, in seconds (1 second to 30
-                days). Defaults to 1,800.
+                days).
+              - For C(source). The default is C(1800).
               - >-
                 For C(header). How long a client is remembered after its last request, in seconds (1 second to 30
-                days). Defaults to 1,800.
+                days).
+              - For C(header). The default is C(1800).
               - >-
                 For C(application_cookie). How long a client is remembered after its last request, in seconds (1
-                second to 30 days). Defaults to 1,800.
+                second to 30 days).
+              - For C(application_cookie). The default is C(1800).
               - >-
                 For C(variable). How long a value is remembered after its last request, in seconds (1 second to 30
-                days). Defaults to 1,800.
+                days).
+              - For C(variable). The default is C(1800).
             type: int
           ipv4_prefix_bits:
             description:
-              - For C(source). Prefix length that groups IPv4 clients onto the same member (1 to 32). Defaults to 32.
+              - For C(source). Prefix length that groups IPv4 clients onto the same member (1 to 32).
+              - For C(source). The default is C(32).
             type: int
           ipv6_prefix_bits:
             description:
               - >-
-                For C(source). Prefix length that groups IPv6 clients onto the same member (1 to 128). Defaults to 64,
-                the usual allocation for one client.
+                For C(source). Prefix length that groups IPv6 clients onto the same member (1 to 128). A /64 is the
+                usual allocation for one client.
+              - For C(source). The default is C(64).
             type: int
       queue_priority:
         description:
@@ -1196,7 +1209,7 @@ options:
             type: int
           interval_s:
             description:
-              - Length of the interval, in seconds (1 to 86,400).
+              - Length of the interval, in seconds (1 second to 1 day).
               - The default is C(1).
             type: int
           key:
@@ -1237,8 +1250,8 @@ options:
           content_types:
             description:
               - >-
-                For responses only: the media types that these changes apply to, such as C(text/html) or C(image/*)
-                (up to 64). The response must also have one of the listed statuses, if any. If omitted, they apply to
+                For responses only: the media types that these changes apply to (up to 64), such as C(text/html) or
+                C(image/*). The response must also have one of the listed statuses, if any. If omitted, they apply to
                 every type.
             type: list
             elements: str
@@ -1253,7 +1266,7 @@ options:
             description:
               - >-
                 For responses only: sets C(Cache-Control: max-age) and C(Expires) to this lifetime, in seconds (0 to
-                315,360,000). Set to 0 for C(no-cache). Unless statuses are listed, it applies only to statuses 200 to
+                3,650 days). Set to 0 for C(no-cache). Unless statuses are listed, it applies only to statuses 200 to
                 399.
             type: int
           remove:
@@ -1293,14 +1306,14 @@ options:
           status_ranges:
             description:
               - >-
-                For responses only: ranges of statuses that these changes apply to, such as C(200-399) (up to 64).
+                For responses only: ranges of statuses that these changes apply to (up to 64), such as C(200-399).
             type: list
             elements: str
           statuses:
             description:
               - >-
-                For responses only: the statuses that these changes apply to (up to 64). If this and C(status_ranges)
-                are omitted, they apply to every response.
+                For responses only: the statuses that these changes apply to (up to 64, each 100 to 599). If this and
+                C(status_ranges) are omitted, they apply to every response.
             type: list
             elements: int
       require_jwt:
@@ -1369,8 +1382,8 @@ options:
           content_types:
             description:
               - >-
-                For responses only: the media types that these changes apply to, such as C(text/html) or C(image/*)
-                (up to 64). The response must also have one of the listed statuses, if any. If omitted, they apply to
+                For responses only: the media types that these changes apply to (up to 64), such as C(text/html) or
+                C(image/*). The response must also have one of the listed statuses, if any. If omitted, they apply to
                 every type.
             type: list
             elements: str
@@ -1385,7 +1398,7 @@ options:
             description:
               - >-
                 For responses only: sets C(Cache-Control: max-age) and C(Expires) to this lifetime, in seconds (0 to
-                315,360,000). Set to 0 for C(no-cache). Unless statuses are listed, it applies only to statuses 200 to
+                3,650 days). Set to 0 for C(no-cache). Unless statuses are listed, it applies only to statuses 200 to
                 399.
             type: int
           remove:
@@ -1425,14 +1438,14 @@ options:
           status_ranges:
             description:
               - >-
-                For responses only: ranges of statuses that these changes apply to, such as C(200-399) (up to 64).
+                For responses only: ranges of statuses that these changes apply to (up to 64), such as C(200-399).
             type: list
             elements: str
           statuses:
             description:
               - >-
-                For responses only: the statuses that these changes apply to (up to 64). If this and C(status_ranges)
-                are omitted, they apply to every response.
+                For responses only: the statuses that these changes apply to (up to 64, each 100 to 599). If this and
+                C(status_ranges) are omitted, they apply to every response.
             type: list
             elements: int
       rewrite:

@@ -107,7 +107,7 @@ options:
       min_rtt_interval_ms:
         description:
           - >-
-            Interval at which the baseline latency (minimum RTT) is measured, in milliseconds (1,000 to 3,600,000).
+            Interval at which the baseline latency (minimum RTT) is measured, in milliseconds (1 second to 1 hour).
             Each measurement is delayed by up to C(jitter_percent).
           - The default is C(60000).
         type: int
@@ -216,8 +216,8 @@ options:
       table_size:
         description:
           - >-
-            Number of slots in the lookup table (a prime from 251 to 655,373). About 100 slots per unit of weight
-            balance the load to within 1%.
+            Number of slots in the lookup table (251 to 655,373). It must be a prime. About 100 slots per unit of
+            weight balance the load to within 1%.
           - The default is C(65537).
         type: int
   dns_members:
@@ -252,7 +252,7 @@ options:
         type: int
       drain_s:
         description:
-          - How long an address that disappeared from DNS is drained before it is removed, in seconds (0 to 86,400).
+          - How long an address that disappeared from DNS is drained before it is removed, in seconds (0 to 1 day).
           - The default is C(60).
         type: int
       drain_until_ms:
@@ -279,7 +279,8 @@ options:
         required: true
       lookup:
         description:
-          - Where the name is looked up. Defaults to C(dns).
+          - Where the name is looked up.
+          - The default is C(dns).
         type: str
         choices:
           - dns
@@ -287,13 +288,15 @@ options:
       missing_max_s:
         description:
           - >-
-            How long an address can be missing from DNS responses before it is drained, in seconds (0 to 86,400). If
+            How long an address can be missing from DNS responses before it is drained, in seconds (0 to 1 day). If
             omitted, it is drained immediately, or after 120 seconds if the name server returns a rotating subset of
             the addresses.
         type: int
       opt_out:
         description:
-          - Settings of the pool that do not apply to the addresses of this name. If empty, all of them apply.
+          - >-
+            Settings of the pool that do not apply to the addresses of this name (up to 3). If empty, all of them
+            apply.
         type: list
         elements: str
         choices:
@@ -310,7 +313,8 @@ options:
         description:
           - >-
             Priority group of the addresses, as for a member's C(priority). With C(srv), groups are numbered upward
-            from this value, and a lower SRV priority gives a higher group. Defaults to 0.
+            from this value, and a lower SRV priority gives a higher group.
+          - The default is C(0).
         type: int
       record:
         description:
@@ -323,7 +327,7 @@ options:
       resolvers:
         description:
           - >-
-            Name servers to query, such as C(10.0.0.53:53) (up to 4). If one fails, the next is tried. If empty, those
+            Name servers to query (up to 4), such as C(10.0.0.53:53). If one fails, the next is tried. If empty, those
             in the node's C(/etc/resolv.conf) are used.
         type: list
         elements: str
@@ -334,7 +338,7 @@ options:
         type: int
       ttl_min_s:
         description:
-          - Minimum time between lookups regardless of the TTL, in seconds (1 to 86,400).
+          - Minimum time between lookups regardless of the TTL, in seconds (1 second to 1 day).
           - The default is C(5).
         type: int
       weight:
@@ -354,7 +358,8 @@ options:
       - >-
         Whether traffic returns to a higher C(priority) group when it recovers. If false, the group that took over
         stays active, on all nodes and across restarts, until none of its members is available. To fail back, drain or
-        disable the active members. False requires C(priority_min_members) to be 1. Defaults to true.
+        disable the active members. False requires C(priority_min_members) to be 1.
+      - The default is C(true).
     type: bool
   fastcgi:
     description:
@@ -386,8 +391,8 @@ options:
       index_directories:
         description:
           - >-
-            Directories that are handled by their own C(index) rather than by C(front_controller), such as
-            C(/wp-admin/) (up to 32). Each must start and end with a slash, and does not include its subdirectories.
+            Directories that are handled by their own C(index) rather than by C(front_controller) (up to 32), such as
+            C(/wp-admin/). Each must start and end with a slash, and does not include its subdirectories.
         type: list
         elements: str
       parameters:
@@ -534,7 +539,7 @@ options:
         type: str
       opt_out:
         description:
-          - Settings of the pool that do not apply to this member. If empty, all of them apply.
+          - Settings of the pool that do not apply to this member (up to 3). If empty, all of them apply.
         type: list
         elements: str
         choices:
@@ -554,15 +559,15 @@ options:
         type: int
       priority:
         description:
-          - >-
-            Priority group of the member; higher groups are used first. See the pool's C(priority_min_members).
-            Defaults to 0.
+          - Priority group of the member; higher groups are used first. See the pool's C(priority_min_members).
+          - The default is C(0).
         type: int
       quic_server_id:
         description:
           - >-
-            Server ID that the member puts in its QUIC connection IDs, which for a Ballast node is its node ID modulo
-            65,536. It is 1 to 65,535, unique within the pool, and used by virtual servers with C(udp.quic_lb).
+            Server ID that the member puts in its QUIC connection IDs (1 to 65,535). For a Ballast node, it is the
+            node ID modulo 65,536. It must be unique within the pool, and is used by virtual servers with
+            C(udp.quic_lb).
         type: int
       weight:
         description:
@@ -580,7 +585,8 @@ options:
     elements: str
   on_member_down:
     description:
-      - What happens to a member's open connections when its monitors mark it down. Defaults to C(keep).
+      - What happens to a member's open connections when its monitors mark it down.
+      - The default is C(keep).
     type: str
     choices:
       - keep
@@ -700,7 +706,8 @@ options:
       - uwsgi
   proxy_protocol_datagrams:
     description:
-      - Which UDP datagrams carry the PROXY protocol header. Requires C(send_proxy_protocol). Defaults to C(each).
+      - Which UDP datagrams carry the PROXY protocol header. Requires C(send_proxy_protocol).
+      - The default is C(each).
     type: str
     choices:
       - each
@@ -762,7 +769,7 @@ options:
         type: int
       causes:
         description:
-          - Failures that trigger a retry.
+          - Failures that trigger a retry (up to 4).
           - The default is C(connect_failure, reset_before_response).
         type: list
         elements: str
@@ -773,7 +780,7 @@ options:
           - timeout
       max_attempts:
         description:
-          - Maximum number of attempts per request, including the first (1 to 10).
+          - Maximum number of attempts per request (1 to 10), including the first.
           - The default is C(3).
         type: int
       non_idempotent:
@@ -789,7 +796,7 @@ options:
         type: int
       statuses:
         description:
-          - Status codes that trigger a retry if C(causes) includes C(status) (up to 16 codes, each 200 to 599).
+          - Status codes that trigger a retry if C(causes) includes C(status) (up to 16, each 200 to 599).
           - The default is C(502, 503, 504).
         type: list
         elements: int
@@ -809,6 +816,7 @@ options:
       - >-
         Slow start period for a member that comes up or is enabled, in seconds (0 to 3,600). During this time its
         share of traffic ramps up from 1/16 to full. If 0 or omitted, the member gets its full share immediately.
+      - The default is C(0).
     type: int
   source_addresses:
     description:
@@ -916,7 +924,8 @@ options:
         description:
           - >-
             Whether a member's certificate must match the server name. If false, any valid certificate from the CAs in
-            C(ca_pem) is accepted, which requires C(ca_pem). Defaults to true.
+            C(ca_pem) is accepted, which requires C(ca_pem).
+          - The default is C(true).
         type: bool
   uwsgi:
     description:

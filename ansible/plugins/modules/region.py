@@ -21,25 +21,26 @@ extends_documentation_fragment:
 options:
   asns:
     description:
-      - Autonomous system (AS) numbers whose networks belong to the region.
+      - Autonomous system (AS) numbers whose networks belong to the region (up to 1,000).
     type: list
     elements: int
   cidrs:
     description:
-      - Networks in CIDR notation, such as C(192.0.2.0/24) (up to 100,000).
+      - Networks in CIDR notation (up to 100,000), such as C(192.0.2.0/24).
     type: list
     elements: str
   continents:
     description:
       - >-
-        Continents whose networks belong to the region: C(AF), C(AN), C(AS), C(EU), C(NA), C(OC) or C(SA).
+        Continents whose networks belong to the region: C(AF), C(AN), C(AS), C(EU), C(NA), C(OC) or C(SA) (up to
+        1,000).
     type: list
     elements: str
   countries:
     description:
       - >-
-        Countries whose networks belong to the region, as ISO 3166 codes such as C(DE). Each node looks them up in its
-        GeoIP databases.
+        Countries whose networks belong to the region, as ISO 3166 codes such as C(DE) (up to 1,000). Each node looks
+        them up in its GeoIP databases.
     type: list
     elements: str
   temporary:

@@ -27,7 +27,7 @@ options:
     suboptions:
       body_max_bytes:
         description:
-          - Size of a buffered request, response or subrequest body, in bytes (up to 1 MiB).
+          - Size of a buffered request, response or subrequest body, in bytes (0 to 1 MiB).
           - The default is C(65536).
         type: int
       entry_max_count:
@@ -37,7 +37,7 @@ options:
         type: int
       memory_max_bytes:
         description:
-          - Memory per worker, in bytes (1,048,576 to 67,108,864), including garbage that has not been collected yet.
+          - Memory per worker, in bytes (1 MiB to 64 MiB), including garbage that has not been collected yet.
           - The default is C(16777216).
         type: int
       step_max_count:
@@ -62,7 +62,7 @@ options:
       - fail_open
   parameters:
     description:
-      - Values that the script reads from the C(parameters) table (up to 64, each up to 4,096 bytes).
+      - Values that the script reads from the C(parameters) table (up to 64). Each can have up to 4,096 bytes.
     type: dict
   pools:
     description:

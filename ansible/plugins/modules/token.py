@@ -21,7 +21,7 @@ options:
   allowed_networks:
     description:
       - >-
-        Networks from which the token can be used, such as C(192.0.2.0/24) (up to 64). If empty, it can be used from
+        Networks from which the token can be used (up to 64), such as C(192.0.2.0/24). If empty, it can be used from
         anywhere.
     type: list
     elements: str

@@ -72,8 +72,8 @@ options:
       graceful_shutdown_s:
         description:
           - >-
-            How long a node announces its routes as least preferred before a planned withdrawal, in seconds (0 to 60;
-            graceful shutdown, RFC 8326).
+            How long a node announces its routes as least preferred before a planned withdrawal, in seconds (0 to 60).
+            This is graceful shutdown (RFC 8326).
           - The default is C(2).
         type: int
       hold_down_s:
@@ -99,7 +99,7 @@ options:
         elements: str
       prepend_count:
         description:
-          - Additional copies of the local AS number in the AS path (0 to 10), for eBGP peers.
+          - Additional copies of the local AS number in the AS path, for eBGP peers (0 to 10).
           - The default is C(0).
         type: int
       withdraw_when:

@@ -99,10 +99,11 @@ options:
       skip_source_limits:
         description:
           - Whether matching clients are exempt from C(source_limits), for action C(allow) only.
+          - The default is C(false).
         type: bool
       sources:
         description:
-          - Client networks to match, such as C(192.0.2.0/24) (up to 256).
+          - Client networks to match (up to 256), such as C(192.0.2.0/24).
         type: list
         elements: str
   connection_scripts:
@@ -159,7 +160,7 @@ options:
           sample_percent:
             description:
               - >-
-                Percentage of successful requests to log (0 to 100; fractions such as 0.1 are allowed). Failed
+                Percentage of successful requests to log (0 to 100). Fractions such as 0.1 are allowed. Failed
                 requests, which have a failure reason or a status of 500 or higher, are always logged.
               - The default is C(100.0).
             type: float
@@ -220,18 +221,18 @@ options:
           request_max_bytes:
             description:
               - >-
-                Maximum request body size to buffer before selecting a member, in bytes (1,024 to 67,108,864).
-                Buffering keeps slow uploads from tying up a member and lets the pool's C(retry) resend the request. A
-                larger body is streamed once it exceeds this size, or from the start if its length is known; to reject
-                large bodies, use C(body_max_bytes). Upgrades and gRPC calls to pools with C(protocol) C(http2) are
-                never buffered. If omitted, request bodies are streamed. A buffered body is sent with
-                C(Content-Length), unless it has trailers.
+                Maximum request body size to buffer before selecting a member, in bytes (1 KiB to 64 MiB). Buffering
+                keeps slow uploads from tying up a member and lets the pool's C(retry) resend the request. A larger
+                body is streamed once it exceeds this size, or from the start if its length is known; to reject large
+                bodies, use C(body_max_bytes). Upgrades and gRPC calls to pools with C(protocol) C(http2) are never
+                buffered. If omitted, request bodies are streamed. A buffered body is sent with C(Content-Length),
+                unless it has trailers.
             type: int
           response_max_bytes:
             description:
               - >-
-                Maximum amount of a response to buffer for a slow client, in bytes (1,024 to 67,108,864). The buffer
-                grows in steps of 20 KiB. It frees the member as soon as it has sent its response, and does not delay
+                Maximum amount of a response to buffer for a slow client, in bytes (1 KiB to 64 MiB). The buffer grows
+                in steps of 20 KiB. It frees the member as soon as it has sent its response, and does not delay
                 clients that keep up. If omitted, the member waits for the client.
             type: int
       client_half_close:
@@ -260,7 +261,7 @@ options:
         suboptions:
           body:
             description:
-              - Content of the page (1 byte to 64 KiB).
+              - Content of the page (up to 64 KiB).
             type: str
             required: true
           content_type:
@@ -344,7 +345,8 @@ options:
                     type: int
                   interval_s:
                     description:
-                      - Length of the interval, in seconds (1 to 86,400). Defaults to 1.
+                      - Length of the interval, in seconds (1 second to 1 day).
+                      - The default is C(1).
                     type: int
                   requests:
                     description:
@@ -395,7 +397,8 @@ options:
                     type: int
                   interval_s:
                     description:
-                      - Length of the interval, in seconds (1 to 86,400). Defaults to 1.
+                      - Length of the interval, in seconds (1 second to 1 day).
+                      - The default is C(1).
                     type: int
                   requests:
                     description:
@@ -405,7 +408,7 @@ options:
               realm:
                 description:
                   - >-
-                    Realm in the C(WWW-Authenticate) header (up to 256 bytes). Browsers remember one password per
+                    Realm in the C(WWW-Authenticate) header (1 to 256 bytes). Browsers remember one password per
                     realm.
                   - The default is C(Restricted).
                 type: str
@@ -442,19 +445,19 @@ options:
                 suboptions:
                   statuses:
                     description:
-                      - Status codes or ranges, such as C(200) or C(300-302) (1 to 32).
+                      - Status codes or ranges (1 to 32), such as C(200) or C(300-302).
                     type: list
                     elements: str
                     required: true
                   ttl_s:
                     description:
-                      - The lifetime, in seconds (1 to 31,536,000).
+                      - The lifetime, in seconds (1 second to 365 days).
                     type: int
                     required: true
               ignore_cookie_names:
                 description:
                   - >-
-                    Cookies (up to 32) that responses do not depend on, such as those of analytics. C(default_ttl)
+                    Cookies that responses do not depend on (up to 32), such as those of analytics. C(default_ttl)
                     applies to requests that have only these. A trailing C(*) matches any suffix, as in C(_ga*).
                     Members still receive them.
                 type: list
@@ -514,9 +517,7 @@ options:
                     type: bool
               max_object_bytes:
                 description:
-                  - >-
-                    The largest response body that is stored, in bytes (1,024 to 1,073,741,824). Larger ones are
-                    forwarded.
+                  - The largest response body that is stored, in bytes (1 KiB to 1 GiB). Larger ones are forwarded.
                   - The default is C(8388608).
                 type: int
               min_uses:
@@ -530,7 +531,7 @@ options:
                 description:
                   - >-
                     How long an expired response is still served if members are unreachable or respond with 500, 502,
-                    503 or 504, in seconds (0 to 31,536,000). The response's own C(stale-if-error) directive takes
+                    503 or 504, in seconds (0 to 365 days). The response's own C(stale-if-error) directive takes
                     precedence.
                   - The default is C(0).
                 type: int
@@ -538,7 +539,7 @@ options:
                 description:
                   - >-
                     How long an expired response is still served while it is refreshed in the background, in seconds
-                    (0 to 31,536,000). The response's own C(stale-while-revalidate) directive takes precedence.
+                    (0 to 365 days). The response's own C(stale-while-revalidate) directive takes precedence.
                   - The default is C(0).
                 type: int
               status_header:
@@ -594,7 +595,7 @@ options:
               cookie_requests_per_minute:
                 description:
                   - >-
-                    Requests per minute that an address may send with the cookie alone (up to 1,000,000). Above that,
+                    Requests per minute that an address may send with the cookie alone (0 to 1,000,000). Above that,
                     it must solve a proof of work, which needs JavaScript. With 0, every client must.
                   - The default is C(300).
                 type: int
@@ -660,7 +661,7 @@ options:
                   - deflate
               brotli_level:
                 description:
-                  - Compression level for C(brotli), from 1 (fastest) to 6 (smallest).
+                  - Compression level for C(brotli) (1 to 6). Higher levels are slower and give smaller responses.
                   - The default is C(4).
                 type: int
               content_types:
@@ -690,7 +691,9 @@ options:
                 type: int
               gzip_level:
                 description:
-                  - Compression level for C(gzip) and C(deflate), from 1 (fastest) to 9 (smallest).
+                  - >-
+                    Compression level for C(gzip) and C(deflate) (1 to 9). Higher levels are slower and give smaller
+                    responses.
                   - The default is C(1).
                 type: int
               min_bytes:
@@ -720,7 +723,7 @@ options:
                   - no_etag
               zstd_level:
                 description:
-                  - Compression level for C(zstd), from 1 (fastest) to 9 (smallest).
+                  - Compression level for C(zstd) (1 to 9). Higher levels are slower and give smaller responses.
                   - The default is C(1).
                 type: int
           cors:
@@ -741,12 +744,12 @@ options:
                 type: bool
               allow_headers:
                 description:
-                  - Request headers that preflight requests may ask for. If empty, any header is allowed.
+                  - Request headers that preflight requests may ask for (up to 256). If empty, any header is allowed.
                 type: list
                 elements: str
               allow_methods:
                 description:
-                  - Methods that preflight requests may ask for. If empty, any method is allowed.
+                  - Methods that preflight requests may ask for (up to 256). If empty, any method is allowed.
                 type: list
                 elements: str
               allow_origins:
@@ -759,19 +762,19 @@ options:
                 elements: str
               expose_headers:
                 description:
-                  - Response headers that scripts may read, in addition to the CORS-safelisted ones.
+                  - Response headers that scripts may read, in addition to the CORS-safelisted ones (up to 256).
                 type: list
                 elements: str
               max_age_s:
                 description:
-                  - How long browsers may cache a preflight response, in seconds (0 to 2,592,000).
+                  - How long browsers may cache a preflight response, in seconds (0 to 30 days).
                   - The default is C(600).
                 type: int
           disable:
             description:
               - >-
-                Filters of the virtual server and of earlier rules that do not run for matching requests. Only allowed
-                in rules.
+                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 14).
+                Only allowed in rules.
             type: list
             elements: str
             choices:
@@ -901,7 +904,8 @@ options:
                     type: int
                   interval_s:
                     description:
-                      - Length of the interval, in seconds (1 to 86,400). Defaults to 1.
+                      - Length of the interval, in seconds (1 second to 1 day).
+                      - The default is C(1).
                     type: int
                   requests:
                     description:
@@ -917,7 +921,8 @@ options:
                 type: str
               timeout_ms:
                 description:
-                  - Time limit for the service's complete response, in milliseconds (1 to 60,000). Defaults to 5,000.
+                  - Time limit for the service's complete response, in milliseconds (1 to 60,000).
+                  - The default is C(5000).
                 type: int
               trust_forwarded_headers:
                 description:
@@ -1129,7 +1134,7 @@ options:
                     type: bool
                   replace:
                     description:
-                      - The string to insert instead (at most 16 KiB). If empty, the match is removed.
+                      - The string to insert instead (up to 16,384 bytes). If empty, the match is removed.
                     type: str
           url_mapping:
             description:
@@ -1224,8 +1229,8 @@ options:
               body_max_bytes:
                 description:
                   - >-
-                    How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting the files in a
-                    multipart form.
+                    How much of a request body is inspected, in bytes, not counting the files in a multipart form (1
+                    KiB to 4 MiB).
                   - The default is C(131072).
                 type: int
               masked_parameters:
@@ -1261,7 +1266,7 @@ options:
               response_max_bytes:
                 description:
                   - >-
-                    How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (up to 4 MiB).
+                    How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (0 to 4 MiB).
                     With 0, only its status and headers are inspected.
                   - The default is C(0).
                 type: int
@@ -1284,7 +1289,7 @@ options:
                 type: int
               upload_max_bytes:
                 description:
-                  - How much of a multipart body is buffered, in bytes (1,024 to 32 MiB), including uploaded files.
+                  - How much of a multipart body is buffered, in bytes (1 KiB to 32 MiB), including uploaded files.
                   - The default is C(8388608).
                 type: int
       force_https:
@@ -1295,7 +1300,7 @@ options:
         suboptions:
           port:
             description:
-              - HTTPS port to redirect to (1 to 65535).
+              - HTTPS port to redirect to (1 to 65,535).
               - The default is C(443).
             type: int
           status:
@@ -1318,7 +1323,7 @@ options:
           - "off"
       header_max_bytes:
         description:
-          - Maximum total size of the request headers, in bytes (1,024 to 1,048,576).
+          - Maximum total size of the request headers, in bytes (1 KiB to 1 MiB).
           - The default is C(65536).
         type: int
       header_max_count:
@@ -1351,8 +1356,8 @@ options:
           max_age_s:
             description:
               - >-
-                How long clients must use only HTTPS, in seconds (0 to 315,360,000, or 10 years). Set to 0 to make
-                clients forget the policy.
+                How long clients must use only HTTPS, in seconds (0 to 3,650 days). Set to 0 to make clients forget
+                the policy.
               - Required unless it is already set.
             type: int
           preload:
@@ -1471,7 +1476,7 @@ options:
           alt_svc_max_age_s:
             description:
               - >-
-                How long clients remember that HTTP/3 is available, in seconds (up to 30 days). Set to 0 to send no
+                How long clients remember that HTTP/3 is available, in seconds (0 to 30 days). Set to 0 to send no
                 C(Alt-Svc) header.
               - The default is C(86400).
             type: int
@@ -1654,7 +1659,7 @@ options:
         elements: str
       gue_port:
         description:
-          - UDP port on which members decapsulate packets if C(tunnel) is C(gue) (1 to 65535).
+          - UDP port on which members decapsulate packets if C(tunnel) is C(gue) (1 to 65,535).
           - The default is C(6080).
         type: int
       half_open_max_count:
@@ -1788,8 +1793,8 @@ options:
         description:
           - >-
             For C(cookie). Name of the cookie (an RFC 9110 token of 1 to 64 characters). Each pool other than the
-            virtual server's own gets its own cookie, named with a suffix as in C(BALLAST-1f0c9a42). Defaults to
-            C(BALLAST).
+            virtual server's own gets its own cookie, named with a suffix as in C(BALLAST-1f0c9a42).
+          - For C(cookie). The default is C(BALLAST).
           - For C(header). Name of the header (an RFC 9110 token of 1 to 64 characters).
           - >-
             For C(application_cookie). Name of the cookie, such as C(JSESSIONID) (an RFC 9110 token of 1 to 64
@@ -1799,33 +1804,34 @@ options:
       ttl_s:
         description:
           - >-
-            For C(cookie). Cookie lifetime (C(Max-Age)), in seconds (up to 400 days). If 0 or omitted, it is a session
+            For C(cookie). Cookie lifetime (C(Max-Age)), in seconds (0 to 400 days). If 0 or omitted, it is a session
             cookie.
+          - For C(cookie). The default is C(0).
         type: int
       idle_timeout_s:
         description:
-          - >-
-            For C(source). How long a client is remembered after its last request, in seconds (1 second to 30 days).
-            Defaults to 1,800.
-          - >-
-            For C(header). How long a client is remembered after its last request, in seconds (1 second to 30 days).
-            Defaults to 1,800.
+          - For C(source). How long a client is remembered after its last request, in seconds (1 second to 30 days).
+          - For C(source). The default is C(1800).
+          - For C(header). How long a client is remembered after its last request, in seconds (1 second to 30 days).
+          - For C(header). The default is C(1800).
           - >-
             For C(application_cookie). How long a client is remembered after its last request, in seconds (1 second to
-            30 days). Defaults to 1,800.
-          - >-
-            For C(variable). How long a value is remembered after its last request, in seconds (1 second to 30 days).
-            Defaults to 1,800.
+            30 days).
+          - For C(application_cookie). The default is C(1800).
+          - For C(variable). How long a value is remembered after its last request, in seconds (1 second to 30 days).
+          - For C(variable). The default is C(1800).
         type: int
       ipv4_prefix_bits:
         description:
-          - For C(source). Prefix length that groups IPv4 clients onto the same member (1 to 32). Defaults to 32.
+          - For C(source). Prefix length that groups IPv4 clients onto the same member (1 to 32).
+          - For C(source). The default is C(32).
         type: int
       ipv6_prefix_bits:
         description:
           - >-
-            For C(source). Prefix length that groups IPv6 clients onto the same member (1 to 128). Defaults to 64, the
-            usual allocation for one client.
+            For C(source). Prefix length that groups IPv6 clients onto the same member (1 to 128). A /64 is the usual
+            allocation for one client.
+          - For C(source). The default is C(64).
         type: int
   policies:
     description:
@@ -1844,7 +1850,7 @@ options:
   port_ranges:
     description:
       - >-
-        Additional port ranges to listen on, such as C(8000-8010) (up to 16). Together they can cover up to 20,000
+        Additional port ranges to listen on (up to 16), such as C(8000-8010). Together they can cover up to 20,000
         ports, or all ports in the kernel modes.
     type: list
     elements: str
@@ -1895,22 +1901,22 @@ options:
         suboptions:
           duration_s:
             description:
-              - How long a ban lasts, in seconds (up to 30 days).
+              - How long a ban lasts, in seconds (1 second to 30 days).
               - The default is C(600).
             type: int
           login_failure_statuses:
             description:
               - >-
-                Response statuses that mean a failed login at these paths. Use 200 if the application shows the form
-                again.
+                Response statuses that mean a failed login at these paths (1 to 64, each 200 to 599). Use 200 if the
+                application shows the form again.
               - The default is C(401, 403).
             type: list
             elements: int
           login_failures:
             description:
               - >-
-                Failed logins within the window (1 to 1,000,000), at an authentication filter or at one of
-                C(login_paths).
+                Failed logins within the window, at an authentication filter or at one of C(login_paths) (1 to
+                1,000,000).
             type: int
           login_paths:
             description:
@@ -1932,7 +1938,7 @@ options:
             type: int
           window_s:
             description:
-              - The window for the limits, in seconds (1 to 86,400).
+              - The window for the limits, in seconds (1 second to 1 day).
               - The default is C(60).
             type: int
       exempt_sources:
@@ -1971,8 +1977,8 @@ options:
           target:
             description:
               - >-
-                A SecLang target, such as C(ARGS:text) or C(REQUEST_COOKIES:/^_ga/). If omitted, the rules do not run
-                at all.
+                A SecLang target (1 to 2,048 bytes), such as C(ARGS:text) or C(REQUEST_COOKIES:/^_ga/). If omitted,
+                the rules do not run at all.
             type: str
   source_limits:
     description:
@@ -2072,8 +2078,8 @@ options:
       by_name:
         description:
           - >-
-            Separate TLS settings for specific server names (up to 64 entries). They are selected by SNI: exact names
-            take precedence over wildcards, and longer wildcards over shorter ones.
+            Separate TLS settings for specific server names (up to 64). They are selected by SNI: exact names take
+            precedence over wildcards, and longer wildcards over shorter ones.
         type: list
         elements: dict
         suboptions:
@@ -2206,7 +2212,7 @@ options:
       non_tls_routes:
         description:
           - >-
-            Routes for connections that do not start with a TLS handshake, such as SSH (up to 16). The first matching
+            Routes for connections that do not start with a TLS handshake (up to 16), such as SSH. The first matching
             route wins. A connection that matches none is reset.
         type: list
         elements: dict
@@ -2218,7 +2224,7 @@ options:
             required: true
           prefix:
             description:
-              - String that the client's data must start with, such as C(SSH-2.0) (1 to 256 bytes).
+              - String that the client's data must start with (1 to 256 bytes), such as C(SSH-2.0).
             type: str
           prefix_hex:
             description:
@@ -2229,17 +2235,17 @@ options:
       routes:
         description:
           - >-
-            Routes from server names to pools (up to 1,000 routes and 10,000 names in total). Exact names take
-            precedence over wildcards, and longer wildcards over shorter ones. Among routes for the same name, the
-            first match wins.
+            Routes from server names to pools (up to 1,000). Together they can have up to 10,000 names. Exact names
+            take precedence over wildcards, and longer wildcards over shorter ones. Among routes for the same name,
+            the first match wins.
         type: list
         elements: dict
         suboptions:
           alpn_protocols:
             description:
               - >-
-                Application protocols to match (ALPN, RFC 7301), such as C(h2) (up to 16). The client must offer at
-                least one of them. If empty, the route matches regardless of ALPN.
+                ALPN protocols (RFC 7301) to match (up to 16), such as C(h2). The client must offer at least one of
+                them. If empty, the route matches regardless of ALPN.
             type: list
             elements: str
           pool:

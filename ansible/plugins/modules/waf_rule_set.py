@@ -27,7 +27,9 @@ options:
     type: str
   files:
     description:
-      - The contents of the rule files (C(.conf)) and their data files, by relative path (up to 512 files and 4 MiB).
+      - >-
+        The contents of the rule files (C(.conf)) and their data files, by relative path (up to 512). Together they
+        can have up to 4 MiB.
     type: dict
 """
 

@@ -13,5 +13,6 @@ pub(crate) mod reason;
 pub mod resource;
 #[cfg(feature = "openapi")]
 pub(crate) mod schema;
+pub(crate) mod settings;
 pub mod validate;
 pub mod words;

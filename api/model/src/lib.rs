@@ -60,7 +60,7 @@ pub mod mesh {
 
 pub use api::backup::{Backup, BackupLock};
 #[cfg(feature = "openapi")]
-pub use api::kind_schemas::kind_schemas;
+pub use api::kind_schemas::{complete_spec_schemas, kind_schemas};
 pub use api::problem::Problem;
 pub use base::kind::Kind;
 pub use base::message::{Message, MessageKey};

@@ -1,5 +1,8 @@
 //! The kinds of resources, one module each.
 
+use crate::base::kind::Kind;
+use crate::base::settings::{Settings, Shape};
+
 pub mod acme_account;
 pub mod bgp_peer;
 pub mod certificate;
@@ -27,12 +30,12 @@ pub mod user;
 pub mod virtual_server;
 pub mod waf_rule_set;
 
-/// `true`, as a default for serde.
-fn yes() -> bool {
-    true
+macro_rules! shape_of {
+    ($( $(#[$doc:meta])* $Variant:ident($module:ident::$Spec:ident) $entry:tt )*) => {
+        /// The structure of a kind's spec.
+        pub(crate) fn shape_of(kind: Kind) -> Shape {
+            match kind { $( Kind::$Variant => $module::$Spec::shape(), )* }
+        }
+    };
 }
-
-/// `false`, as a default for serde.
-fn no() -> bool {
-    false
-}
+for_each_kind!(shape_of);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ballast_client::{ListQuery, Method, Request};
 use ballast_model::Kind;
-use ballast_model::format::ADDED;
+use ballast_model::format::{ADDED, added_fields};
 use ballast_test_support::{Cluster, Lab, geoip, process};
 use ballast_tests_cluster::wait_writable;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 const LIMIT: Duration = Duration::from_secs(60);
 /// Resources by kind, in an order in which they can be created.
 const RESOURCES: &str = include_str!("released_clients/resources.json");
-/// Settings in `ADDED` that only the server writes, or that belong to a resource that only the server creates.
+/// Added settings that only the server writes, or that belong to a resource that only the server creates.
 const SET_BY_SERVER: [&str; 6] = [
     "/spec/voter",
     "/spec/password_sealed",
@@ -36,17 +36,37 @@ fn resources() -> Result<Vec<(Kind, Value)>> {
     with_kind.collect()
 }
 
+/// Whether `value` has something at `pointer`, which has the syntax of `AddedField::pointer`.
+fn has(value: &Value, pointer: &str) -> bool {
+    if let Some((list, rest)) = pointer.split_once("/*") {
+        let mut items = value.pointer(list).and_then(Value::as_array).into_iter().flatten();
+        return items.any(|item| has(item, rest));
+    }
+    match pointer.split_once('=') {
+        Some((field, variant)) => {
+            value.pointer(field).is_some_and(|it| it == variant.trim_matches('"'))
+        }
+        None => value.pointer(pointer).is_some(),
+    }
+}
+
 #[test]
 fn the_resources_use_every_setting_that_was_added() -> Result<()> {
     let resources = resources()?;
+    let of_kind = |kind| resources.iter().filter(move |it| it.0 == kind).map(|it| &it.1);
     let unused = ADDED.iter().filter(|added| {
-        let mut of_kind = resources.iter().filter(|(kind, _)| *kind == added.kind);
-        !SET_BY_SERVER.contains(&added.pointer)
-            && !of_kind
-                .any(|(_, resource)| resource.pointer(added.pointer).is_some_and(added.is_used))
+        !of_kind(added.kind).any(|it| it.pointer(added.pointer).is_some_and(added.is_used))
     });
-    let unused: Vec<_> =
-        unused.map(|added| format!("{} {}", added.kind.singular(), added.pointer)).collect();
+    let mut unused: Vec<_> = unused.map(|added| (added.kind, added.pointer)).collect();
+    // A field that appears in several places must be used in one of them.
+    let fields = added_fields();
+    let used = fields.iter().filter(|field| {
+        SET_BY_SERVER.contains(&&*field.pointer)
+            || of_kind(field.kind).any(|it| has(it, &field.pointer))
+    });
+    let used: Vec<_> = used.map(|field| field.declared_as).collect();
+    let others = fields.iter().filter(|field| !used.contains(&field.declared_as));
+    unused.extend(others.map(|field| (field.kind, &*field.pointer)));
     ensure!(unused.is_empty(), "use these in released_clients/resources.json: {unused:#?}");
     Ok(())
 }

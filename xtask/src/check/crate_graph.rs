@@ -11,7 +11,18 @@ use crate::{process, workspace};
 
 /// Crates below the first folders must not depend on those below the second, not even through other crates.
 const RULES: &[(&[&str], &[&str])] = &[
-    (&["api/model"], &["api", "node", "raft-store"]),
+    (
+        &["api/model"],
+        &[
+            "api/backup",
+            "api/client",
+            "api/import",
+            "api/server",
+            "api/trust",
+            "node",
+            "raft-store",
+        ],
+    ),
     (&["admin-ui", "api/client"], &["api/server", "node", "raft-store"]),
     (&["api/cli"], &["api/server", "node/proxy", "node/features", "raft-store"]),
     (

@@ -1,7 +1,9 @@
 //! The versions of the log format.
 
-/// The format of log entries that this version reads: the greatest `since` in [`ADDED`](crate::format::ADDED).
+/// The format of log entries that this version reads: the greatest `since` of any setting or command.
 pub const FORMAT: u32 = 7;
+/// The first format after that of the first release. It added several HTTP and UDP settings.
+pub(crate) const PROTOCOL_SETTINGS: u32 = 1;
 /// The first format in which what operators want of members stands apart from what is declared.
 pub const MEMBER_STATES_APART: u32 = 2;
 /// The first format with history, changes under a net, and accounts that are limited or come from a directory.

@@ -7,13 +7,14 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use crate::base::kind::Kind;
+use crate::base::settings::Settings;
 use crate::base::validate::{self, FieldErrors};
 
 /// Labels: free key/value pairs that select resources.
 pub type Labels = BTreeMap<String, String>;
 
 /// What one kind of resource declares, and how it is checked.
-pub trait Spec: Clone + Debug + PartialEq + Serialize + DeserializeOwned {
+pub trait Spec: Clone + Debug + PartialEq + Serialize + DeserializeOwned + Settings {
     /// The kind that has this spec.
     const KIND: Kind;
 
@@ -21,8 +22,14 @@ pub trait Spec: Clone + Debug + PartialEq + Serialize + DeserializeOwned {
     /// whatever else stood in the file.
     fn tidy(&mut self) {}
 
-    /// Notes every fault that can be seen without looking at other resources.
-    fn validate(&self, errors: &mut FieldErrors);
+    /// Reports every error that can be found without looking at other resources.
+    fn validate(&self, errors: &mut FieldErrors) {
+        self.check_limits(errors);
+        self.check_rules(errors);
+    }
+
+    /// The part of [`validate`](Self::validate) that the fields cannot declare, such as syntax and combinations.
+    fn check_rules(&self, _errors: &mut FieldErrors) {}
 
     /// Resources that this one names; each must exist, and none can be deleted meanwhile.
     fn references(&self) -> Vec<Reference> {
@@ -276,3 +283,5 @@ impl Debug for Sealed {
         write!(f, "Sealed(key {})", self.key_id)
     }
 }
+
+impl Settings for Sealed {}

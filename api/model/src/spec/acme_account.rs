@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::kind::Kind;
 use crate::base::limits::{ACME_CONTACT_MAX_COUNT, ACME_PROPAGATION_MAX_S, ACME_TEXT_MAX_BYTES};
 use crate::base::resource::{Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{FieldErrors, StaticMessage, static_message};
 use crate::encoding::pem::Content;
 use crate::message;
@@ -17,53 +18,47 @@ use crate::spec::identity_provider::has_host;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
 
 /// An account with an ACME certificate authority (CA), such as Let's Encrypt, for automatic certificates.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, PartialEq)]
 pub struct AcmeAccountSpec {
     /// URL of the CA's ACME directory, such as `https://acme-v02.api.letsencrypt.org/directory`. Must use HTTPS.
     pub directory_url: String,
     /// Whether you agree to the CA's terms of service. Most CAs require this to create an account.
-    #[serde(default)]
+    #[field(default)]
     pub terms_of_service_agreed: bool,
-    /// Email addresses at which the CA can contact you (up to 8).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Email addresses at which the CA can contact you.
+    #[field(omit_default, count = 0..=ACME_CONTACT_MAX_COUNT)]
     pub contacts: Vec<String>,
     /// External account binding (EAB) credentials, for CAs that require an existing account.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_account: Option<ExternalAccount>,
     /// CA certificates used to verify the ACME server's TLS certificate, in PEM format (up to 64 certificates and 256
     /// KiB). If omitted, the node's system trust store is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
     /// Challenge type used to prove control of the domain names.
-    #[serde(default)]
+    #[field(default)]
     pub challenge: ChallengeType,
     /// How DNS records are published. Required for the `dns-01` challenge, and not allowed for the others.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<DnsSettings>,
     /// The account's private key and the external account's key, encrypted with the cluster key.
     /// Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets_sealed: Option<Sealed>,
 }
 
 /// External account binding (EAB): links the ACME account to an existing account at the CA (RFC 8555 §7.3.4).
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, PartialEq, Eq)]
 pub struct ExternalAccount {
-    /// Key ID issued by the CA (1 to 2,048 bytes).
+    /// Key ID issued by the CA.
+    #[field(length = 1..=ACME_TEXT_MAX_BYTES)]
     pub key_id: String,
     /// HMAC key issued by the CA, in base64url. Write-only. If omitted in an update, the stored key is kept, unless
     /// `key_id` or `directory_url` changes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hmac_key: Option<String>,
 }
 
 /// The ACME challenge used to prove control of a domain name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ChallengeType {
     /// The CA fetches a file over HTTP from port 80 of the domain (RFC 8555 §8.3).
     #[default]
@@ -79,20 +74,15 @@ pub enum ChallengeType {
 }
 
 /// Settings for publishing the DNS records of the `dns-01` challenge.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsSettings {
     /// Name of the hook that creates and deletes the records. Its command is defined under `[acme.dns_hooks]` in each
     /// node's `node.toml`.
     pub hook: String,
-    /// Time to wait for a new record to reach all name servers, in seconds (0 to 3,600). Defaults to 30.
-    #[serde(default = "default_propagation_s")]
+    /// Time to wait for a new record to reach all name servers, in seconds.
+    #[field(default = 30, range = 0..=ACME_PROPAGATION_MAX_S)]
     pub propagation_s: u32,
-}
-
-fn default_propagation_s() -> u32 {
-    30
 }
 
 /// What [`AcmeAccountSpec::secrets_sealed`] holds, as JSON.
@@ -106,15 +96,6 @@ pub struct AccountSecrets {
 }
 
 impl ChallengeType {
-    /// Its name in ACME.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Http01 => "http-01",
-            Self::TlsAlpn01 => "tls-alpn-01",
-            Self::Dns01 => "dns-01",
-        }
-    }
-
     /// Checks that this challenge can prove control of `name`.
     ///
     /// # Errors
@@ -185,7 +166,6 @@ impl AcmeAccountSpec {
 
     fn validate_external(&self, errors: &mut FieldErrors) {
         let Some(external) = &self.external_account else { return };
-        errors.length("key_id", external.key_id.len(), 1, ACME_TEXT_MAX_BYTES);
         let Some(key) = &external.hmac_key else {
             return errors.require(self.secrets_sealed.is_some(), "hmac_key", "required", || {
                 message!(
@@ -222,7 +202,7 @@ impl Spec for AcmeAccountSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         errors.require(
             is_directory_url(&self.directory_url),
             "directory_url",
@@ -235,7 +215,6 @@ impl Spec for AcmeAccountSpec {
                 )
             },
         );
-        errors.count("contacts", self.contacts.len(), 0, ACME_CONTACT_MAX_COUNT);
         errors.within("contacts", |errors| {
             for (i, contact) in self.contacts.iter().enumerate().take(ACME_CONTACT_MAX_COUNT) {
                 errors.require(is_mail_address(contact), i, "invalid_address", || {
@@ -253,7 +232,6 @@ impl Spec for AcmeAccountSpec {
         match (&self.dns, self.challenge) {
             (Some(dns), ChallengeType::Dns01) => errors.within("dns", |errors| {
                 crate::base::validate::name(errors, "hook", &dns.hook);
-                errors.range("propagation_s", dns.propagation_s, 0, ACME_PROPAGATION_MAX_S);
             }),
             (None, ChallengeType::Dns01) => {
                 let message = message!(

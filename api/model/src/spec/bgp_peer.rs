@@ -2,14 +2,12 @@
 
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
 use super::monitor::password::Password;
 use super::traffic_group::without_repeats;
-use super::yes;
 use crate::base::kind::Kind;
 use crate::base::limits::{BGP_PASSWORD_MAX_BYTES, GROUP_NODE_MAX_COUNT};
 use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -18,72 +16,63 @@ const AS_TRANS: u32 = 23_456;
 
 /// A router that the nodes announce the addresses of BGP traffic groups to. Each node opens its own session, and ignores
 /// the routes that it receives.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BgpPeerSpec {
     /// Whether the nodes connect to the router.
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub enabled: bool,
     /// IP address of the router. A session carries only routes of its own address family, so a dual-stack router needs
     /// two peers.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress))]
+    #[schema(value_type = crate::base::schema::IpAddress)]
     pub address: IpAddr,
     /// TCP port of the router.
-    #[serde(default = "default_port")]
+    #[field(default = 179, range = 1..=u16::MAX)]
     pub port: u16,
     /// Autonomous system (AS) number of the router.
     pub asn: u32,
     /// AS number of the nodes. If it equals `asn`, the session is iBGP.
     pub local_asn: u32,
-    /// Nodes that connect to the router (up to 16), such as those in its rack. If empty, all traffic nodes do.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Nodes that connect to the router, such as those in its rack. If empty, all traffic nodes do.
+    #[field(omit_default, count = 0..=GROUP_NODE_MAX_COUNT)]
     pub nodes: Vec<String>,
-    /// Source addresses for the session (up to 16). Each node uses the first one that it has. If empty, the routing
-    /// table decides. The source address is also the next hop of the routes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    /// Source addresses for the session. Each node uses the first one that it has. If empty, the routing table decides.
+    /// The source address is also the next hop of the routes.
+    #[field(omit_default, count = 0..=GROUP_NODE_MAX_COUNT)]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub source_addresses: Vec<IpAddr>,
-    /// Proposed hold time, in seconds (3 to 3,600). Without BFD, the router keeps a dead node's routes for this long.
-    #[serde(default = "default_hold_time_s")]
+    /// Proposed hold time, in seconds. Without BFD, the router keeps a dead node's routes for this long.
+    #[field(default = 30, range = 3..=3_600)]
     pub hold_time_s: u16,
     /// Whether to accept only packets with a TTL of 255 (GTSM, RFC 5082). The router must use it too.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub ttl_security: bool,
     /// TCP MD5 password (RFC 2385, up to 80 bytes). Write-only, and encrypted at rest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    #[schema(value_type = Option<String>)]
     pub password: Option<Password>,
     /// Whether the peer has a password. Setting `password` turns it on. If an update omits `password`, true keeps the
     /// stored password and false removes it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub use_password: bool,
     /// The password, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_sealed: Option<Sealed>,
     /// Bidirectional Forwarding Detection (BFD), which lets the router detect a dead node in under a second.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bfd: Option<BfdSettings>,
 }
 
 /// Bidirectional Forwarding Detection (BFD, RFC 5880) in asynchronous mode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BfdSettings {
-    /// Interval between packets in both directions, in milliseconds (20 to 10,000). The router's is used if it is longer.
+    /// Interval between packets in both directions, in milliseconds. The router's is used if it is longer.
+    #[field(default = 100, range = 20..=10_000)]
     pub interval_ms: u32,
-    /// Number of missed packets after which the router considers the node dead (2 to 50).
+    /// Number of missed packets after which the router considers the node dead.
+    #[field(default = 3, range = 2..=50)]
     pub multiplier: u8,
     /// Whether the router is more than one hop away (RFC 5883, UDP port 4784).
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub multihop: bool,
-}
-
-impl Default for BfdSettings {
-    fn default() -> Self {
-        Self { interval_ms: 100, multiplier: 3, multihop: false }
-    }
 }
 
 impl BgpPeerSpec {
@@ -92,12 +81,12 @@ impl BgpPeerSpec {
         Self {
             enabled: true,
             address,
-            port: default_port(),
+            port: Self::default_port(),
             asn,
             local_asn,
             nodes: Vec::new(),
             source_addresses: Vec::new(),
-            hold_time_s: default_hold_time_s(),
+            hold_time_s: Self::default_hold_time_s(),
             ttl_security: false,
             password: None,
             use_password: false,
@@ -120,17 +109,14 @@ impl BgpPeerSpec {
 impl Spec for BgpPeerSpec {
     const KIND: Kind = Kind::BgpPeer;
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         validate::unicast(errors, "address", self.address);
-        errors.range("port", self.port, 1, u16::MAX);
         for (field, asn) in [("asn", self.asn), ("local_asn", self.local_asn)] {
             errors.require(![0, AS_TRANS, u32::MAX].contains(&asn), field, "out_of_range", || {
                 message!("bgp.reserved_asn", "must not be a reserved AS number (got {asn})", asn)
             });
         }
-        errors.count("nodes", self.nodes.len(), 0, GROUP_NODE_MAX_COUNT);
         without_repeats(errors, "nodes", &self.nodes);
-        errors.count("source_addresses", self.source_addresses.len(), 0, GROUP_NODE_MAX_COUNT);
         errors.within("source_addresses", |errors| {
             for (i, source) in self.source_addresses.iter().enumerate() {
                 validate::unicast(errors, i, *source);
@@ -142,7 +128,6 @@ impl Spec for BgpPeerSpec {
                 );
             }
         });
-        errors.range("hold_time_s", self.hold_time_s, 3, 3_600);
         if let Some(Password(password)) = &self.password {
             errors.length("password", password.len(), 1, BGP_PASSWORD_MAX_BYTES);
         }
@@ -150,12 +135,6 @@ impl Spec for BgpPeerSpec {
         errors.require(is_set || !self.use_password, "password", "required", || {
             message!("field.required", "is required")
         });
-        if let Some(bfd) = &self.bfd {
-            errors.within("bfd", |errors| {
-                errors.range("interval_ms", bfd.interval_ms, 20, 10_000);
-                errors.range("multiplier", bfd.multiplier, 2, 50);
-            });
-        }
     }
 
     fn tidy(&mut self) {
@@ -187,12 +166,4 @@ impl Spec for BgpPeerSpec {
     fn server_only_field(&self) -> Option<&'static str> {
         self.password_sealed.as_ref().map(|_| "password_sealed")
     }
-}
-
-fn default_port() -> u16 {
-    179
-}
-
-fn default_hold_time_s() -> u16 {
-    30
 }

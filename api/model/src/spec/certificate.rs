@@ -6,11 +6,10 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::{OCSP_RESPONSE_MAX_BYTES, PEM_MAX_BYTES};
 use crate::base::resource::{Reference, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::pem::{self, Content};
 use crate::message;
@@ -28,70 +27,43 @@ const EXPOSED_KEY_NOTE: &str =
     "# The private key stood here, for everybody who may read the configuration: replace it.\n";
 
 /// A TLS certificate chain and its private key.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings(default)]
+#[derive(Clone, PartialEq)]
 pub struct CertificateSpec {
     /// Certificate chain in PEM format, leaf first (up to 256 KiB). Required unless `acme` is set; with `acme`, the
     /// cluster manages the chain and ignores this value. A private key in the same text is used as `private_key_pem` if
     /// that is omitted; any other content is discarded.
     // Always written: older versions can't do without.
-    #[serde(default)]
     pub chain_pem: String,
     /// Private key in PEM format (up to 256 KiB); the text may also contain certificates. Write-only: it is encrypted
     /// at rest and never returned. If omitted in an update, the stored key is kept. Not allowed with `acme`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key_pem: Option<String>,
     /// The private key, encrypted with the cluster key. Set by the server only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key_sealed: Option<Sealed>,
     /// SHA-256 fingerprint of the leaf certificate, in hexadecimal. Set by the server only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint_sha256: Option<String>,
-    /// OCSP response (RFC 6960) to staple to handshakes, as base64-encoded DER or PEM (up to 96 KiB). It is stapled
-    /// until it expires, so you must replace it in time. Not allowed with `ocsp_fetch` or `acme`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// OCSP response (RFC 6960) to staple to handshakes, as base64-encoded DER or PEM. It is stapled until it expires,
+    /// so you must replace it in time. Not allowed with `ocsp_fetch` or `acme`.
+    #[field(length = 1..=OCSP_RESPONSE_MAX_BYTES)]
     pub ocsp_response: Option<String>,
     /// Whether each node fetches OCSP responses for stapling from the responder named in the certificate. Responses are
     /// refreshed before they expire. The chain must include the issuer's certificate.
-    #[serde(default)]
     pub ocsp_fetch: bool,
-    /// Number of days before expiry at which the certificate is reported as expiring (0 to 3,650). An `acme`
-    /// certificate is instead reported as expiring when its renewal is overdue.
-    #[serde(default = "expiry_warning_days")]
+    /// Number of days before expiry at which the certificate is reported as expiring. An `acme` certificate is instead
+    /// reported as expiring when its renewal is overdue.
+    #[field(default = 30, range = 0..=3_650)]
     pub expiry_warning_days: u16,
     /// Limits the server names (SNI) that the certificate is selected for (up to 10,000). `*.example.com` matches every
     /// name that ends in `.example.com`. A name goes to the certificates that list it most specifically. If empty, all
     /// names in the certificate apply, except those that another one lists.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(since = OPERATIONS)]
     pub server_names: Vec<String>,
     /// Obtains and renews the certificate automatically with ACME. If omitted, you supply the chain and key yourself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = ACME)]
     pub acme: Option<AcmeSource>,
     /// Details of the current certificate, if it was obtained with ACME. Set by the server only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = ACME)]
     pub obtained: Option<Obtained>,
-}
-
-fn expiry_warning_days() -> u16 {
-    30
-}
-
-impl Default for CertificateSpec {
-    fn default() -> Self {
-        Self {
-            chain_pem: String::new(),
-            private_key_pem: None,
-            private_key_sealed: None,
-            fingerprint_sha256: None,
-            ocsp_response: None,
-            ocsp_fetch: false,
-            expiry_warning_days: expiry_warning_days(),
-            server_names: Vec::new(),
-            acme: None,
-            obtained: None,
-        }
-    }
 }
 
 impl fmt::Debug for CertificateSpec {
@@ -188,7 +160,7 @@ impl Spec for CertificateSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         if let Some(source) = &self.acme {
             errors.within("acme", |errors| source.validate(errors));
         }
@@ -203,7 +175,6 @@ impl Spec for CertificateSpec {
             errors.push("chain_pem", "required", message);
         }
         if let Some(response) = &self.ocsp_response {
-            errors.length("ocsp_response", response.len(), 1, OCSP_RESPONSE_MAX_BYTES);
             errors.require(
                 !pem::holds_private_key(response),
                 "ocsp_response",
@@ -232,7 +203,6 @@ impl Spec for CertificateSpec {
                 )
             });
         }
-        errors.range("expiry_warning_days", self.expiry_warning_days, 0, 3_650);
         if !self.server_names.is_empty() {
             let mut seen = BTreeSet::new();
             validate_server_names(errors, &self.server_names, |name| seen.insert(name));

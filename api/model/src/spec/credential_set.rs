@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::resource::Spec;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -27,56 +26,48 @@ const KEY_MIN_BYTES: usize = 16;
 
 /// Users and API keys for the `basic_auth` and `api_key` filters. They give no access to Ballast itself. Passwords and
 /// keys are stored as hashes and never returned.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CredentialSetSpec {
     /// Users for `basic_auth` (up to 5,000). Removing a user revokes access immediately.
     pub users: Vec<BasicUser>,
     /// Contents of an htpasswd file, with one `name:hash` per line. Write-only. Each line adds a user to `users`, or
     /// sets the hash of the user with that name. Locked accounts and repeated names are skipped with a warning.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub htpasswd: Option<String>,
-    /// Keys for `api_key` (up to 5,000). Removing a key revokes access immediately.
+    /// Keys for `api_key`. Removing a key revokes access immediately.
+    #[field(count = 0..=ENTRY_MAX_COUNT)]
     pub api_keys: Vec<ApiKey>,
 }
 
 /// A user for HTTP basic authentication. A new user needs `password` or `password_hash`. If both are omitted in an
 /// update, the current password is kept.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BasicUser {
     /// Username (up to 256 bytes, without colons). It is case-sensitive.
     pub name: String,
     /// Password (up to 256 bytes). Write-only, and stored as an Argon2id hash. One request can set up to 100 passwords.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// Hash of the password, as in an htpasswd file: bcrypt, Argon2, SHA-crypt, MD5-crypt (`$apr1$`, `$1$`) or `{SHA}`.
     /// Write-only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
 }
 
 /// An API key. A new key needs `secret` or `secret_sha256`. If both are omitted in an update, the current key is kept.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApiKey {
     /// Name of the key's owner (up to 256 bytes, without colons). It is logged as the user.
     pub name: String,
     /// The key (16 to 256 visible ASCII characters), such as the output of `openssl rand -hex 32`. Write-only, and
     /// stored as a SHA-256 hash.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
     /// SHA-256 hash of the key in hexadecimal, to keep the key itself out of configuration files. Write-only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_sha256: Option<String>,
     /// Expiration time, in milliseconds since the Unix epoch. If omitted, the key never expires.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at_ms: Option<u64>,
 }
 
@@ -169,7 +160,6 @@ impl CredentialSetSpec {
     }
 
     fn validate_keys(&self, errors: &mut FieldErrors) {
-        errors.count("api_keys", self.api_keys.len(), 0, ENTRY_MAX_COUNT);
         let (mut names, mut hashes) = (BTreeSet::new(), BTreeSet::new());
         errors.within("api_keys", |errors| {
             for (i, key) in self.api_keys.iter().enumerate().take(ENTRY_MAX_COUNT) {
@@ -275,7 +265,7 @@ impl Spec for CredentialSetSpec {
         (self.users, self.htpasswd) = (users, None);
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         self.validate_users(errors);
         self.validate_keys(errors);
     }

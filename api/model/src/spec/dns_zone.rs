@@ -2,59 +2,54 @@
 
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
 use super::traffic_group::without_repeats;
-use super::yes;
 use crate::base::kind::Kind;
 use crate::base::limits::{DNS_ADDRESS_MAX_COUNT, DNS_TTL_MAX_S, NAME_SERVER_MAX_COUNT};
 use crate::base::resource::Spec;
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
 /// A DNS zone for global names. Delegate it to the nodes, which respond to its queries over UDP and TCP.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsZoneSpec {
     /// Whether the zone is served.
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub enabled: bool,
     /// Domain name of the zone, such as `gslb.example.com`.
     pub domain: String,
     /// Addresses to listen on (1 to 16): floating addresses, or those of the nodes. Addresses that a node does not have
     /// are harmless, so all sites can use the same list.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>, min_items = 1))]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>, min_items = 1)]
     pub addresses: Vec<IpAddr>,
     /// UDP and TCP port to listen on.
-    #[serde(default = "default_port")]
+    #[field(default = 53, range = 1..=u16::MAX)]
     pub port: u16,
-    /// The zone's NS records (1 to 8), as in its delegation.
-    #[cfg_attr(feature = "openapi", schema(min_items = 1))]
+    /// The zone's NS records, as in its delegation.
+    #[field(count = 1..=NAME_SERVER_MAX_COUNT)]
     pub name_servers: Vec<NameServer>,
     /// Email address in the SOA record. If omitted, it is `hostmaster` at the zone's domain.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contact: Option<String>,
-    /// How long resolvers cache that a name or record does not exist, in seconds (0 to 86,400).
-    #[serde(default = "default_negative_ttl_s")]
+    /// How long resolvers cache that a name or record does not exist, in seconds.
+    #[field(default = 60, range = 0..=DNS_TTL_MAX_S)]
     pub negative_ttl_s: u32,
-    /// Maximum UDP responses per second that each node sends to one /24 or /56 network (up to 1,000,000; 0 for no
-    /// limit). Above it, half of the queries are dropped and half get a truncated response. Zones on one address share the
+    /// Maximum UDP responses per second that each node sends to one /24 or /56 network. Set to 0 for no limit. Above
+    /// the limit, half of the queries are dropped and half get a truncated response. Zones on one address share the
     /// highest limit.
-    #[serde(default = "default_rate_limit_per_s")]
+    #[field(default = 1_000, range = 0..=1_000_000)]
     pub rate_limit_per_s: u32,
 }
 
 /// An authoritative name server of a zone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameServer {
     /// Host name, such as `ns1.gslb.example.com`.
     pub host: String,
     /// Public addresses of the host (up to 16). Required if the host is inside the zone, and otherwise not allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    #[field(omit_default)]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub addresses: Vec<IpAddr>,
 }
 
@@ -74,11 +69,9 @@ impl Spec for DnsZoneSpec {
         self.name_servers.iter_mut().for_each(|server| tidy_domain(&mut server.host));
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         validate_domain(errors, "domain", &self.domain);
         validate_addresses(errors, "addresses", &self.addresses, 1);
-        errors.range("port", self.port, 1, u16::MAX);
-        errors.count("name_servers", self.name_servers.len(), 1, NAME_SERVER_MAX_COUNT);
         let hosts: Vec<_> = self.name_servers.iter().map(|server| &server.host).collect();
         without_repeats(errors, "name_servers", &hosts);
         errors.within("name_servers", |errors| {
@@ -118,8 +111,6 @@ impl Spec for DnsZoneSpec {
                 )
             });
         }
-        errors.range("negative_ttl_s", self.negative_ttl_s, 0, DNS_TTL_MAX_S);
-        errors.range("rate_limit_per_s", self.rate_limit_per_s, 0, 1_000_000);
     }
 }
 
@@ -154,16 +145,4 @@ pub(super) fn validate_addresses(
 fn is_domain(text: &str) -> bool {
     let text = text.strip_suffix('.').unwrap_or(text);
     super::tls::is_server_name(text) && text.parse::<IpAddr>().is_err()
-}
-
-fn default_port() -> u16 {
-    53
-}
-
-fn default_negative_ttl_s() -> u32 {
-    60
-}
-
-fn default_rate_limit_per_s() -> u32 {
-    1_000
 }

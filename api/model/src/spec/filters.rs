@@ -1,8 +1,7 @@
 //! Settings of the HTTP filters, which a virtual server and each of its rules can have.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -26,44 +25,38 @@ trait FilterSettings {
     fn visit_references(&self, _visit: &mut dyn FnMut(&str, Kind, &str)) {}
 }
 
-/// Generates [`Filters`] and [`FilterName`]. The order of the entries is the order of the chain.
+/// Generates [`Filters`] and [`FilterName`]. The order of the entries is the order of the chain. A new
+/// filter ends its entry with `since FORMAT`.
 macro_rules! filters {
-    ($( $(#[doc = $about:literal])+ $Name:ident, $field:ident: $Settings:ident; )*) => {
+    ($( $(#[doc = $about:literal])+ $Name:ident, $field:ident: $Settings:ident $(since $since:ident)?; )*) => {
         /// HTTP filters. They run after the rules. Filters of a matching rule replace those of the same name on the
         /// virtual server and on earlier rules; the others still apply.
-        #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-        #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-        #[serde(deny_unknown_fields, default)]
+        #[settings(default)]
+        #[derive(Clone, Debug, PartialEq)]
         #[non_exhaustive]
         pub struct Filters {
             $(
                 $(#[doc = $about])+
-                #[serde(skip_serializing_if = "Option::is_none")]
+                $(#[field(since = $since)])?
                 pub $field: Option<Box<$Settings>>,
             )*
             /// Filters of the virtual server and of earlier rules that do not run for matching requests. Only allowed
             /// in rules.
-            #[serde(skip_serializing_if = "Vec::is_empty")]
+            #[field(omit_default, count = 0..=FilterName::ALL.len())]
             pub disable: Vec<FilterName>,
         }
 
         /// The name of an HTTP filter.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-        #[serde(rename_all = "snake_case")]
+        #[settings(as_str)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[expect(missing_docs, reason = "each is the field of `Filters` with that name")]
         pub enum FilterName {
-            $( $Name, )*
+            $( $(#[variant(since = $since)])? $Name, )*
         }
 
         impl FilterName {
             /// All filters, in the order in which they see a request.
             pub const ALL: &[Self] = &[$( Self::$Name ),*];
-
-            /// The name in the configuration.
-            pub fn as_str(self) -> &'static str {
-                match self { $( Self::$Name => stringify!($field), )* }
-            }
         }
 
         impl Filters {
@@ -85,7 +78,6 @@ use static_files::StaticFiles;
 use substitution::Substitution;
 use url_mapping::UrlMapping;
 use waf::Waf;
-// filter imports
 
 filters! {
     /// Cross-origin resource sharing (CORS): responds to preflight requests, and adds CORS headers to responses.
@@ -143,7 +135,6 @@ impl Filters {
     }
 
     pub(crate) fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("disable", self.disable.len(), 0, FilterName::ALL.len());
         for name in FilterName::ALL {
             let Some(settings) = self.settings(*name) else { continue };
             errors.within(name.as_str(), |errors| settings.validate(errors));

@@ -1,64 +1,50 @@
 //! Sites for global load balancing.
 
-use serde::{Deserialize, Serialize};
-
 use super::traffic_group::without_repeats;
 use crate::base::kind::Kind;
 use crate::base::limits::GROUP_NODE_MAX_COUNT;
 use crate::base::resource::Spec;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// A location that global names can send clients to: this cluster, another Ballast cluster, or a third party such as a
 /// cloud region or a CDN.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct GlobalSiteSpec {
-    /// SHA-256 fingerprints of the site's cluster CA (up to 2, for key rotation), as shown by `ballastctl cluster status`
-    /// there. A cluster recognizes itself by its fingerprint. Leave empty for a third party.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// SHA-256 fingerprints of the site's cluster CA. `ballastctl cluster status` shows it there. List a second one
+    /// during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third party.
+    #[field(omit_default, count = 0..=2)]
     pub ca_fingerprints: Vec<String>,
     /// IP addresses or host names of all traffic nodes of the site (up to 16). Other sites request health and load from
     /// each of them over mTLS. Required with `ca_fingerprints`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub hosts: Vec<String>,
     /// TCP port on which the site's nodes accept those requests.
+    #[field(default = 7_401, range = 1..=u16::MAX)]
     pub port: u16,
     /// Coordinates of the site, for the methods `distance` and `latency`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub location: Option<Location>,
     /// Number of open client connections at which the site is full. From 80% on, a growing share of its clients spills
     /// over to other sites. Requires `ca_fingerprints`.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(range = 1..=u32::MAX)]
     pub connection_capacity: Option<u32>,
     /// Whether the site gets clients only while no other site is up. If a cluster drains its own site, all sites follow.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub drained: bool,
 }
 
 /// A point on Earth.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Location {
-    /// Degrees north (-90 to 90).
+    /// Degrees north.
+    #[field(range = -90.0..=90.0)]
     pub latitude: f64,
-    /// Degrees east (-180 to 180).
+    /// Degrees east.
+    #[field(range = -180.0..=180.0)]
     pub longitude: f64,
-}
-
-impl Default for GlobalSiteSpec {
-    fn default() -> Self {
-        Self {
-            ca_fingerprints: Vec::new(),
-            hosts: Vec::new(),
-            port: 7_401,
-            location: None,
-            connection_capacity: None,
-            drained: false,
-        }
-    }
 }
 
 impl GlobalSiteSpec {
@@ -77,8 +63,7 @@ impl Spec for GlobalSiteSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("ca_fingerprints", self.ca_fingerprints.len(), 0, 2);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         errors.within("ca_fingerprints", |errors| {
             for (i, text) in self.ca_fingerprints.iter().enumerate() {
                 let digits = || text.trim().bytes().filter(|it| *it != b':');
@@ -118,16 +103,6 @@ impl Spec for GlobalSiteSpec {
                     "requires ca_fingerprints, because only Ballast clusters report to other sites"
                 )
             });
-        }
-        errors.range("port", self.port, 1, u16::MAX);
-        if let Some(location) = self.location {
-            errors.within("location", |errors| {
-                errors.range("latitude", location.latitude, -90.0, 90.0);
-                errors.range("longitude", location.longitude, -180.0, 180.0);
-            });
-        }
-        if let Some(capacity) = self.connection_capacity {
-            errors.range("connection_capacity", capacity, 1, u32::MAX);
         }
     }
 }

@@ -6,13 +6,12 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::{
     GROUP_ROLE_MAX_COUNT, IDENTITY_TEXT_MAX_BYTES, SIGN_IN_LIFETIME_MAX_S, SIGN_IN_LIFETIME_MIN_S,
 };
 use crate::base::resource::{Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::scope::Scope;
@@ -27,56 +26,51 @@ use ldap::LdapSettings;
 use oidc::OidcSettings;
 
 /// An OpenID Connect (OIDC) provider or LDAP directory for single sign-on (SSO). Its users are named `name@provider`.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings(default)]
+#[derive(Clone, PartialEq)]
 pub struct IdentityProviderSpec {
     /// Display name on the sign-in page. If empty, the provider's name is shown.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[field(omit_default, length = 0..=IDENTITY_TEXT_MAX_BYTES)]
     pub title: String,
     /// OpenID Connect (OIDC) settings. Set exactly one of `oidc` and `ldap`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcSettings>,
     /// LDAP settings, for signing in with a directory username and password. Set exactly one of `oidc` and `ldap`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ldap: Option<LdapSettings>,
-    /// The OIDC client secret, or the password of the LDAP `bind_dn` (1 to 2,048 bytes). Write-only. If omitted in an
-    /// update, the stored secret is kept, unless the update changes where or how it is sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The OIDC client secret, or the password of the LDAP `bind_dn`. Write-only. If omitted in an update, the stored
+    /// secret is kept, unless the update changes where or how it is sent.
+    #[field(length = 1..=IDENTITY_TEXT_MAX_BYTES)]
     pub secret: Option<String>,
     /// The secret, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_sealed: Option<Sealed>,
-    /// Mappings from the provider's groups to roles (up to 256). A user in several groups gets the highest role, with
-    /// the scopes of all groups that grant it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Mappings from the provider's groups to roles. A user in several groups gets the highest role, with the scopes of
+    /// all groups that grant it.
+    #[field(omit_default, count = 0..=GROUP_ROLE_MAX_COUNT)]
     pub group_roles: Vec<GroupRole>,
     /// Role for users who are in none of the listed groups. It is also the minimum role of all other users, and is
     /// never limited by a scope. If omitted, users without a listed group cannot sign in.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_role: Option<Role>,
-    /// Session lifetime, in seconds (300 to 43,200). Changes in the directory take effect at the user's next sign-in.
-    #[serde(default = "default_lifetime_s")]
+    /// Session lifetime, in seconds. Changes in the directory take effect at the user's next sign-in.
+    #[field(default = 8 * 60 * 60, range = SIGN_IN_LIFETIME_MIN_S..=SIGN_IN_LIFETIME_MAX_S)]
     pub session_lifetime_s: u32,
     /// Whether the provider is disabled. Disabling it blocks sign-in and ends its users' sessions.
-    #[serde(default)]
     pub disabled: bool,
 }
 
 /// The role granted to the members of a group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupRole {
     /// Name of the group at the provider. For LDAP, use the distinguished name (DN) or only the value of its first
     /// component (`cn`); both are case-insensitive.
+    #[field(length = 1..=IDENTITY_TEXT_MAX_BYTES)]
     pub group: String,
     /// Role granted to the group's members.
     pub role: Role,
     /// Labels that limit the group's access, such as `team=web` (up to 64). Access is limited to resources that have at
     /// least one of them. If empty, there is no limit. Not allowed with the `admin` role.
-    #[serde(default, skip_serializing_if = "Scope::is_unlimited")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    #[field(default)]
+    #[serde(skip_serializing_if = "Scope::is_unlimited")]
+    #[schema(value_type = Vec<String>)]
     pub scope: Scope,
 }
 
@@ -84,26 +78,6 @@ impl GroupRole {
     /// Grants `role` to the members of `group`.
     pub fn new(group: impl Into<String>, role: Role) -> Self {
         Self { group: group.into(), role, scope: Scope::UNLIMITED }
-    }
-}
-
-fn default_lifetime_s() -> u32 {
-    8 * 60 * 60
-}
-
-impl Default for IdentityProviderSpec {
-    fn default() -> Self {
-        Self {
-            title: String::new(),
-            oidc: None,
-            ldap: None,
-            secret: None,
-            secret_sealed: None,
-            group_roles: Vec::new(),
-            default_role: None,
-            session_lifetime_s: default_lifetime_s(),
-            disabled: false,
-        }
     }
 }
 
@@ -166,7 +140,7 @@ impl Spec for IdentityProviderSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         match (&self.oidc, &self.ldap) {
             (Some(oidc), None) => errors.within("oidc", |errors| oidc.validate(errors)),
             (None, Some(ldap)) => errors.within("ldap", |errors| ldap.validate(errors)),
@@ -191,10 +165,6 @@ impl Spec for IdentityProviderSpec {
                 );
             }
         }
-        errors.length("title", self.title.len(), 0, IDENTITY_TEXT_MAX_BYTES);
-        if let Some(secret) = &self.secret {
-            errors.length("secret", secret.len(), 1, IDENTITY_TEXT_MAX_BYTES);
-        }
         let has_secret = self.secret.is_some() || self.secret_sealed.is_some();
         let needs_secret = self.ldap.as_ref().is_some_and(|ldap| ldap.bind_dn.is_some());
         errors.require(has_secret || !needs_secret, "secret", "required", || {
@@ -204,22 +174,13 @@ impl Spec for IdentityProviderSpec {
                  servers or changing bind_dn or the TLS settings"
             )
         });
-        errors.count("group_roles", self.group_roles.len(), 0, GROUP_ROLE_MAX_COUNT);
         errors.within("group_roles", |errors| {
             for (i, given) in self.group_roles.iter().enumerate().take(GROUP_ROLE_MAX_COUNT) {
                 errors.within(i, |errors| {
-                    errors.length("group", given.group.len(), 1, IDENTITY_TEXT_MAX_BYTES);
                     given.scope.validate(given.role == Role::Admin, errors);
                 });
             }
         });
-        let lifetime_s = self.session_lifetime_s;
-        errors.range(
-            "session_lifetime_s",
-            lifetime_s,
-            SIGN_IN_LIFETIME_MIN_S,
-            SIGN_IN_LIFETIME_MAX_S,
-        );
     }
 
     fn inherit(&mut self, previous: &Self) {

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::yes;
 use crate::base::kind::Kind;
 use crate::base::limits::{
     JWKS_KEY_MAX_COUNT, JWKS_MAX_BYTES, JWKS_MAX_DEPTH, JWKS_REFRESH_MAX_S, JWKS_REFRESH_MIN_S,
     JWT_CLOCK_SKEW_MAX_S, JWT_LIST_MAX_COUNT, JWT_TEXT_MAX_BYTES,
 };
 use crate::base::resource::{Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::pem::{self, Content};
 use crate::message;
@@ -30,53 +29,49 @@ const SECRET_PARTS: [&str; 8] = ["d", "p", "q", "dp", "dq", "qi", "oth", "k"];
 
 /// An issuer of JSON Web Tokens (JWT, RFC 7519): its public keys or shared secret, and the claims that its tokens must
 /// have.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct JwtProviderSpec {
     /// Public keys as an inline JSON Web Key Set (JWKS, RFC 7517 §5). The format is `{"keys": [...]}`, with 1 to 64
     /// keys and up to 256 KiB. Set exactly one of `jwks`, `jwks_url` and `hmac`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<Object>))]
+    #[schema(value_type = Option<Object>)]
     pub jwks: Option<Value>,
     /// URL from which each traffic node fetches the key set. Use `https://`; `http://` is safe only on trusted
     /// networks, because anyone who can impersonate the server can forge tokens. Set exactly one of `jwks`,
     /// `jwks_url` and `hmac`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks_url: Option<String>,
     /// Shared secret for tokens signed with HS256, HS384 or HS512. Set exactly one of `jwks`, `jwks_url` and `hmac`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub hmac: Option<Box<JwtHmac>>,
     /// CA certificates used to verify an HTTPS `jwks_url`, in PEM format (up to 64 certificates and 256 KiB). If
     /// omitted, the node's system trust store is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// Interval between key set fetches, in seconds (10 to 86,400). A token signed with an unknown key triggers an
-    /// early fetch, at most once every 10 seconds.
-    #[serde(default = "default_refresh_s")]
+    /// Interval between key set fetches, in seconds. A token signed with an unknown key triggers an early fetch, at
+    /// most once every 10 seconds.
+    #[field(default = 300, range = JWKS_REFRESH_MIN_S..=JWKS_REFRESH_MAX_S)]
     pub refresh_s: u32,
     /// Required value of the `iss` claim. If omitted, the issuer is not checked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(length = 1..=JWT_TEXT_MAX_BYTES)]
     pub issuer: Option<String>,
-    /// Accepted audiences (up to 32). The token's `aud` claim must contain at least one of them. If empty, the audience
-    /// is not checked.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Accepted audiences. The token's `aud` claim must contain at least one of them. If empty, the audience is not
+    /// checked.
+    #[field(omit_default, count = 0..=JWT_LIST_MAX_COUNT)]
     pub audiences: Vec<String>,
-    /// Accepted public-key algorithms (at least one). The algorithm is determined by the signing key, not by the
-    /// token's header. With `hmac`, only `hmac.algorithm` is accepted.
-    #[serde(default = "default_algorithms")]
+    /// Accepted public-key algorithms. The algorithm is determined by the signing key, not by the token's header. With
+    /// `hmac`, only `hmac.algorithm` is accepted.
+    #[field(default = JwtAlgorithm::ALL.to_vec(), count = 1..=JWT_LIST_MAX_COUNT)]
     pub algorithms: Vec<JwtAlgorithm>,
-    /// Allowed clock skew between the issuer and the nodes, in seconds (0 to 600).
-    #[serde(default = "default_clock_skew_s")]
+    /// Allowed clock skew between the issuer and the nodes, in seconds.
+    #[field(default = 60, range = 0..=JWT_CLOCK_SKEW_MAX_S)]
     pub clock_skew_s: u32,
     /// Whether tokens must have an expiration time (`exp` claim).
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub requires_expiry: bool,
 }
 
 /// A JWT signature algorithm (RFC 7518 §3.1, RFC 8037 §3.1).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JwtAlgorithm {
     /// RSASSA-PKCS1-v1_5 with SHA-256.
     #[serde(rename = "RS256")]
@@ -105,19 +100,6 @@ impl JwtAlgorithm {
     /// Every algorithm.
     pub const ALL: [Self; 7] =
         [Self::Rs256, Self::Rs384, Self::Rs512, Self::Ps256, Self::Es256, Self::Es384, Self::EdDsa];
-
-    /// Its name in tokens and keys.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Rs256 => "RS256",
-            Self::Rs384 => "RS384",
-            Self::Rs512 => "RS512",
-            Self::Ps256 => "PS256",
-            Self::Es256 => "ES256",
-            Self::Es384 => "ES384",
-            Self::EdDsa => "EdDSA",
-        }
-    }
 
     /// The algorithm of that name.
     pub fn from_name(name: &str) -> Option<Self> {
@@ -150,11 +132,11 @@ impl JwtProviderSpec {
             jwks_url: None,
             hmac: None,
             ca_pem: None,
-            refresh_s: default_refresh_s(),
+            refresh_s: Self::default_refresh_s(),
             issuer: None,
             audiences: Vec::new(),
-            algorithms: default_algorithms(),
-            clock_skew_s: default_clock_skew_s(),
+            algorithms: Self::default_algorithms(),
+            clock_skew_s: Self::default_clock_skew_s(),
             requires_expiry: true,
         }
     }
@@ -196,7 +178,7 @@ impl Spec for JwtProviderSpec {
         self.sealed().map(|_| "hmac")
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         if let Some(hmac) = &self.hmac {
             errors.within("hmac", |errors| hmac.validate(errors));
             let field = if self.jwks.is_some() { "jwks" } else { "jwks_url" };
@@ -241,17 +223,11 @@ impl Spec for JwtProviderSpec {
             });
             validate_ca_pem(errors, "ca_pem", pem);
         }
-        errors.range("refresh_s", self.refresh_s, JWKS_REFRESH_MIN_S, JWKS_REFRESH_MAX_S);
-        if let Some(issuer) = &self.issuer {
-            errors.length("issuer", issuer.len(), 1, JWT_TEXT_MAX_BYTES);
-        }
-        errors.count("audiences", self.audiences.len(), 0, JWT_LIST_MAX_COUNT);
         errors.within("audiences", |errors| {
             for (i, audience) in self.audiences.iter().enumerate().take(JWT_LIST_MAX_COUNT) {
                 errors.length(&i.to_string(), audience.len(), 1, JWT_TEXT_MAX_BYTES);
             }
         });
-        errors.count("algorithms", self.algorithms.len(), 1, JWT_LIST_MAX_COUNT);
         let mut seen = BTreeSet::new();
         errors.within("algorithms", |errors| {
             for (i, algorithm) in self.algorithms.iter().enumerate().take(JWT_LIST_MAX_COUNT) {
@@ -260,7 +236,6 @@ impl Spec for JwtProviderSpec {
                 });
             }
         });
-        errors.range("clock_skew_s", self.clock_skew_s, 0, JWT_CLOCK_SKEW_MAX_S);
     }
 }
 
@@ -372,18 +347,6 @@ fn validate_url(errors: &mut FieldErrors, url: &str) {
              credentials or fragment"
         )
     });
-}
-
-fn default_refresh_s() -> u32 {
-    300
-}
-
-fn default_algorithms() -> Vec<JwtAlgorithm> {
-    JwtAlgorithm::ALL.to_vec()
-}
-
-fn default_clock_skew_s() -> u32 {
-    60
 }
 
 #[cfg(test)]

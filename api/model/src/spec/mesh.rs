@@ -2,46 +2,42 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::{ADDRESS_MAX_COUNT, MESH_CERTIFICATE_MAX_S};
 use crate::base::resource::{Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// The service mesh of the cluster. Creating it generates a certificate authority (CA) for workloads, which is separate
 /// from the cluster's CA. A cluster has at most one mesh.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct MeshSpec {
     /// SPIFFE trust domain, such as `example.internal`. A service's identity is `spiffe://TRUST_DOMAIN/service/NAME`.
     /// It cannot be changed.
+    #[field(length = 1..=255)]
     pub trust_domain: String,
-    /// IP addresses on which traffic nodes accept sidecars (1 to 64). Each node uses those that it has.
-    #[serde(default = "default_addresses")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    /// IP addresses on which traffic nodes accept sidecars. Each node uses those that it has.
+    #[field(default = vec![Ipv4Addr::UNSPECIFIED.into()], count = 1..=ADDRESS_MAX_COUNT)]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub addresses: Vec<IpAddr>,
     /// TCP port on which traffic nodes accept sidecars.
-    #[serde(default = "default_port")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 65535))]
+    #[field(default = 15_010, range = 1..=u16::MAX)]
     pub port: u16,
-    /// Lifetime of workload certificates, in seconds (10 to 604,800). Sidecars renew after a third of it, so the mesh
-    /// keeps working without the cluster for at least two thirds of it.
-    #[serde(default = "default_certificate_lifetime_s")]
+    /// Lifetime of workload certificates, in seconds. Sidecars renew after a third of it, so the mesh keeps working
+    /// without the cluster for at least two thirds of it.
+    #[field(default = 86_400, range = 10..=MESH_CERTIFICATE_MAX_S)]
     pub certificate_lifetime_s: u32,
     /// The CA's certificate and private key, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_sealed: Option<Sealed>,
 }
 
 impl Spec for MeshSpec {
     const KIND: Kind = Kind::Mesh;
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.length("trust_domain", self.trust_domain.len(), 1, 255);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         // The SPIFFE ID standard, §2.1.
         let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'_');
         errors.require(self.trust_domain.bytes().all(is_allowed), "trust_domain", "invalid_value", || {
@@ -50,14 +46,6 @@ impl Spec for MeshSpec {
                 "must consist of lowercase letters, digits, dots, hyphens and underscores, such as example.internal"
             )
         });
-        errors.count("addresses", self.addresses.len(), 1, ADDRESS_MAX_COUNT);
-        errors.range("port", self.port, 1, u16::MAX);
-        errors.range(
-            "certificate_lifetime_s",
-            self.certificate_lifetime_s,
-            10,
-            MESH_CERTIFICATE_MAX_S,
-        );
     }
 
     fn inherit(&mut self, previous: &Self) {
@@ -81,16 +69,4 @@ impl Spec for MeshSpec {
     fn server_only_field(&self) -> Option<&'static str> {
         self.ca_sealed.as_ref().map(|_| "ca_sealed")
     }
-}
-
-fn default_addresses() -> Vec<IpAddr> {
-    vec![Ipv4Addr::UNSPECIFIED.into()]
-}
-
-fn default_port() -> u16 {
-    15_010
-}
-
-fn default_certificate_lifetime_s() -> u32 {
-    86_400
 }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::{MESH_LIST_MAX_COUNT, POLICY_SPLIT_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
 use crate::base::resource::{Reference, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -16,39 +15,36 @@ pub const INGRESS: &str = "ingress";
 pub const ANY_SERVICE: &str = "*";
 
 /// A service in the mesh. Its name is the identity of its workloads, each of which is an application with a sidecar.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct MeshServiceSpec {
     /// Protocol that the application serves.
     pub protocol: MeshProtocol,
-    /// Names of the pools that the service's workloads join (up to 32). The first receives calls unless a policy routes
-    /// them to another. The pools must have no members of their own, and each sidecar runs their monitors against its
+    /// Names of the pools that the service's workloads join. The first receives calls unless a policy routes them to
+    /// another. The pools must have no members of their own, and each sidecar runs their monitors against its
     /// application. If empty, the service only makes calls.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default, count = 0..=POLICY_SPLIT_MAX_COUNT)]
     pub pools: Vec<String>,
     /// Names of the policies that callers' sidecars apply to HTTP requests to this service, for splits, timeouts and
-    /// rewrites (up to 16). They can refer only to the service's pools, and cannot use filters or secrets.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// rewrites. They can refer only to the service's pools, and cannot use filters or secrets.
+    #[field(omit_default, count = 0..=SERVER_POLICY_MAX_COUNT)]
     pub policies: Vec<String>,
-    /// Rules for who may call the service (up to 256). A call that matches none is denied.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Rules for who may call the service. A call that matches none is denied.
+    #[field(omit_default, count = 0..=MESH_LIST_MAX_COUNT)]
     pub allow: Vec<MeshAllowRule>,
     /// What happens to calls that no rule allows.
     pub authorization: MeshAuthorization,
-    /// Services that this service calls (up to 256). Its sidecars open a local port for each.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Services that this service calls. Its sidecars open a local port for each.
+    #[field(omit_default, count = 0..=MESH_LIST_MAX_COUNT)]
     pub calls: Vec<MeshCall>,
     /// Lets pods enroll with their Kubernetes service account token. If omitted, sidecars need an enrollment token.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<MeshKubernetes>,
 }
 
 /// The protocol of a mesh service.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MeshProtocol {
     /// HTTP/1.1, HTTP/2 and gRPC, balanced per request. For gRPC, set the pool's `protocol` to `http2`.
     #[default]
@@ -58,9 +54,8 @@ pub enum MeshProtocol {
 }
 
 /// What happens to calls that no rule allows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MeshAuthorization {
     /// They are denied and reported.
     #[default]
@@ -70,66 +65,46 @@ pub enum MeshAuthorization {
 }
 
 /// A rule that allows calls to a mesh service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeshAllowRule {
-    /// Names of the calling services (1 to 256). `ingress` stands for the cluster's virtual servers, and `*` for every
-    /// service except `ingress`.
+    /// Names of the calling services. `ingress` stands for the cluster's virtual servers, and `*` for every service
+    /// except `ingress`.
+    #[field(count = 1..=MESH_LIST_MAX_COUNT)]
     pub from: Vec<String>,
-    /// HTTP methods, such as `GET` (up to 256). If empty, every method is allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// HTTP methods, such as `GET`. If empty, every method is allowed.
+    #[field(omit_default, count = 0..=MESH_LIST_MAX_COUNT)]
     pub methods: Vec<String>,
-    /// Path prefixes (up to 256). `/api` matches `/api` and `/api/x`, but not `/apix`. For gRPC, use `/package.Service`
-    /// or `/package.Service/Method`. If empty, every path is allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Path prefixes. `/api` matches `/api` and `/api/x`, but not `/apix`. For gRPC, use `/package.Service` or
+    /// `/package.Service/Method`. If empty, every path is allowed.
+    #[field(omit_default, count = 0..=MESH_LIST_MAX_COUNT)]
     pub path_prefixes: Vec<String>,
 }
 
 /// A service that a mesh service calls.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeshCall {
     /// Name of the service.
     pub service: String,
     /// Loopback port on which the application reaches that service.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::Port))]
+    #[field(range = 1..=u16::MAX)]
+    #[schema(value_type = crate::base::schema::Port)]
     pub port: u16,
 }
 
 /// Enrollment with Kubernetes service account tokens.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeshKubernetes {
     /// Name of the JWT provider that has the Kubernetes cluster's signing keys. It must set `audiences`.
     pub jwt_provider: String,
-    /// Service accounts that may enroll, as `NAMESPACE/NAME` (1 to 256).
+    /// Service accounts that may enroll, as `NAMESPACE/NAME`.
+    #[field(count = 1..=MESH_LIST_MAX_COUNT)]
     pub service_accounts: Vec<String>,
-}
-
-impl MeshProtocol {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Tcp => "tcp",
-        }
-    }
-}
-
-impl MeshAuthorization {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Enforce => "enforce",
-            Self::LogOnly => "log_only",
-        }
-    }
 }
 
 impl MeshAllowRule {
@@ -144,14 +119,12 @@ impl MeshAllowRule {
     }
 
     fn validate(&self, protocol: MeshProtocol, errors: &mut FieldErrors) {
-        errors.count("from", self.from.len(), 1, MESH_LIST_MAX_COUNT);
         each(errors, "from", &self.from, |errors, i, name| {
             if name != ANY_SERVICE {
                 validate::name(errors, &i.to_string(), name);
             }
         });
         for (field, list) in [("methods", &self.methods), ("path_prefixes", &self.path_prefixes)] {
-            errors.count(field, list.len(), 0, MESH_LIST_MAX_COUNT);
             require_http(errors, field, protocol, !list.is_empty());
         }
         each(errors, "methods", &self.methods, |errors, i, method| {
@@ -192,12 +165,10 @@ impl MeshServiceSpec {
     }
 
     fn validate_calls(&self, errors: &mut FieldErrors) {
-        errors.count("calls", self.calls.len(), 0, MESH_LIST_MAX_COUNT);
         let (mut services, mut ports) = (BTreeSet::new(), BTreeSet::new());
         each(errors, "calls", &self.calls, |errors, i, call| {
             errors.within(i, |errors| {
                 validate::name(errors, "service", &call.service);
-                errors.range("port", call.port, 1, u16::MAX);
                 require_unique(errors, "service", services.insert(&call.service));
                 require_unique(errors, "port", ports.insert(call.port));
             });
@@ -208,9 +179,7 @@ impl MeshServiceSpec {
 impl Spec for MeshServiceSpec {
     const KIND: Kind = Kind::MeshService;
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("pools", self.pools.len(), 0, POLICY_SPLIT_MAX_COUNT);
-        errors.count("policies", self.policies.len(), 0, SERVER_POLICY_MAX_COUNT);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         for (field, list) in [("pools", &self.pools), ("policies", &self.policies)] {
             let mut seen = BTreeSet::new();
             each(errors, field, list, |errors, i, name| {
@@ -218,14 +187,12 @@ impl Spec for MeshServiceSpec {
             });
         }
         require_http(errors, "policies", self.protocol, !self.policies.is_empty());
-        errors.count("allow", self.allow.len(), 0, MESH_LIST_MAX_COUNT);
         each(errors, "allow", &self.allow, |errors, i, rule| {
             errors.within(i, |errors| rule.validate(self.protocol, errors));
         });
         self.validate_calls(errors);
         let Some(MeshKubernetes { service_accounts, .. }) = &self.kubernetes else { return };
         errors.within("kubernetes", |errors| {
-            errors.count("service_accounts", service_accounts.len(), 1, MESH_LIST_MAX_COUNT);
             each(errors, "service_accounts", service_accounts, |errors, i, account| {
                 let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-');
                 let is_name =

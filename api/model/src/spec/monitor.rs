@@ -6,9 +6,10 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::kind::Kind;
-use crate::base::limits::PROBE_INTERVAL_MIN_MS;
+use crate::base::limits::{PROBE_INTERVAL_MIN_MS, TIMEOUT_MAX_MS};
 use crate::base::message::Message;
 use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::settings::{Settings, settings};
 use crate::base::validate::{FieldErrors, StaticMessage, static_message};
 use crate::encoding::json;
 use crate::encoding::pem::Content;
@@ -41,109 +42,95 @@ use tls::TlsProbe;
 use udp::UdpProbe;
 
 /// An active health check for pool members.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct MonitorSpec {
     /// Type of health check.
     #[serde(rename = "type")]
     pub kind: MonitorKind,
-    /// Interval between the starts of two probes of a member, in milliseconds (100 ms to 1 day). Each probe has a
-    /// random jitter of up to 10%.
-    #[serde(default = "default_interval_ms")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 100))]
+    /// Interval between the starts of two probes of a member, in milliseconds. Each probe has a random jitter of up to
+    /// 10%.
+    #[field(default = 5_000, range = PROBE_INTERVAL_MIN_MS..=TIMEOUT_MAX_MS)]
     pub interval_ms: u64,
-    /// Interval while a member is changing state, in milliseconds (100 ms to 1 day): after a failed probe of a member
-    /// that is up, and after a successful probe of one that is down. If omitted, the regular interval applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 100))]
+    /// Interval while a member is changing state, in milliseconds: after a failed probe of a member that is up, and
+    /// after a successful probe of one that is down. If omitted, the regular interval applies.
+    #[field(range = PROBE_INTERVAL_MIN_MS..=TIMEOUT_MAX_MS, since = OPERATIONS)]
     pub transition_interval_ms: Option<u64>,
-    /// Interval while a member is down, in milliseconds (100 ms to 1 day). If omitted, `interval_ms` applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 100))]
+    /// Interval while a member is down, in milliseconds. If omitted, `interval_ms` applies.
+    #[field(range = PROBE_INTERVAL_MIN_MS..=TIMEOUT_MAX_MS, since = OPERATIONS)]
     pub down_interval_ms: Option<u64>,
-    /// Timeout for one probe, including the TLS handshake, in milliseconds (10 ms to 1 day). If a probe takes longer
-    /// than the interval, the next one starts when it ends.
-    #[serde(default = "default_timeout_ms")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 10))]
+    /// Timeout for one probe, including the TLS handshake, in milliseconds. If a probe takes longer than the interval,
+    /// the next one starts when it ends.
+    #[field(default = 2_000, range = 10..=TIMEOUT_MAX_MS)]
     pub timeout_ms: u64,
-    /// Number of consecutive successful probes that mark a member up (1 to 100).
-    #[serde(default = "default_rise")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 100))]
+    /// Number of consecutive successful probes that mark a member up.
+    #[field(default = 2, range = 1..=100)]
     pub rise: u32,
-    /// Number of consecutive failed probes that mark a member down (1 to 100).
-    #[serde(default = "default_fall")]
-    #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 100))]
+    /// Number of consecutive failed probes that mark a member down.
+    #[field(default = 3, range = 1..=100)]
     pub fall: u32,
     /// Whether the monitor selects members by role, as a check of Patroni's `/primary` does. A member with an unexpected
     /// response is then a standby: it gets no traffic, but is not reported as a problem while another member is up. The
     /// pool needs a second monitor that the standby passes. For types `http`, `tcp`, `external`, `mysql` and
     /// `postgresql`; not needed with their `role` setting.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = OPERATIONS)]
     pub role_check: bool,
-    /// Port to probe (1 to 65535). If omitted, the member's port is used; type `agent` requires a port. On a port other
-    /// than the member's, `http` uses HTTP/1.1 and `grpc` uses HTTP/2, and the pool's `tls` and `protocol` do not apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Port to probe. If omitted, the member's port is used; type `agent` requires a port. On a port other than the
+    /// member's, `http` uses HTTP/1.1 and `grpc` uses HTTP/2, and the pool's `tls` and `protocol` do not apply.
+    #[field(range = 1..=u16::MAX)]
     pub port: Option<u16>,
     /// TLS settings for the probes, instead of the pool's. Not available for types `external`, `icmp` and `udp`. If
     /// omitted, probes of the member's own port use the pool's `tls`, except for type `agent` and for type `tcp`
     /// without steps.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub encryption: Option<ProbeEncryption>,
     /// Password for types `mysql`, `postgresql`, `redis`, `ldap`, `tcp` and `external` (1 to 1,024 bytes). Write-only,
     /// and encrypted at rest. It is sent to the members of every pool that uses this monitor.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    #[schema(value_type = Option<String>)]
     pub password: Option<Password>,
     /// Whether the monitor has a password. Setting `password` turns it on. If an update omits `password`, true keeps
     /// the stored password and false removes it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = OPERATIONS)]
     pub use_password: bool,
     /// The password, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub password_sealed: Option<Sealed>,
     /// Agent check settings, for type `agent` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentProbe>,
     /// Program to run, required for type `external`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub external: Option<ExternalProbe>,
     /// Service to check, for type `grpc` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcProbe>,
     /// Request to send and response to expect, for type `http` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpProbe>,
     /// Bind and entry to check, for type `ldap` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub ldap: Option<LdapProbe>,
     /// User, role and query, required for type `mysql`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub mysql: Option<SqlProbe>,
     /// User, role and query, required for type `postgresql`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub postgresql: Option<SqlProbe>,
     /// User and role, for type `redis` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub redis: Option<RedisProbe>,
     /// Greeting to send, for type `smtp` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub smtp: Option<SmtpProbe>,
     /// Send/expect script, for type `tcp` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub tcp: Option<TcpProbe>,
     /// Server name and certificate expiry checks, for type `tls` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsProbe>,
     /// Datagram to send and response to expect, for type `udp` only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub udp: Option<UdpProbe>,
 }
 
 /// The type of a health check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MonitorKind {
     /// Queries an agent running alongside the member. The agent can also set the member's weight and connection limit,
     /// and whether it accepts new sessions. Its response takes effect immediately; `fall` applies only when the agent
@@ -161,73 +148,48 @@ pub enum MonitorKind {
     /// Sends a UDP datagram and checks the response.
     Udp,
     /// Runs a program that the node configuration allows.
+    #[variant(since = OPERATIONS)]
     External,
     /// Sends an ICMP or ICMPv6 echo request (ping). It checks the host, not the service.
+    #[variant(since = OPERATIONS)]
     Icmp,
     /// Binds to an LDAP server, and optionally reads an entry.
+    #[variant(since = OPERATIONS)]
     Ldap,
     /// Logs in to a MySQL or MariaDB server, and optionally checks its role or runs a query.
+    #[variant(since = OPERATIONS)]
     Mysql,
     /// Logs in to a PostgreSQL server, and optionally checks its role or runs a query.
+    #[variant(since = OPERATIONS)]
     Postgresql,
     /// Sends `PING` to a Redis or Valkey server, and optionally checks its role.
+    #[variant(since = OPERATIONS)]
     Redis,
     /// Checks the greeting of an SMTP server and its reply to `EHLO`.
+    #[variant(since = OPERATIONS)]
     Smtp,
 }
 
-impl MonitorKind {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Agent => "agent",
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-            Self::Tcp => "tcp",
-            Self::Tls => "tls",
-            Self::Udp => "udp",
-            Self::External => "external",
-            Self::Icmp => "icmp",
-            Self::Ldap => "ldap",
-            Self::Mysql => "mysql",
-            Self::Postgresql => "postgresql",
-            Self::Redis => "redis",
-            Self::Smtp => "smtp",
-        }
-    }
-}
-
 /// Settings for an HTTP health check.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct HttpProbe {
     /// Request method: `GET`, `HEAD` or `OPTIONS`.
+    #[field(default = "GET")]
     pub method: String,
     /// Path to request, with an optional query string. Must start with `/` (up to 4,096 bytes).
+    #[field(default = "/")]
     pub path: String,
     /// Value of the `Host` header (1 to 255 characters). If omitted, the member's address and port are sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Status codes that count as healthy, such as `200` or `200-299` (1 to 64 entries).
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Status codes that count as healthy, such as `200` or `200-299`.
+    #[field(default = vec![StatusRange { first: 200, last: 399 }], count = 1..=64)]
+    #[schema(value_type = Vec<String>)]
     pub expect_status: Vec<StatusRange>,
-    /// String that must appear in the first 64 KiB of the response body (1 to 4,096 bytes). Not allowed with `HEAD`. If
-    /// omitted, the body is not checked.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// String that must appear in the first 64 KiB of the response body. Not allowed with `HEAD`. If omitted, the body
+    /// is not checked.
+    #[field(length = 1..=4_096)]
     pub expect_body: Option<String>,
-}
-
-impl Default for HttpProbe {
-    fn default() -> Self {
-        Self {
-            method: "GET".to_owned(),
-            path: "/".to_owned(),
-            host: None,
-            expect_status: vec![StatusRange { first: 200, last: 399 }],
-            expect_body: None,
-        }
-    }
 }
 
 /// Status codes from `first` to `last`, both included; written `200` or `200-299`.
@@ -238,6 +200,8 @@ pub struct StatusRange {
     /// The highest.
     pub last: u16,
 }
+
+impl Settings for StatusRange {}
 
 impl StatusRange {
     /// Whether `status` lies in it.
@@ -307,10 +271,10 @@ impl MonitorSpec {
     pub fn new(kind: MonitorKind) -> Self {
         Self {
             kind,
-            interval_ms: default_interval_ms(),
-            timeout_ms: default_timeout_ms(),
-            rise: default_rise(),
-            fall: default_fall(),
+            interval_ms: Self::default_interval_ms(),
+            timeout_ms: Self::default_timeout_ms(),
+            rise: Self::default_rise(),
+            fall: Self::default_fall(),
             port: None,
             agent: None,
             grpc: None,
@@ -343,22 +307,7 @@ impl MonitorSpec {
 impl Spec for MonitorSpec {
     const KIND: Kind = Kind::Monitor;
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.timeout_ms("interval_ms", self.interval_ms, PROBE_INTERVAL_MIN_MS);
-        errors.timeout_ms("timeout_ms", self.timeout_ms, 10);
-        for (field, interval_ms) in [
-            ("transition_interval_ms", self.transition_interval_ms),
-            ("down_interval_ms", self.down_interval_ms),
-        ] {
-            if let Some(interval_ms) = interval_ms {
-                errors.timeout_ms(field, interval_ms, PROBE_INTERVAL_MIN_MS);
-            }
-        }
-        errors.range("rise", self.rise, 1, 100);
-        errors.range("fall", self.fall, 1, 100);
-        if let Some(port) = self.port {
-            errors.range("port", port, 1, u16::MAX);
-        }
+    fn check_rules(&self, errors: &mut FieldErrors) {
         let needs_port = self.kind == MonitorKind::Agent && self.port.is_none();
         errors.require(!needs_port, "port", "required", || {
             message!(
@@ -474,7 +423,7 @@ impl MonitorSpec {
         self.validate_of(errors, MonitorKind::Redis, self.redis.as_ref(), RedisProbe::validate);
         self.validate_of(errors, MonitorKind::Smtp, self.smtp.as_ref(), SmtpProbe::validate);
         self.validate_of(errors, MonitorKind::Tcp, self.tcp.as_ref(), TcpProbe::validate);
-        self.validate_of(errors, MonitorKind::Agent, self.agent.as_ref(), AgentProbe::validate);
+        self.validate_of(errors, MonitorKind::Agent, self.agent.as_ref(), |_, _| {});
         self.validate_of(errors, MonitorKind::Grpc, self.grpc.as_ref(), GrpcProbe::validate);
         self.validate_of(errors, MonitorKind::Http, self.http.as_ref(), HttpProbe::validate);
         self.validate_of(errors, MonitorKind::Tls, self.tls.as_ref(), TlsProbe::validate);
@@ -525,9 +474,7 @@ impl HttpProbe {
                 message!("monitor.invalid_host", "must be 1 to 255 visible ASCII characters")
             });
         }
-        errors.count("expect_status", self.expect_status.len(), 1, 64);
-        if let Some(body) = &self.expect_body {
-            errors.length("expect_body", body.len(), 1, 4_096);
+        if self.expect_body.is_some() {
             errors.require(self.method != "HEAD", "expect_body", "not_allowed", || {
                 message!(
                     "monitor.body_with_head",
@@ -564,22 +511,6 @@ fn validate_name(errors: &mut FieldErrors, field: &str, name: Option<&str>, max_
 
 fn contains_nul() -> Message {
     message!("monitor.contains_nul", "must not contain a NUL character")
-}
-
-fn default_interval_ms() -> u64 {
-    5_000
-}
-
-fn default_timeout_ms() -> u64 {
-    2_000
-}
-
-fn default_rise() -> u32 {
-    2
-}
-
-fn default_fall() -> u32 {
-    3
 }
 
 #[cfg(test)]

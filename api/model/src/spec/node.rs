@@ -3,19 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::INTERFACE_MAX_COUNT;
 use crate::base::resource::Spec;
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
 /// A machine in the cluster. The resource is created when the node joins; only `availability`, `capacity`,
 /// `interfaces` and `voter` can be edited.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSpec {
     /// Numeric ID of the node in the cluster. IDs are never reused after a node is removed.
     pub node_id: u64,
@@ -24,29 +22,28 @@ pub struct NodeSpec {
     /// Address (`host:port`) at which the other nodes reach this node over mTLS.
     pub cluster_address: String,
     /// Addresses (`host:port`) of the node's REST API and console.
-    #[serde(default)]
+    #[field(default)]
     pub api_addresses: Vec<String>,
     /// Whether the node can own floating IP addresses (VIPs).
-    #[serde(default)]
+    #[field(default)]
     pub availability: Availability,
-    /// Relative load that the node can handle (1 to 100,000). It is weighed against the capacity of other nodes and the
-    /// `load_factor` of traffic groups.
-    #[serde(default = "default_capacity")]
+    /// Relative load that the node can handle. It is weighed against the capacity of other nodes and the `load_factor`
+    /// of traffic groups.
+    #[field(default = 100, range = 1..=100_000)]
     pub capacity: u32,
-    /// Mappings from network names to the node's interfaces (up to 64). For a network that is not listed, the interface
-    /// is detected from the subnets of the node's addresses.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Mappings from network names to the node's interfaces. For a network that is not listed, the interface is
+    /// detected from the subnets of the node's addresses.
+    #[field(omit_default, count = 0..=INTERFACE_MAX_COUNT)]
     pub interfaces: Vec<NodeInterface>,
     /// Whether the node votes in Raft. A node that does not vote still gets the configuration and serves traffic, but
     /// writes do not wait for it and the quorum does not depend on it.
-    #[serde(default = "super::yes", skip_serializing_if = "Clone::clone")]
+    #[field(default = true, since = OPERATIONS)]
     pub voter: bool,
 }
 
 /// Whether a node can own floating IP addresses (VIPs).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Availability {
     /// The node can own floating addresses.
     #[default]
@@ -58,57 +55,32 @@ pub enum Availability {
     Offline,
 }
 
-impl Availability {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Available => "available",
-            Self::Maintenance => "maintenance",
-            Self::Offline => "offline",
-        }
-    }
-}
-
 /// A network interface of a node and the network that it is attached to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInterface {
     /// Name of the network, such as `front`. Use the same name on every node.
     pub network: String,
     /// Name of the interface on this node, such as `eth0` (1 to 15 characters).
     pub device: String,
     /// IPv4 source address for VRRP advertisements. If omitted, the interface's first IPv4 address is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    #[schema(value_type = Option<String>)]
     pub ipv4: Option<Ipv4Addr>,
     /// Link-local IPv6 source address for VRRP advertisements. If omitted, the interface's first link-local address is
     /// used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    #[schema(value_type = Option<String>)]
     pub ipv6: Option<Ipv6Addr>,
 }
 
 /// The role of a node in the cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeRole {
     /// Votes, stores the Raft log and serves traffic.
     #[default]
     Traffic,
     /// Votes and stores the Raft log, but serves no traffic and owns no floating addresses.
     Witness,
-}
-
-impl NodeRole {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Traffic => "traffic",
-            Self::Witness => "witness",
-        }
-    }
 }
 
 impl NodeSpec {
@@ -125,7 +97,7 @@ impl NodeSpec {
             cluster_address: cluster_address.into(),
             api_addresses,
             availability: Availability::default(),
-            capacity: default_capacity(),
+            capacity: Self::default_capacity(),
             interfaces: Vec::new(),
             voter: true,
         }
@@ -165,7 +137,7 @@ impl NodeSpec {
 impl Spec for NodeSpec {
     const KIND: Kind = Kind::Node;
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         errors.require(self.node_id != 0, "node_id", "out_of_range", || {
             message!("node.invalid_id", "must be at least 1 (got 0)")
         });
@@ -183,8 +155,6 @@ impl Spec for NodeSpec {
                 )
             },
         );
-        errors.range("capacity", self.capacity, 1, 100_000);
-        errors.count("interfaces", self.interfaces.len(), 0, INTERFACE_MAX_COUNT);
         let mut networks = BTreeSet::new();
         errors.within("interfaces", |errors| {
             for (i, interface) in self.interfaces.iter().enumerate() {
@@ -226,8 +196,4 @@ impl NodeInterface {
             )
         });
     }
-}
-
-fn default_capacity() -> u32 {
-    100
 }

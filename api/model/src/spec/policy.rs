@@ -5,10 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use super::filters::Filters;
-use super::pool::queue::validate_priority;
+use super::pool::queue::QUEUE_PRIORITY_MAX;
 use super::virtual_server::Persistence;
 use crate::base::kind::Kind;
 use crate::base::limits::{
@@ -16,6 +14,7 @@ use crate::base::limits::{
     POLICY_RULE_MAX_COUNT,
 };
 use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -52,19 +51,19 @@ pub use variables::SetVariable;
 
 /// An ordered list of rules that route, modify or reject HTTP requests. The first matching rule with a final action
 /// decides; if there is none, the request goes to the virtual server's pool.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PolicySpec {
-    /// Rules, in evaluation order (up to 20,000).
+    /// Rules, in evaluation order.
+    #[field(count = 0..=POLICY_RULE_MAX_COUNT)]
     pub rules: Vec<PolicyRule>,
     /// Named secrets that request headers can reference as `${secret.NAME}`. Write-only, and encrypted at rest. An
     /// omitted secret keeps its stored value; a secret that no header references is deleted.
     #[serde(skip_serializing_if = "Secrets::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = std::collections::BTreeMap<String, String>))]
+    #[schema(value_type = std::collections::BTreeMap<String, String>)]
     pub secrets: Secrets,
     /// The secrets, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub secrets_sealed: Option<Sealed>,
 }
 
@@ -83,74 +82,69 @@ impl PolicySpec {
 /// JWT check counts only requests with a valid token. If several rules match, their header edits and rewrites are
 /// applied in sequence; for settings with one value, such as `mirror`, `persistence` and each timeout, the last one
 /// wins. Conditions and templates always see the original request; use `variables` to pass a value to later rules.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PolicyRule {
     /// Name of the rule, unique within the policy. Hit counts, rate limits and split assignments are keyed
     /// by this name.
     pub name: String,
     /// Condition that a request must match. If omitted, the rule matches every request.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
-    /// Addresses and networks that may send matching requests (up to 1,024). Other clients get 403, regardless of the
-    /// action and of their credentials. If omitted, all addresses are allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Addresses and networks that may send matching requests. Other clients get 403, regardless of the action and of
+    /// their credentials. If omitted, all addresses are allowed.
+    #[field(count = 0..=POLICY_LIST_MAX_COUNT, since = IDENTITIES)]
+    #[schema(value_type = Vec<String>)]
     pub allow_sources: Vec<Cidr>,
-    /// Regions whose clients are denied with 403, regardless of the action (up to 1,024).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Regions whose clients are denied with 403, regardless of the action.
+    #[field(omit_default, count = 0..=POLICY_LIST_MAX_COUNT)]
     pub deny_regions: Vec<String>,
-    /// Rate limits per client or other key (up to 8). Requests over a limit get 429.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Rate limits per client or other key. Requests over a limit get 429.
+    #[field(omit_default, count = 0..=POLICY_RATE_LIMIT_MAX_COUNT)]
     pub rate_limits: Vec<RateLimit>,
     /// Requires a valid JSON Web Token (JWT). Requests without one get 401; requests whose token lacks the required
     /// claims get 403.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_jwt: Option<RequireJwt>,
-    /// Variables to set, in order (up to 16). Templates in this and later rules read them as `${var.NAME}`, and later
-    /// rules can match them with the `variable` condition.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Variables to set, in order. Templates in this and later rules read them as `${var.NAME}`, and later rules can
+    /// match them with the `variable` condition.
+    #[field(omit_default, count = 0..=variables::VARIABLE_MAX_COUNT)]
     pub variables: Vec<SetVariable>,
     /// Changes to the request headers sent to the member.
-    #[serde(default, skip_serializing_if = "HeaderEdits::is_empty")]
+    #[field(default)]
+    #[serde(skip_serializing_if = "HeaderEdits::is_empty")]
     pub request_headers: HeaderEdits,
     /// Changes to the response headers sent to the client.
-    #[serde(default, skip_serializing_if = "HeaderEdits::is_empty")]
+    #[field(default)]
+    #[serde(skip_serializing_if = "HeaderEdits::is_empty")]
     pub response_headers: HeaderEdits,
     /// Rewrites the host, path or query string sent to the member.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewrite: Option<Rewrite>,
     /// Copies a percentage of requests to another pool (traffic mirroring). That pool's responses are discarded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Mirror>,
     /// Session persistence (sticky sessions) for matching requests. If omitted, the virtual server's setting applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persistence: Option<Persistence>,
     /// Timeouts that override the virtual server's for matching requests.
-    #[serde(default, skip_serializing_if = "RequestTimeouts::is_empty")]
+    #[field(default)]
+    #[serde(skip_serializing_if = "RequestTimeouts::is_empty")]
     pub timeouts: RequestTimeouts,
-    /// Priority of a request that is queued for a member (-100 to 100). Higher values are served first. If omitted, the
-    /// virtual server's `queue_priority` applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Priority of a request that is queued for a member. Higher values are served first. If omitted, the virtual
+    /// server's `queue_priority` applies.
+    #[field(range = -QUEUE_PRIORITY_MAX..=QUEUE_PRIORITY_MAX)]
     pub queue_priority: Option<i8>,
     /// Maximum size of the request body, in bytes. It replaces the virtual server's `body_max_bytes`, and can be higher
     /// or lower. Larger requests get 413.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_max_bytes: Option<u64>,
     /// Whether matching requests are written to the access log. If true, all of them are logged, regardless of the
     /// virtual server's `enabled`, `sample_percent` and `failures_only`. If omitted, those settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_log: Option<bool>,
     /// Whether an HTTP/1.1 client connection stays open after the response. If omitted, the virtual server's
     /// `keep_alive` applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_alive: Option<bool>,
     /// Filters for matching requests, such as compression, caching and authentication.
-    #[serde(default, skip_serializing_if = "Filters::is_empty")]
+    #[field(since = OPERATIONS)]
+    #[serde(skip_serializing_if = "Filters::is_empty")]
     pub filters: Filters,
     /// Action to take on matching requests. If omitted, the action is `continue`.
-    #[serde(default, skip_serializing_if = "Action::is_continue")]
+    #[field(omit_default)]
     pub action: Action,
 }
 
@@ -214,8 +208,7 @@ impl PolicyRule {
 impl Spec for PolicySpec {
     const KIND: Kind = Kind::Policy;
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("rules", self.rules.len(), 0, POLICY_RULE_MAX_COUNT);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         let mut names = BTreeSet::new();
         let mut regex_cost = 0_usize;
         errors.within("rules", |errors| {
@@ -324,14 +317,11 @@ impl PolicyRule {
         if let Some(when) = &self.when {
             errors.within("when", |errors| when.validate(errors));
         }
-        errors.count("allow_sources", self.allow_sources.len(), 0, POLICY_LIST_MAX_COUNT);
-        errors.count("deny_regions", self.deny_regions.len(), 0, POLICY_LIST_MAX_COUNT);
         errors.within("deny_regions", |errors| {
             for (i, name) in self.deny_regions.iter().enumerate().take(POLICY_LIST_MAX_COUNT) {
                 validate::name(errors, &i.to_string(), name);
             }
         });
-        errors.count("rate_limits", self.rate_limits.len(), 0, POLICY_RATE_LIMIT_MAX_COUNT);
         errors.within("rate_limits", |errors| {
             for (i, limit) in self.rate_limits.iter().enumerate() {
                 errors.within(i, |errors| limit.validate(errors));
@@ -358,10 +348,6 @@ impl PolicyRule {
         }
         if let Some(persistence) = &self.persistence {
             errors.within("persistence", |errors| persistence.validate(errors));
-        }
-        errors.within("timeouts", |errors| self.timeouts.validate(errors));
-        if let Some(priority) = self.queue_priority {
-            validate_priority(errors, priority);
         }
         errors.within("filters", |errors| self.filters.validate(errors));
         errors.within("action", |errors| self.action.validate(errors, group_count));

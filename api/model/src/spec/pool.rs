@@ -4,15 +4,18 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
 use crate::base::kind::Kind;
-use crate::base::limits::{POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT};
+use crate::base::limits::{
+    MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT,
+    SOURCE_ADDRESS_MAX_COUNT, TIMEOUT_MAX_MS,
+};
 use crate::base::resource::{Reference, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
 use crate::message;
-use crate::spec::yes;
 
 pub mod adaptive;
 pub mod adaptive_concurrency;
@@ -41,7 +44,7 @@ pub use algorithm::Algorithm;
 use cgi::{FastCgiSettings, UwsgiSettings};
 use circuit_breaker::CircuitBreaker;
 use consistent_hash::ConsistentHash;
-use dns::DnsMember;
+use dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
 use http2::{MemberProtocol, PoolHttp2};
 use member_down::OnMemberDown;
 use member_states::{GivenStates, MemberStates};
@@ -55,197 +58,177 @@ use tls::PoolTls;
 use unix_socket::MemberDocument;
 
 /// A group of backend servers (members) and the algorithm that balances load across them.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PoolSpec {
     /// Load balancing algorithm that selects a member for each request or connection.
-    #[serde(default)]
     pub algorithm: Algorithm,
     /// Hash key and load bound, for the `consistent_hash` algorithm only. If omitted, the default settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistent_hash: Option<ConsistentHash>,
     /// Mode and bounds, for the `adaptive` algorithm only. If omitted, the default settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub adaptive: Option<AdaptiveSettings>,
     /// Whether each node records the timings of the latest HTTP requests, for simulations. The recording takes up to
     /// 3 MiB of memory, and holds no URL, header, address or body.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = OPERATIONS)]
     pub record_timings: bool,
-    /// Names of the monitors (active health checks) that probe the members (up to 16). A member is up while all of them
-    /// pass. With no monitors, members are always considered up.
-    #[serde(default)]
+    /// Names of the monitors (active health checks) that probe the members. A member is up while all of them pass. With
+    /// no monitors, members are always considered up.
+    #[field(count = 0..=POOL_MONITOR_MAX_COUNT)]
     pub monitors: Vec<String>,
-    /// Backend servers, by IP address or Unix socket (up to 4,096).
-    #[serde(default)]
+    /// Backend servers, by IP address or Unix socket.
+    #[field(count = 0..=POOL_MEMBER_MAX_COUNT)]
     pub members: Vec<MemberSpec>,
-    /// Host names for DNS service discovery (up to 64). Each resolved address becomes a member.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Host names for DNS service discovery. Each resolved address becomes a member.
+    #[field(omit_default, count = 0..=DNS_MEMBER_MAX_COUNT)]
     pub dns_members: Vec<DnsMember>,
     /// Queue for requests that arrive while all members are at their `connection_limit`. If omitted, the default
     /// settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueSettings>,
     /// Settings for the table that stores every type of persistence except `cookie`. If omitted, the
     /// default settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persistence_table: Option<PersistenceTableSettings>,
-    /// Members with a lower `priority` are used only while fewer than this many higher-priority members are available
-    /// (1 to 4,096). If omitted, priorities are ignored, except those of SRV records.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Members with a lower `priority` are used only while fewer than this many higher-priority members are available.
+    /// If omitted, priorities are ignored, except those of SRV records.
+    #[field(range = 1..=POOL_MEMBER_MAX_COUNT as u32)]
     pub priority_min_members: Option<u32>,
     /// Whether traffic returns to a higher `priority` group when it recovers. If false, the group that took over stays
     /// active, on all nodes and across restarts, until none of its members is available. To fail back, drain or disable
-    /// the active members. False requires `priority_min_members` to be 1. Defaults to true.
-    #[serde(default = "yes", skip_serializing_if = "is_true")]
+    /// the active members. False requires `priority_min_members` to be 1.
+    #[field(default = true, since = OPERATIONS)]
     pub failback: bool,
-    /// Slow start period for a member that comes up or is enabled, in seconds (0 to 3,600). During this time its share
-    /// of traffic ramps up from 1/16 to full. If 0 or omitted, the member gets its full share immediately.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    /// Slow start period for a member that comes up or is enabled, in seconds. During this time its share of traffic
+    /// ramps up from 1/16 to full. If 0 or omitted, the member gets its full share immediately.
+    #[field(omit_default, range = 0..=3_600)]
     pub slow_start_s: u32,
-    /// Panic threshold: health is ignored while less than this percentage of the enabled members is up (1 to 100).
-    /// Requests then go to all enabled members so that the few healthy ones are not overloaded. If omitted, there is no
-    /// panic threshold.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Panic threshold: health is ignored while less than this percentage of the enabled members is up. Requests then
+    /// go to all enabled members so that the few healthy ones are not overloaded. If omitted, there is no panic
+    /// threshold.
+    #[field(range = 1..=100)]
     pub panic_threshold_percent: Option<u8>,
     /// Passive health checks, which temporarily eject failing or slow members. If omitted, only monitors determine
     /// health.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outlier_ejection: Option<OutlierEjection>,
     /// When to retry a failed request, for `http` and `https` virtual servers. If omitted, up to three members are
     /// tried when connecting fails, and one other member when a connection is lost before the response.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry: Option<RetryPolicy>,
     /// Per-node limits on concurrent requests and retries to the pool. If omitted, there are no limits.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circuit_breaker: Option<CircuitBreaker>,
     /// Adjusts the pool's concurrency limit automatically, based on latency. Requests over the limit get 503
     /// `concurrency_limit`. If omitted, there is no adaptive limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adaptive_concurrency: Option<AdaptiveConcurrency>,
     /// Whether to export detailed metrics for each member as well as for the pool. They cover responses by status
     /// class, failures by reason and connect time.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub member_metrics: bool,
     /// Whether to send traffic to all members when all of them are down. If false, requests get 503.
-    #[serde(default)]
     pub fail_open: bool,
-    /// What happens to a member's open connections when its monitors mark it down. Defaults to `keep`.
-    #[serde(default, skip_serializing_if = "OnMemberDown::is_default")]
+    /// What happens to a member's open connections when its monitors mark it down.
+    #[field(since = OPERATIONS)]
     pub on_member_down: OnMemberDown,
-    /// Timeout for connecting to a member, in milliseconds (10 ms to 1 day).
-    #[serde(default = "default_connect_timeout_ms")]
+    /// Timeout for connecting to a member, in milliseconds.
+    #[field(default = 3_000, range = 10..=TIMEOUT_MAX_MS)]
     pub connect_timeout_ms: u64,
-    /// Local IP addresses for connections, datagrams and health checks to members (up to 64). Each node uses the first
-    /// one that it has in the member's address family, so list an address of every traffic node. A node that has none
-    /// of them cannot reach the members. If no address of a family is listed, the operating system chooses.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    /// Local IP addresses for connections, datagrams and health checks to members. Each node uses the first one that it
+    /// has in the member's address family, so list an address of every traffic node. A node that has none of them
+    /// cannot reach the members. If no address of a family is listed, the operating system chooses.
+    #[field(count = 0..=SOURCE_ADDRESS_MAX_COUNT, since = OPERATIONS)]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub source_addresses: Vec<IpAddr>,
-    /// Maximum number of idle connections kept per member and worker thread (0 to 4,096). Connections used within the
-    /// last second are kept regardless of this limit, unless it is 0.
-    #[serde(default = "default_idle_connection_max_count")]
+    /// Maximum number of idle connections kept per member and worker thread. Connections used within the last second
+    /// are kept regardless of this limit, unless it is 0.
+    #[field(default = 1_024, range = 0..=4_096)]
     pub idle_connection_max_count: u32,
-    /// How long an idle connection to a member is kept open, in milliseconds (100 ms to 1 day). Set it below the
-    /// member's keep-alive timeout so that the member does not close the connection first.
-    #[serde(default = "default_idle_connection_timeout_ms")]
+    /// How long an idle connection to a member is kept open, in milliseconds. Set it below the member's keep-alive
+    /// timeout so that the member does not close the connection first.
+    #[field(default = 50_000, range = 100..=TIMEOUT_MAX_MS)]
     pub idle_connection_timeout_ms: u64,
     /// Protocol in which HTTP requests are sent to members.
-    #[serde(default)]
     pub protocol: MemberProtocol,
     /// HTTP/2 settings, used if `protocol` is `http2`.
-    #[serde(default)]
     pub http2: PoolHttp2,
     /// FastCGI settings. Required if `protocol` is `fastcgi`, and not allowed otherwise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub fastcgi: Option<FastCgiSettings>,
     /// uwsgi settings, for `protocol` `uwsgi` only. If omitted, the default settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub uwsgi: Option<UwsgiSettings>,
     /// Whether to accept HTTP/1.1 responses that repeat `Transfer-Encoding: chunked` or an identical `Content-Length`.
     /// This happens when both an application and its framework set the header; clients receive it once. If false, such
     /// responses cause a 502 (`upstream_protocol`) and fail health checks.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = PROTOCOL_SETTINGS)]
     pub accept_repeated_length: bool,
     /// Whether to repair malformed HTTP/1.1 responses instead of responding with 502 (`upstream_protocol`). This accepts
     /// bare LF line endings, folded lines, control characters in header values, redundant framing
     /// headers, chunked HTTP/1.0 responses, and TLS connections that end without `close_notify`. Clients receive a
     /// well-formed response, and the member's connection is not reused. Use it only for members that you trust.
     /// Requires `protocol` `http1` or `uwsgi`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = OPERATIONS)]
     pub lenient_responses: bool,
     /// TLS settings for connections to members. If omitted, connections are not encrypted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<PoolTls>,
     /// PROXY protocol version used to pass the client's address to members. Each connection starts with the header;
     /// health checks send their own. HTTP connections are then neither shared between clients nor kept for reuse. With
     /// `udp`, the header precedes datagrams and is always version 2, because version 1 does not support UDP. Not
     /// allowed with `protocol` `http2`. If omitted, no header is sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send_proxy_protocol: Option<ProxyProtocolVersion>,
-    /// Which UDP datagrams carry the PROXY protocol header. Requires `send_proxy_protocol`. Defaults to `each`.
-    #[serde(default, skip_serializing_if = "AnnouncedDatagrams::is_default")]
+    /// Which UDP datagrams carry the PROXY protocol header. Requires `send_proxy_protocol`.
+    #[field(since = PROTOCOL_SETTINGS)]
     pub proxy_protocol_datagrams: AnnouncedDatagrams,
     /// In the log and in snapshots only: the members whose state this declaration gives; the others keep theirs.
     /// Absent: it gives that of every member.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(ignore))]
+    #[field(since = MEMBER_STATES_APART)]
+    #[schema(ignore)]
     pub given_states: Option<GivenStates>,
 }
 
 /// A backend server in a pool.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 // The field attributes describe the schema. `MemberDocument` needs each field too.
-#[serde(deny_unknown_fields, try_from = "MemberDocument", into = "MemberDocument")]
+#[serde(try_from = "MemberDocument", into = "MemberDocument")]
 pub struct MemberSpec {
     /// Name of the member, unique within the pool. If omitted, it is `address:port`, or the file name in `path`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// IP address of the member. Required unless `path` is set. For host names, use `dns_members`.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress, required = false))]
+    #[schema(value_type = crate::base::schema::IpAddress, required = false)]
     pub address: IpAddr,
     /// Port that the member listens on (1 to 65535). Required unless `path` is set.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::Port, required = false))]
+    #[schema(value_type = crate::base::schema::Port, required = false)]
     pub port: u16,
     /// Path of the Unix socket that the member listens on, instead of `address` and `port` (up to 107 bytes). Each node
     /// connects to its own socket, which must be in a directory listed in `data_plane.unix_socket_directories` in
     /// `node.toml`. Not available for UDP or in kernel modes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub path: Option<String>,
-    /// Share of traffic relative to the other members (0 to 256). With weight 0, the member receives only persistent
-    /// sessions.
-    #[serde(default = "default_weight")]
-    #[cfg_attr(feature = "openapi", schema(maximum = 256))]
+    /// Share of traffic relative to the other members. With weight 0, the member receives only persistent sessions.
+    #[field(default = 1, range = 0..=MEMBER_WEIGHT_MAX)]
     pub weight: u16,
-    /// Priority group of the member; higher groups are used first. See the pool's `priority_min_members`. Defaults
-    /// to 0.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    /// Priority group of the member; higher groups are used first. See the pool's `priority_min_members`.
+    #[field(omit_default)]
     pub priority: u32,
-    /// Maximum number of concurrent requests or TCP connections to the member, per node (1 to 1,000,000). Excess
-    /// requests wait in the pool's `queue`. If omitted, there is no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Maximum number of concurrent requests or TCP connections to the member, per node. Excess requests wait in the
+    /// pool's `queue`. If omitted, there is no limit.
+    #[field(range = 1..=MEMBER_CONNECTION_LIMIT_MAX)]
     pub connection_limit: Option<u32>,
     /// Settings of the pool that do not apply to this member. If empty, all of them apply.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(count = 0..=3, since = OPERATIONS)]
     pub opt_out: Vec<PoolSetting>,
-    /// Server ID that the member puts in its QUIC connection IDs, which for a Ballast node is its node ID modulo 65,536.
-    /// It is 1 to 65,535, unique within the pool, and used by virtual servers with `udp.quic_lb`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Server ID that the member puts in its QUIC connection IDs. For a Ballast node, it is the node ID modulo 65,536.
+    /// It must be unique within the pool, and is used by virtual servers with `udp.quic_lb`.
+    #[field(range = 1..=u16::MAX, since = OPERATIONS)]
     pub quic_server_id: Option<u16>,
     /// Administrative state of the member. If omitted, an existing member keeps its state and a new member is enabled.
     #[serde(default)]
     pub admin_state: AdminState,
     /// Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for the
     /// `draining` state. If omitted, there is no deadline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_until_ms: Option<u64>,
 }
 
 /// The administrative state of a member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AdminState {
     /// Receives only requests that belong to persistent sessions.
     Disabled,
@@ -258,18 +241,6 @@ pub enum AdminState {
     ForcedOffline,
 }
 
-impl AdminState {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Disabled => "disabled",
-            Self::Draining => "draining",
-            Self::Enabled => "enabled",
-            Self::ForcedOffline => "forced_offline",
-        }
-    }
-}
-
 impl MemberSpec {
     /// An enabled member of weight 1.
     pub fn new(address: SocketAddr) -> Self {
@@ -278,7 +249,7 @@ impl MemberSpec {
             address: address.ip(),
             port: address.port(),
             path: None,
-            weight: default_weight(),
+            weight: Self::default_weight(),
             priority: 0,
             connection_limit: None,
             opt_out: Vec::new(),
@@ -300,47 +271,6 @@ impl MemberSpec {
     /// Where it listens. For a Unix socket this is a placeholder that only identifies it; see [`Self::endpoint`].
     pub fn socket_address(&self) -> SocketAddr {
         SocketAddr::new(self.address, self.port)
-    }
-}
-
-impl Default for PoolSpec {
-    fn default() -> Self {
-        Self {
-            algorithm: Algorithm::default(),
-            consistent_hash: None,
-            adaptive: None,
-            record_timings: false,
-            monitors: Vec::new(),
-            members: Vec::new(),
-            dns_members: Vec::new(),
-            queue: None,
-            persistence_table: None,
-            priority_min_members: None,
-            failback: true,
-            slow_start_s: 0,
-            panic_threshold_percent: None,
-            outlier_ejection: None,
-            retry: None,
-            circuit_breaker: None,
-            adaptive_concurrency: None,
-            member_metrics: false,
-            fail_open: false,
-            on_member_down: OnMemberDown::default(),
-            connect_timeout_ms: default_connect_timeout_ms(),
-            source_addresses: Vec::new(),
-            idle_connection_max_count: default_idle_connection_max_count(),
-            idle_connection_timeout_ms: default_idle_connection_timeout_ms(),
-            protocol: MemberProtocol::default(),
-            http2: PoolHttp2::default(),
-            fastcgi: None,
-            uwsgi: None,
-            accept_repeated_length: false,
-            lenient_responses: false,
-            tls: None,
-            send_proxy_protocol: None,
-            proxy_protocol_datagrams: AnnouncedDatagrams::default(),
-            given_states: None,
-        }
     }
 }
 
@@ -367,11 +297,7 @@ impl Spec for PoolSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("monitors", self.monitors.len(), 0, POOL_MONITOR_MAX_COUNT);
-        errors.count("members", self.members.len(), 0, POOL_MEMBER_MAX_COUNT);
-        errors.timeout_ms("connect_timeout_ms", self.connect_timeout_ms, 10);
-        errors.range("idle_connection_max_count", self.idle_connection_max_count, 0, 4_096);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         let shares = self.protocol == MemberProtocol::Http2;
         errors.require(
             !shares || self.send_proxy_protocol.is_none(),
@@ -397,8 +323,7 @@ impl Spec for PoolSpec {
                 )
             },
         );
-        errors.timeout_ms("idle_connection_timeout_ms", self.idle_connection_timeout_ms, 100);
-        if let Some(adaptive) = &self.adaptive {
+        if self.adaptive.is_some() {
             errors.require(
                 self.algorithm == Algorithm::Adaptive,
                 "adaptive",
@@ -412,7 +337,6 @@ impl Spec for PoolSpec {
                     )
                 },
             );
-            errors.within("adaptive", |errors| adaptive.validate(errors));
         }
         if let Some(hash) = &self.consistent_hash {
             let applies = self.algorithm == Algorithm::ConsistentHash;
@@ -439,7 +363,6 @@ impl Spec for PoolSpec {
                 });
             });
         }
-        errors.within("http2", |errors| self.http2.validate(errors));
         if let Some(tls) = &self.tls {
             errors.within("tls", |errors| tls.validate(errors));
         }
@@ -455,20 +378,8 @@ impl Spec for PoolSpec {
         self.validate_unix_members(errors);
         self.validate_health(errors);
         self.validate_source_addresses(errors);
-        if let Some(retry) = &self.retry {
-            errors.within("retry", |errors| retry.validate(errors));
-        }
-        if let Some(breaker) = &self.circuit_breaker {
-            errors.within("circuit_breaker", |errors| breaker.validate(errors));
-        }
         if let Some(adaptive) = &self.adaptive_concurrency {
             errors.within("adaptive_concurrency", |errors| adaptive.validate(errors));
-        }
-        if let Some(queue) = &self.queue {
-            errors.within("queue", |errors| queue.validate(errors));
-        }
-        if let Some(table) = &self.persistence_table {
-            errors.within("persistence_table", |errors| table.validate(errors));
         }
         let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
         let may_have_duplicates = self.may_have_duplicates();
@@ -519,14 +430,6 @@ impl Spec for PoolSpec {
     }
 }
 
-fn is_true(value: &bool) -> bool {
-    *value
-}
-
-fn is_zero(number: &u32) -> bool {
-    *number == 0
-}
-
 fn member_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IpAddr, D::Error> {
     IpAddr::deserialize(deserializer).map_err(|_| {
         json::invalid(message!(
@@ -536,22 +439,6 @@ fn member_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IpAddr, 
              \"port\": 80}}"
         ))
     })
-}
-
-fn default_weight() -> u16 {
-    1
-}
-
-fn default_connect_timeout_ms() -> u64 {
-    3_000
-}
-
-fn default_idle_connection_max_count() -> u32 {
-    1_024
-}
-
-fn default_idle_connection_timeout_ms() -> u64 {
-    50_000
 }
 
 #[cfg(test)]

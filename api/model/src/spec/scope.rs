@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::base::limits::SCOPE_MAX_COUNT;
 use crate::base::message::Message;
 use crate::base::resource::Labels;
+use crate::base::settings::Settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
 use crate::message;
@@ -82,6 +83,8 @@ impl<'de> Deserialize<'de> for LabelSelector {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Scope(Vec<LabelSelector>);
+
+impl Settings for Scope {}
 
 impl Scope {
     /// No limit.

@@ -5,53 +5,50 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::{
     SCRIPT_BODY_MAX_BYTES, SCRIPT_LIST_MAX_COUNT, SCRIPT_MAX_COUNT, SCRIPT_SOURCE_MAX_BYTES,
     SCRIPT_TIME_MAX_US,
 };
 use crate::base::resource::{Reference, Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
 /// A Lua (Luau) script. It runs where a virtual server or a rule references it.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScriptSpec {
-    /// Lua (Luau) code that defines handlers such as `on_request` (up to 256 KiB).
+    /// Lua (Luau) code that defines handlers such as `on_request`.
+    #[field(length = 1..=SCRIPT_SOURCE_MAX_BYTES)]
     pub source: String,
     /// What happens when the script raises an error or exceeds a limit.
-    #[serde(default)]
+    #[field(default)]
     pub on_error: OnScriptError,
-    /// Values that the script reads from the `parameters` table (up to 64, each up to 4,096 bytes).
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// Values that the script reads from the `parameters` table. Each can have up to 4,096 bytes.
+    #[field(omit_default, count = 0..=SCRIPT_LIST_MAX_COUNT)]
     pub parameters: BTreeMap<String, String>,
     /// Pools that the script may select or send subrequests to (up to 64).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub pools: Vec<String>,
     /// Regions that the script may pass to `client.in_region` (up to 64).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub regions: Vec<String>,
-    /// Key for `crypto.sign` (16 to 1,024 bytes). Write-only and stored encrypted; the script cannot read it. If omitted
-    /// in an update, the current key is kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Key for `crypto.sign`. Write-only and stored encrypted; the script cannot read it. If omitted in an update, the
+    /// current key is kept.
+    #[field(length = 16..=1_024)]
     pub secret: Option<String>,
     /// The key, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_sealed: Option<Sealed>,
     /// Resource limits.
-    #[serde(default)]
+    #[field(default)]
     pub limits: ScriptLimits,
 }
 
 /// What happens when a script fails.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnScriptError {
     /// The request gets 500, or the connection is reset.
@@ -62,34 +59,26 @@ pub enum OnScriptError {
 }
 
 /// Resource limits of a script.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScriptLimits {
-    /// CPU time per handler call, in microseconds (100 to 10,000). Waiting for a subrequest does not count. The worker
-    /// serves nothing else during this time.
+    /// CPU time per handler call, in microseconds. Waiting for a subrequest does not count. The worker serves nothing
+    /// else during this time.
+    #[field(default = 1_000, range = 100..=SCRIPT_TIME_MAX_US)]
     pub time_max_us: u32,
-    /// Steps per handler call (100 to 10,000,000). Each loop iteration, function call and return is one step.
+    /// Steps per handler call. Each loop iteration, function call and return is one step.
+    #[field(default = 1_000_000, range = 100..=10_000_000)]
     pub step_max_count: u32,
-    /// Memory per worker, in bytes (1,048,576 to 67,108,864), including garbage that has not been collected yet.
+    /// Memory per worker, in bytes, including garbage that has not been collected yet.
+    #[field(default = 16 << 20, range = 1 << 20..=64 << 20)]
     pub memory_max_bytes: u32,
-    /// Size of a buffered request, response or subrequest body, in bytes (up to 1 MiB).
+    /// Size of a buffered request, response or subrequest body, in bytes.
+    #[field(default = 64 << 10, range = 0..=SCRIPT_BODY_MAX_BYTES)]
     pub body_max_bytes: u32,
-    /// Entries in the script's shared table (1 to 100,000).
+    /// Entries in the script's shared table.
+    #[field(default = 10_000, range = 1..=100_000)]
     pub entry_max_count: u32,
-}
-
-impl Default for ScriptLimits {
-    fn default() -> Self {
-        Self {
-            time_max_us: 1_000,
-            step_max_count: 1_000_000,
-            memory_max_bytes: 16 << 20,
-            body_max_bytes: 64 << 10,
-            entry_max_count: 10_000,
-        }
-    }
 }
 
 impl ScriptSpec {
@@ -108,9 +97,7 @@ impl fmt::Debug for ScriptSpec {
 impl Spec for ScriptSpec {
     const KIND: Kind = Kind::Script;
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.length("source", self.source.len(), 1, SCRIPT_SOURCE_MAX_BYTES);
-        errors.count("parameters", self.parameters.len(), 0, SCRIPT_LIST_MAX_COUNT);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         errors.within("parameters", |errors| {
             for (name, value) in self.parameters.iter().take(SCRIPT_LIST_MAX_COUNT) {
                 validate::name(errors, name, name);
@@ -119,17 +106,6 @@ impl Spec for ScriptSpec {
         });
         validate_names(errors, "pools", &self.pools, SCRIPT_LIST_MAX_COUNT);
         validate_names(errors, "regions", &self.regions, SCRIPT_LIST_MAX_COUNT);
-        if let Some(secret) = &self.secret {
-            errors.length("secret", secret.len(), 16, 1_024);
-        }
-        let limits = self.limits;
-        errors.within("limits", |errors| {
-            errors.range("time_max_us", limits.time_max_us, 100, SCRIPT_TIME_MAX_US);
-            errors.range("step_max_count", limits.step_max_count, 100, 10_000_000);
-            errors.range("memory_max_bytes", limits.memory_max_bytes, 1 << 20, 64 << 20);
-            errors.range("body_max_bytes", limits.body_max_bytes, 0, SCRIPT_BODY_MAX_BYTES);
-            errors.range("entry_max_count", limits.entry_max_count, 1, 100_000);
-        });
     }
 
     fn references(&self) -> Vec<Reference> {

@@ -1,8 +1,7 @@
 //! A virtual server's WAF exclusions and automatic bans.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::limits::{BAN_MAX_S, WAF_EXCLUSION_MAX_COUNT};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::Cidr;
@@ -11,87 +10,69 @@ use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 const LIST_MAX_COUNT: usize = 64;
 
 /// WAF exclusions and automatic bans.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SecuritySettings {
-    /// False positives that the WAF ignores (up to 1,000). They apply to the `waf` filters of the virtual server and of
-    /// its rules.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// False positives that the WAF ignores. They apply to the `waf` filters of the virtual server and of its rules.
+    #[field(omit_default, count = 0..=WAF_EXCLUSION_MAX_COUNT)]
     pub waf_exclusions: Vec<WafExclusion>,
     /// Bans repeat offenders on all nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_ban: Option<Box<AutoBan>>,
-    /// Networks that are never banned or challenged (up to 1,024). Trusted proxies are never banned either.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Networks that are never banned or challenged. Trusted proxies are never banned either.
+    #[field(omit_default, count = 0..=1_024)]
+    #[schema(value_type = Vec<String>)]
     pub exempt_sources: Vec<Cidr>,
     /// Whether the Prometheus metrics include the ten most blocked sources, paths and JA4 fingerprints. Everyone who can
     /// read the metrics then sees them.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub export_top_lists: bool,
 }
 
 /// Stops WAF rules from inspecting a parameter or a request. It needs `rule_ids`, `target` or both.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WafExclusion {
-    /// IDs of the rules (up to 64). If empty, all rules skip the target.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// IDs of the rules. If empty, all rules skip the target.
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub rule_ids: Vec<u32>,
     /// A SecLang target, such as `ARGS:text` or `REQUEST_COOKIES:/^_ga/`. If omitted, the rules do not run at all.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(length = 1..=2_048)]
     pub target: Option<String>,
     /// Only for this host name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
     /// Only for this path. `*` matches one segment, and a final `**` matches the rest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
 
 /// Bans an IPv4 address or an IPv6 /64 network that exceeds one of the limits. Set at least one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AutoBan {
-    /// Requests that the WAF may block within the window (1 to 1,000,000).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Requests that the WAF may block within the window.
+    #[field(range = 1..=1_000_000)]
     pub waf_blocks: Option<u32>,
-    /// Requests and connections that rate limits and `source_limits` may refuse within the window (1 to 1,000,000).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Requests and connections that rate limits and `source_limits` may refuse within the window.
+    #[field(range = 1..=1_000_000)]
     pub rate_limit_hits: Option<u32>,
-    /// Failed logins within the window (1 to 1,000,000), at an authentication filter or at one of `login_paths`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Failed logins within the window, at an authentication filter or at one of `login_paths`.
+    #[field(range = 1..=1_000_000)]
     pub login_failures: Option<u32>,
     /// Paths to which the application's login form is posted (up to 64). `*` matches one segment, and a final `**`
     /// the rest of the path. A path that names a script, such as `/login.php`, also covers the paths below it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub login_paths: Vec<String>,
     /// Response statuses that mean a failed login at these paths. Use 200 if the application shows the form again.
+    #[field(default = vec![401, 403], count = 1..=LIST_MAX_COUNT, range = 200..=599)]
     pub login_failure_statuses: Vec<u16>,
-    /// The window for the limits, in seconds (1 to 86,400).
+    /// The window for the limits, in seconds.
+    #[field(default = 60, range = 1..=86_400)]
     pub window_s: u32,
-    /// How long a ban lasts, in seconds (up to 30 days).
+    /// How long a ban lasts, in seconds.
+    #[field(default = 600, range = 1..=BAN_MAX_S)]
     pub duration_s: u32,
-}
-
-impl Default for AutoBan {
-    fn default() -> Self {
-        Self {
-            waf_blocks: None,
-            rate_limit_hits: None,
-            login_failures: None,
-            login_paths: Vec::new(),
-            login_failure_statuses: vec![401, 403],
-            window_s: 60,
-            duration_s: 600,
-        }
-    }
 }
 
 impl SecuritySettings {
@@ -119,9 +100,7 @@ impl VirtualServerSpec {
     }
 
     pub(crate) fn validate_security(&self, errors: &mut FieldErrors) {
-        let SecuritySettings { waf_exclusions, auto_ban, exempt_sources, .. } = &self.security;
-        errors.count("exempt_sources", exempt_sources.len(), 0, 1_024);
-        errors.count("waf_exclusions", waf_exclusions.len(), 0, WAF_EXCLUSION_MAX_COUNT);
+        let SecuritySettings { waf_exclusions, auto_ban, .. } = &self.security;
         for (index, exclusion) in waf_exclusions.iter().enumerate().take(WAF_EXCLUSION_MAX_COUNT) {
             errors.within("waf_exclusions", |errors| {
                 errors.within(index, |it| exclusion.validate(it));
@@ -159,14 +138,12 @@ impl WafExclusion {
     }
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("rule_ids", self.rule_ids.len(), 0, LIST_MAX_COUNT);
         errors.require(
             !self.rule_ids.is_empty() || self.target.is_some(),
             "rule_ids",
             "required",
             || message!("waf.exclusion_too_wide", "is required unless target is set"),
         );
-        errors.length("target", self.target.as_ref().map_or(1, String::len), 1, 2_048);
         errors.require(self.host.as_deref().is_none_or(is_host), "host", "invalid_value", || {
             message!(
                 "waf.invalid_host",
@@ -184,9 +161,6 @@ impl AutoBan {
             ("rate_limit_hits", self.rate_limit_hits),
             ("login_failures", self.login_failures),
         ];
-        for (name, limit) in limits {
-            errors.range(name, limit.unwrap_or(1), 1, 1_000_000);
-        }
         errors.require(limits.iter().any(|it| it.1.is_some()), "waf_blocks", "required", || {
             message!(
                 "security.needs_limit",
@@ -198,17 +172,6 @@ impl AutoBan {
             message!("field.required", "is required")
         });
         validate_paths(errors, "login_paths", &self.login_paths);
-        errors.count(
-            "login_failure_statuses",
-            self.login_failure_statuses.len(),
-            1,
-            LIST_MAX_COUNT,
-        );
-        for status in self.login_failure_statuses.iter().take(LIST_MAX_COUNT) {
-            errors.range("login_failure_statuses", *status, 200, 599);
-        }
-        errors.range("window_s", self.window_s, 1, 86_400);
-        errors.range("duration_s", self.duration_s, 1, BAN_MAX_S);
     }
 }
 

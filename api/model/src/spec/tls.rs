@@ -1,8 +1,7 @@
 //! What TLS settings of virtual servers and pools have in common.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::limits::{CA_CERTIFICATE_MAX_COUNT, PEM_MAX_BYTES};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::pem::{self, Content, Pem};
 use crate::message;
@@ -10,8 +9,8 @@ use crate::message;
 pub mod suite;
 
 /// A TLS protocol version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsVersion {
     /// TLS 1.2 (RFC 5246), with forward secrecy and AEAD suites only.
     #[serde(rename = "1.2")]
@@ -19,16 +18,6 @@ pub enum TlsVersion {
     /// TLS 1.3 (RFC 8446).
     #[serde(rename = "1.3")]
     Tls13,
-}
-
-impl TlsVersion {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Tls12 => "1.2",
-            Self::Tls13 => "1.3",
-        }
-    }
 }
 
 /// Checks that `min` is not above `max`.

@@ -3,41 +3,36 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::TOKEN_NETWORK_MAX_COUNT;
 use crate::base::resource::Spec;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::spec::policy::Cidr;
 use crate::spec::scope::Scope;
 use crate::spec::user::Role;
 
 /// A long-lived API token. Its secret is shown once, at creation, and stored as a hash.
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Default, PartialEq)]
 pub struct TokenSpec {
     /// Role granted to the token.
     pub role: Role,
     /// Expiration time, in milliseconds since the Unix epoch. If omitted, the token never expires.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at_ms: Option<u64>,
     /// Labels that limit the token's access, such as `team=web` (up to 64). Access is limited to resources that have at
     /// least one of them. If empty, there is no limit. Not allowed with the `admin` role.
-    #[serde(default, skip_serializing_if = "Scope::is_unlimited")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    #[field(since = CONTROL_PLANE)]
+    #[serde(skip_serializing_if = "Scope::is_unlimited")]
+    #[schema(value_type = Vec<String>)]
     pub scope: Scope,
-    /// Networks from which the token can be used, such as `192.0.2.0/24` (up to 64). If empty, it can be used from
-    /// anywhere.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Networks from which the token can be used, such as `192.0.2.0/24`. If empty, it can be used from anywhere.
+    #[field(count = 0..=TOKEN_NETWORK_MAX_COUNT, since = CONTROL_PLANE)]
+    #[schema(value_type = Vec<String>)]
     pub allowed_networks: Vec<Cidr>,
     /// First characters of the secret, which identify the token. Set by the server only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// SHA-256 hash of the secret, in hexadecimal. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_hash: Option<String>,
 }
 
@@ -79,10 +74,8 @@ impl fmt::Debug for TokenSpec {
 impl Spec for TokenSpec {
     const KIND: Kind = Kind::Token;
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         self.scope.validate(self.role == Role::Admin, errors);
-        let network_count = self.allowed_networks.len();
-        errors.count("allowed_networks", network_count, 0, TOKEN_NETWORK_MAX_COUNT);
     }
 
     fn inherit(&mut self, previous: &Self) {

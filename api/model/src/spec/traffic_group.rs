@@ -3,16 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
 use super::node::NodeSpec;
-use super::{no, yes};
 use crate::base::kind::Kind;
 use crate::base::limits::{
     ADVERT_INTERVAL_MAX_MS, ADVERT_INTERVAL_MIN_MS, FAILBACK_DELAY_MAX_S, FOREIGN_ROUTER_MAX_COUNT,
     GROUP_NODE_MAX_COUNT, TRACKED_MAX_COUNT, VIRTUAL_ADDRESS_MAX_COUNT,
 };
 use crate::base::resource::{Reference, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -22,84 +20,80 @@ pub use bgp::{Community, GroupBgp, WithdrawWhen};
 
 /// A set of floating IP addresses (VIPs) that fail over together. One node owns them at a time; the owner is elected by
 /// VRRP (RFC 9568), never by Raft. With `bgp`, all healthy nodes announce them instead.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrafficGroupSpec {
     /// Whether the group is enabled. If false, no node owns its addresses.
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub enabled: bool,
     /// VRRP virtual router ID (VRID, 1 to 255). It must not be used by other VRRP routers on the same network segment.
     /// The same ID is used for IPv4 and IPv6. Required unless `bgp` is set.
     #[serde(default)]
     pub virtual_router_id: u8,
-    /// Floating IP addresses (VIPs), IPv4 or IPv6 (1 to 64). They can be on different interfaces or VLANs and still
-    /// fail over together.
-    #[cfg_attr(feature = "openapi", schema(min_items = 1))]
+    /// Floating IP addresses (VIPs), IPv4 or IPv6. They can be on different interfaces or VLANs and still fail over
+    /// together.
+    #[field(count = 1..=VIRTUAL_ADDRESS_MAX_COUNT)]
     pub addresses: Vec<VirtualAddress>,
     /// Name of the network that carries VRRP advertisements. It also holds the addresses that are in no other
     /// interface's subnet. Each node's `interfaces` maps the name to an interface. If omitted, the network of the first
     /// address is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
-    /// Nodes that can own the group, most preferred first (up to 16). If empty, all traffic nodes can, ordered by name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Nodes that can own the group, most preferred first. If empty, all traffic nodes can, ordered by name.
+    #[field(omit_default, count = 0..=GROUP_NODE_MAX_COUNT)]
     pub nodes: Vec<String>,
     /// How the next owner is chosen on failover.
-    #[serde(default)]
+    #[field(default)]
     pub placement: Placement,
-    /// Relative load of this group (1 to 1,000). It is weighed against other groups and the `capacity` of the nodes.
-    #[serde(default = "default_load_factor")]
+    /// Relative load of this group. It is weighed against other groups and the `capacity` of the nodes.
+    #[field(default = 1, range = 1..=1_000)]
     pub load_factor: u32,
-    /// Interval between VRRP advertisements, in milliseconds (20 to 40,950). Must be a multiple of 10, because RFC 9568
-    /// counts in centiseconds. A failed owner is replaced after about three intervals, which is under 300 ms by
-    /// default. Increase it if the network or the hypervisor can stall a node for that long.
-    #[serde(default = "default_advert_interval_ms")]
+    /// Interval between VRRP advertisements, in milliseconds. Must be a multiple of 10, because RFC 9568 counts in
+    /// centiseconds. A failed owner is replaced after about three intervals, which is under 300 ms by default. Increase
+    /// it if the network or the hypervisor can stall a node for that long.
+    #[field(default = 80, range = ADVERT_INTERVAL_MIN_MS..=ADVERT_INTERVAL_MAX_MS)]
     pub advert_interval_ms: u32,
     /// Whether VRRP advertisements use multicast or unicast.
-    #[serde(default)]
+    #[field(default)]
     pub transport: AdvertTransport,
     /// Whether VRRP advertisements are signed and unsigned ones are rejected.
-    #[serde(default)]
+    #[field(default)]
     pub signing: Signing,
     /// Checksum variant for outgoing IPv4 advertisements. Both variants are accepted on incoming advertisements.
-    #[serde(default)]
+    #[field(default)]
     pub checksum: AdvertChecksum,
-    /// Addresses of VRRP routers outside the cluster that can also own the floating addresses (up to 16). Use this when
-    /// migrating from keepalived, for example. These routers cannot sign advertisements.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    /// Addresses of VRRP routers outside the cluster that can also own the floating addresses. Use this when migrating
+    /// from keepalived, for example. These routers cannot sign advertisements.
+    #[field(omit_default, count = 0..=FOREIGN_ROUTER_MAX_COUNT)]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub foreign_routers: Vec<IpAddr>,
     /// Whether and when the group automatically returns to a preferred node (preemption).
-    #[serde(default)]
+    #[field(default)]
     pub failback: Failback,
     /// Gateways, pools and links whose failure makes a running node give up the group.
-    #[serde(default)]
+    #[field(default)]
     pub tracking: Tracking,
     /// Whether the addresses use a virtual MAC address (RFC 9568 §7.3) that fails over with them. It is created on a
     /// macvlan interface.
-    #[serde(default = "no")]
+    #[field(default)]
     pub virtual_mac: bool,
     /// Announces the addresses with BGP instead of electing an owner with VRRP. Of the other fields, only `enabled`,
     /// `addresses`, `nodes` and `tracking.pools` then apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub bgp: Option<GroupBgp>,
 }
 
 /// A floating IP address (VIP).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VirtualAddress {
     /// Unicast IPv4 or IPv6 address. Loopback and IPv6 link-local addresses are not allowed.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress))]
+    #[schema(value_type = crate::base::schema::IpAddress)]
     pub address: IpAddr,
     /// Prefix length (1 to 32 for IPv4, 1 to 128 for IPv6). If omitted, it is 32 or 128, so no subnet route is added.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix_length: Option<u8>,
     /// Name of the network that the address is on. Each node's `interfaces` maps the name to an interface. If omitted,
     /// the interface whose subnet contains the address is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub network: Option<String>,
 }
 
@@ -116,9 +110,8 @@ impl VirtualAddress {
 }
 
 /// How the next owner of a traffic group is chosen.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Placement {
     /// The node with the lowest load relative to its capacity. Ties are broken by the order of `nodes`.
     Load,
@@ -128,9 +121,8 @@ pub enum Placement {
 }
 
 /// How VRRP advertisements are sent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AdvertTransport {
     /// Multicast to 224.0.0.18 and `ff02::12` (RFC 9568 §5.1).
     #[default]
@@ -141,9 +133,8 @@ pub enum AdvertTransport {
 }
 
 /// Whether VRRP advertisements are signed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Signing {
     /// Advertisements are signed unless `foreign_routers` is set.
     #[default]
@@ -156,9 +147,8 @@ pub enum Signing {
 }
 
 /// What the checksum of IPv4 VRRP advertisements covers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AdvertChecksum {
     /// The message and the IP pseudo-header, as in keepalived and FRR.
     PseudoHeader,
@@ -168,77 +158,67 @@ pub enum AdvertChecksum {
 }
 
 /// Automatic failback of a traffic group to a preferred node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failback {
     /// Whether the group automatically returns to a preferred node. If false, it stays on its current owner until that
     /// node fails.
     pub enabled: bool,
-    /// How long the preferred node must be healthy before it takes over, in seconds (0 to 300).
+    /// How long the preferred node must be healthy before it takes over, in seconds.
+    #[field(default = 60, range = 0..=FAILBACK_DELAY_MAX_S)]
     pub delay_s: u32,
-}
-
-impl Default for Failback {
-    fn default() -> Self {
-        Self { enabled: false, delay_s: 60 }
-    }
 }
 
 /// Checks that affect a node's eligibility to own a traffic group. Each failed check subtracts its weight from the
 /// node's priority, and a node with any failed check hands the group to a node with none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tracking {
-    /// Gateways that must respond to ARP or neighbor discovery on one of the group's interfaces (up to 16).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Gateways that must respond to ARP or neighbor discovery on one of the group's interfaces.
+    #[field(omit_default, count = 0..=TRACKED_MAX_COUNT)]
     pub gateways: Vec<TrackedGateway>,
-    /// Pools that must have enough members up, as seen from the node (up to 16).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Pools that must have enough members up, as seen from the node.
+    #[field(omit_default, count = 0..=TRACKED_MAX_COUNT)]
     pub pools: Vec<TrackedPool>,
-    /// Additional networks whose link must be up (up to 16).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Additional networks whose link must be up.
+    #[field(omit_default, count = 0..=TRACKED_MAX_COUNT)]
     pub networks: Vec<TrackedNetwork>,
 }
 
 /// A gateway that must be reachable.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrackedGateway {
     /// IP address of the gateway.
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::IpAddress))]
+    #[schema(value_type = crate::base::schema::IpAddress)]
     pub address: IpAddr,
-    /// Amount subtracted from the node's priority while the gateway is unreachable (1 to 100).
-    #[serde(default = "default_weight")]
+    /// Amount subtracted from the node's priority while the gateway is unreachable.
+    #[field(default = 20, range = 1..=100)]
     pub weight: u8,
 }
 
 /// A pool that must have enough members up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrackedPool {
     /// Name of the pool.
     pub pool: String,
-    /// Minimum percentage of the pool's members that must be up (1 to 100).
-    #[serde(default = "default_up_min_percent")]
+    /// Minimum percentage of the pool's members that must be up.
+    #[field(default = 50, range = 1..=100)]
     pub up_min_percent: u8,
-    /// Amount subtracted from the node's priority while too few members are up (1 to 100).
-    #[serde(default = "default_weight")]
+    /// Amount subtracted from the node's priority while too few members are up.
+    #[field(default = 20, range = 1..=100)]
     pub weight: u8,
 }
 
 /// A network whose link must be up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrackedNetwork {
     /// Name of the network, as listed in the nodes' `interfaces`.
     pub network: String,
-    /// Amount subtracted from the node's priority while the link is down (1 to 100).
-    #[serde(default = "default_weight")]
+    /// Amount subtracted from the node's priority while the link is down.
+    #[field(default = 20, range = 1..=100)]
     pub weight: u8,
 }
 
@@ -252,8 +232,8 @@ impl TrafficGroupSpec {
             network: None,
             nodes: Vec::new(),
             placement: Placement::default(),
-            load_factor: default_load_factor(),
-            advert_interval_ms: default_advert_interval_ms(),
+            load_factor: Self::default_load_factor(),
+            advert_interval_ms: Self::default_advert_interval_ms(),
             transport: AdvertTransport::default(),
             signing: Signing::default(),
             checksum: AdvertChecksum::default(),
@@ -302,22 +282,14 @@ impl TrafficGroupSpec {
 impl Spec for TrafficGroupSpec {
     const KIND: Kind = Kind::TrafficGroup;
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         match &self.bgp {
             Some(bgp) => bgp.validate(self, errors),
             None => errors.range("virtual_router_id", self.virtual_router_id, 1, 255),
         }
         self.validate_addresses(errors);
-        errors.count("nodes", self.nodes.len(), 0, GROUP_NODE_MAX_COUNT);
         without_repeats(errors, "nodes", &self.nodes);
-        errors.range("load_factor", self.load_factor, 1, 1_000);
         let interval = self.advert_interval_ms;
-        errors.range(
-            "advert_interval_ms",
-            interval,
-            ADVERT_INTERVAL_MIN_MS,
-            ADVERT_INTERVAL_MAX_MS,
-        );
         errors.require(interval.is_multiple_of(10), "advert_interval_ms", "not_a_multiple", || {
             message!(
                 "traffic_group.interval_not_multiple",
@@ -325,7 +297,6 @@ impl Spec for TrafficGroupSpec {
                 interval
             )
         });
-        errors.count("foreign_routers", self.foreign_routers.len(), 0, FOREIGN_ROUTER_MAX_COUNT);
         let may_sign = self.signing != Signing::On || self.foreign_routers.is_empty();
         errors.require(may_sign, "signing", "not_allowed", || {
             message!(
@@ -333,9 +304,6 @@ impl Spec for TrafficGroupSpec {
                 "must not be on when foreign_routers is set, because those routers \
                  cannot sign advertisements"
             )
-        });
-        errors.within("failback", |errors| {
-            errors.range("delay_s", self.failback.delay_s, 0, FAILBACK_DELAY_MAX_S);
         });
         if let Some(network) = &self.network {
             validate::name(errors, "network", network);
@@ -361,7 +329,6 @@ impl Spec for TrafficGroupSpec {
 
 impl TrafficGroupSpec {
     fn validate_addresses(&self, errors: &mut FieldErrors) {
-        errors.count("addresses", self.addresses.len(), 1, VIRTUAL_ADDRESS_MAX_COUNT);
         let addresses: Vec<_> =
             self.addresses.iter().map(|virtual_ip| virtual_ip.address).collect();
         without_repeats(errors, "addresses", &addresses);
@@ -396,26 +363,9 @@ impl VirtualAddress {
 
 impl Tracking {
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("gateways", self.gateways.len(), 0, TRACKED_MAX_COUNT);
-        errors.count("pools", self.pools.len(), 0, TRACKED_MAX_COUNT);
-        errors.count("networks", self.networks.len(), 0, TRACKED_MAX_COUNT);
-        errors.within("gateways", |errors| {
-            for (i, gateway) in self.gateways.iter().enumerate() {
-                errors.within(i, |errors| errors.range("weight", gateway.weight, 1, 100));
-            }
-        });
-        errors.within("pools", |errors| {
-            for (i, pool) in self.pools.iter().enumerate() {
-                errors.within(i, |errors| {
-                    errors.range("weight", pool.weight, 1, 100);
-                    errors.range("up_min_percent", pool.up_min_percent, 1, 100);
-                });
-            }
-        });
         errors.within("networks", |errors| {
             for (i, network) in self.networks.iter().enumerate() {
                 errors.within(i, |errors| {
-                    errors.range("weight", network.weight, 1, 100);
                     validate::name(errors, "network", &network.network);
                 });
             }
@@ -432,22 +382,6 @@ pub(super) fn without_repeats<T: Ord>(errors: &mut FieldErrors, segment: &str, l
             });
         }
     });
-}
-
-fn default_load_factor() -> u32 {
-    1
-}
-
-fn default_advert_interval_ms() -> u32 {
-    80
-}
-
-fn default_weight() -> u8 {
-    20
-}
-
-fn default_up_min_percent() -> u8 {
-    50
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::resource::{Sealed, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::scope::Scope;
@@ -18,48 +17,44 @@ pub const PASSWORD_MIN_CHARS: usize = 10;
 pub const PASSWORD_MAX_BYTES: usize = 1_024;
 
 /// A local user account.
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Default, PartialEq)]
 pub struct UserSpec {
     /// Role granted to the user.
     pub role: Role,
     /// Password (at least 10 characters, up to 1,024 bytes). Write-only. Easily guessed passwords are rejected.
     /// Required for a new user; if omitted in an update, the current password is kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// Argon2id hash of the password. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
     /// Whether the account is disabled. Disabling it blocks sign-in and ends the user's sessions.
-    #[serde(default)]
+    #[field(default)]
     pub disabled: bool,
     /// Labels that limit the user's access, such as `team=web` (up to 64). Access is limited to resources that have at
     /// least one of them. If empty, there is no limit. Not allowed with the `admin` role.
-    #[serde(default, skip_serializing_if = "Scope::is_unlimited")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    #[field(since = CONTROL_PLANE)]
+    #[serde(skip_serializing_if = "Scope::is_unlimited")]
+    #[schema(value_type = Vec<String>)]
     pub scope: Scope,
     /// Whether the user must set up two-factor authentication (2FA) before doing anything else.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = CONTROL_PLANE)]
     pub second_factor_required: bool,
     /// The user's 2FA enrollment, if any. Users enroll themselves; an administrator can reset 2FA by setting
     /// `enrolled_at_ms` to 0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = CONTROL_PLANE)]
     pub second_factor: Option<SecondFactor>,
 }
 
 /// A 2FA enrollment: an authenticator app (TOTP, RFC 6238) and recovery codes in case it is lost.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct SecondFactor {
     /// Time of enrollment, in milliseconds since the Unix epoch.
     pub enrolled_at_ms: u64,
     /// The encrypted TOTP secret. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_sealed: Option<Sealed>,
     /// SHA-256 hashes of the unused recovery codes. Set by the server only, never returned.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub recovery_hashes: Vec<String>,
 }
 
@@ -73,11 +68,8 @@ impl fmt::Debug for SecondFactor {
 
 /// A role for role-based access control (RBAC). From lowest to highest, the roles are `viewer`, `operator`, `editor`
 /// and `admin`; each includes the permissions of those below it.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Can read everything except secrets.
     #[default]
@@ -88,18 +80,6 @@ pub enum Role {
     Editor,
     /// Has full access.
     Admin,
-}
-
-impl Role {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Viewer => "viewer",
-            Self::Operator => "operator",
-            Self::Editor => "editor",
-            Self::Admin => "admin",
-        }
-    }
 }
 
 impl fmt::Debug for UserSpec {
@@ -115,7 +95,7 @@ impl fmt::Debug for UserSpec {
 impl Spec for UserSpec {
     const KIND: Kind = Kind::User;
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         self.scope.validate(self.role == Role::Admin, errors);
         if let Some(password) = &self.password {
             let fits = password.chars().count() >= PASSWORD_MIN_CHARS

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use serde::{Deserialize, Serialize};
-
-use super::pool::queue::validate_priority;
-use super::yes;
+use super::pool::queue::QUEUE_PRIORITY_MAX;
 use crate::base::kind::Kind;
-use crate::base::limits::{ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::base::limits::{
+    ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, PORT_RANGE_MAX_COUNT, SERVER_POLICY_MAX_COUNT,
+};
 use crate::base::resource::{Reference, Spec};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -23,7 +23,6 @@ mod http2;
 mod http3;
 mod https;
 mod limits;
-mod min_rate;
 mod mode;
 mod packets;
 mod passthrough;
@@ -63,35 +62,34 @@ pub use tracing::{RequestIdSettings, TracingSettings};
 pub use udp::UdpSettings;
 
 /// A frontend: the addresses and ports that clients connect to, and where their traffic is sent.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct VirtualServerSpec {
     /// Whether the virtual server accepts traffic. Disabling it closes its listeners, and closes each connection after
     /// its current request.
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub enabled: bool,
     /// Forwarding mode: full proxy, or one of the kernel modes (NAT, direct server return or tunnel).
-    #[serde(default)]
+    #[field(default)]
     pub mode: Mode,
     /// Protocol that clients use.
     pub protocol: Protocol,
     /// IP addresses to listen on (1 to 64). Use `0.0.0.0` or `::` for all addresses of the node, except in the kernel
     /// modes.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub addresses: Vec<IpAddr>,
     /// Ports to listen on at each address (up to 64). Can be omitted if `port_ranges` is set.
-    #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::Port>))]
+    #[field(default)]
+    #[schema(value_type = Vec<crate::base::schema::Port>)]
     pub ports: Vec<u16>,
-    /// Additional port ranges to listen on, such as `8000-8010` (up to 16). Together they can cover up to 20,000 ports,
-    /// or all ports in the kernel modes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Additional port ranges to listen on, such as `8000-8010`. Together they can cover up to 20,000 ports, or all
+    /// ports in the kernel modes.
+    #[field(count = 0..=PORT_RANGE_MAX_COUNT, since = CONTROL_PLANE)]
+    #[schema(value_type = Vec<String>)]
     pub port_ranges: Vec<PortRange>,
     /// Whether traffic is sent to each member's configured port. If false, it goes to the port that the client
     /// connected to, which `http` and `https` do not support. Monitors use the member's configured port either way.
-    #[serde(default = "yes", skip_serializing_if = "is_true")]
+    #[field(default = true, since = CONTROL_PLANE)]
     pub translate_port: bool,
     /// Name of the pool that receives traffic unless a policy routes it elsewhere. It can be omitted or empty for
     /// `http` and `https` with policies, filters or `force_https`; requests that nothing handles then get
@@ -100,70 +98,67 @@ pub struct VirtualServerSpec {
     pub pool: String,
     /// Names of the policies to apply, in order, for `http` and `https` (up to 16). Their rules are evaluated as one
     /// list, and the first matching rule with a final action decides.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub policies: Vec<String>,
     /// Names of the certificates to serve, required for `https` and `tls` (1 to 10,000). The certificate is selected by
     /// server name (SNI, RFC 6066 §3); the first is used if the client sends no name or an unknown one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub certificates: Vec<String>,
     /// TLS versions, per-name settings and client certificates (mTLS), for `https` and `tls`. If omitted, TLS 1.2 and
     /// 1.3 are enabled and no client certificate is requested.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<ServerTls>,
     /// Session persistence (sticky sessions), which sends a returning client to the same member.
-    #[serde(default)]
+    #[field(default)]
     pub persistence: Persistence,
-    /// Maximum number of concurrent client connections per node (1 to 10,000,000). Further connections are refused. If
-    /// omitted, the virtual server has no limit of its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Maximum number of concurrent client connections per node. Further connections are refused. If omitted, the
+    /// virtual server has no limit of its own.
+    #[field(range = 1..=10_000_000)]
     pub connection_limit: Option<u32>,
-    /// Allow and deny rules for new connections and UDP sessions, for mode `proxy` (up to 64). The first matching rule
-    /// decides, and a client that matches none is allowed. With `accept_proxy_protocol`, they apply to the address in
-    /// the PROXY header.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Allow and deny rules for new connections and UDP sessions, for mode `proxy`. The first matching rule decides,
+    /// and a client that matches none is allowed. With `accept_proxy_protocol`, they apply to the address in the PROXY
+    /// header.
+    #[field(count = 0..=connection_rules::RULE_MAX_COUNT, since = OPERATIONS)]
     pub connection_rules: Vec<ConnectionRule>,
     /// Scripts whose `on_connect` handler runs for each new connection, after `connection_rules` (up to 8).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(since = OPERATIONS)]
     pub connection_scripts: Vec<String>,
     /// WAF exclusions and automatic bans.
-    #[serde(default, skip_serializing_if = "crate::spec::security::SecuritySettings::is_empty")]
+    #[field(since = OPERATIONS)]
+    #[serde(skip_serializing_if = "crate::spec::security::SecuritySettings::is_empty")]
     pub security: crate::spec::security::SecuritySettings,
     /// Connection limits per client IP address or subnet.
-    #[serde(default)]
+    #[field(default)]
     pub source_limits: SourceLimits,
     /// Load shedding priority when the node is overloaded.
-    #[serde(default)]
+    #[field(default)]
     pub priority: Priority,
-    /// Priority of requests and TCP connections that are queued for a member (-100 to 100). They are queued when all
-    /// members are at their `connection_limit`. Higher values are served first, across all virtual servers that share
-    /// the pool; equal values are served in arrival order. UDP datagrams are never queued.
-    #[serde(default)]
+    /// Priority of requests and TCP connections that are queued for a member. They are queued when all members are at
+    /// their `connection_limit`. Higher values are served first, across all virtual servers that share the pool; equal
+    /// values are served in arrival order. UDP datagrams are never queued.
+    #[field(default, range = -QUEUE_PRIORITY_MAX..=QUEUE_PRIORITY_MAX)]
     pub queue_priority: i8,
     /// HTTP settings, for the `http` and `https` protocols.
-    #[serde(default)]
+    #[field(default)]
     pub http: HttpSettings,
     /// TCP settings, for the `tcp`, `tls` and `tls_passthrough` protocols.
-    #[serde(default)]
+    #[field(default)]
     pub tcp: TcpSettings,
     /// UDP settings, for the `udp` protocol.
-    #[serde(default)]
+    #[field(default)]
     pub udp: UdpSettings,
     /// Settings for the kernel modes `nat`, `dr` and `tunnel`. If omitted, the default settings apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = PACKETS)]
     pub packets: Option<PacketSettings>,
     /// SNI routing, for the `tls_passthrough` protocol. If omitted, all connections go to `pool`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_passthrough: Option<TlsPassthrough>,
     /// Accepts the PROXY protocol from trusted load balancers in front of Ballast. Not available for `udp` or in the
     /// kernel modes. If omitted, the PROXY protocol is not accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accept_proxy_protocol: Option<AcceptProxyProtocol>,
 }
 
 /// The protocol that clients use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// HTTP/1.1 (RFC 9112), and HTTP/2 with prior knowledge (h2c, RFC 9113).
     Http,
@@ -190,18 +185,6 @@ impl Protocol {
         matches!(self, Self::Https | Self::Tls)
     }
 
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-            Self::Tcp => "tcp",
-            Self::Tls => "tls",
-            Self::TlsPassthrough => "tls_passthrough",
-            Self::Udp => "udp",
-        }
-    }
-
     /// What its ports are ports of.
     pub fn transport(self) -> Transport {
         match self {
@@ -214,24 +197,13 @@ impl Protocol {
 }
 
 /// A transport protocol. TCP and UDP ports with the same number are independent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
     /// TCP (RFC 9293).
     Tcp,
     /// UDP (RFC 768).
     Udp,
-}
-
-impl Transport {
-    /// The name used in texts.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Tcp => "tcp",
-            Self::Udp => "udp",
-        }
-    }
 }
 
 impl VirtualServerSpec {
@@ -282,7 +254,7 @@ impl Spec for VirtualServerSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         list_without_repeats(errors, "addresses", &self.addresses, ADDRESS_MAX_COUNT);
         errors.within("addresses", |errors| {
             for (i, address) in self.addresses.iter().enumerate() {
@@ -347,10 +319,6 @@ impl Spec for VirtualServerSpec {
             });
             self.persistence.validate(errors);
         });
-        if let Some(limit) = self.connection_limit {
-            errors.range("connection_limit", limit, 1, 10_000_000);
-        }
-        validate_priority(errors, self.queue_priority);
         let waits = self.protocol.transport() == Transport::Tcp;
         errors.require(waits || self.queue_priority == 0, "queue_priority", "not_allowed", || {
             message!(
@@ -361,7 +329,6 @@ impl Spec for VirtualServerSpec {
         errors.within("source_limits", |errors| self.source_limits.validate(errors, self.protocol));
         errors.within("http", |errors| self.http.validate(errors, self.protocol));
         self.validate_http3(errors);
-        errors.within("tcp", |errors| self.tcp.validate(errors));
         if let Some(tls) = &self.tls {
             errors.require(self.protocol.ends_tls(), "tls", "not_allowed", || {
                 message!(
@@ -384,7 +351,7 @@ impl Spec for VirtualServerSpec {
             });
             errors.within("tls_passthrough", |errors| passthrough.validate(errors));
         }
-        if let Some(accept) = &self.accept_proxy_protocol {
+        if self.accept_proxy_protocol.is_some() {
             let fits = self.protocol.transport() == Transport::Tcp;
             errors.require(fits, "accept_proxy_protocol", "not_allowed", || {
                 message!(
@@ -393,7 +360,6 @@ impl Spec for VirtualServerSpec {
                     protocol = self.protocol.as_str()
                 )
             });
-            errors.within("accept_proxy_protocol", |errors| accept.validate(errors));
         }
     }
 
@@ -438,10 +404,6 @@ fn list_without_repeats<T: Ord>(errors: &mut FieldErrors, segment: &str, list: &
             });
         }
     });
-}
-
-fn is_true(value: &bool) -> bool {
-    *value
 }
 
 /// RFC 9110 §5.6.2.

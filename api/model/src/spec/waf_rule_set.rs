@@ -2,25 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
 use crate::base::limits::{WAF_FILE_MAX_COUNT, WAF_RULE_SET_MAX_BYTES};
 use crate::base::resource::Spec;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// SecLang (ModSecurity) rule files for the `waf` filter, such as the OWASP Core Rule Set (CRS).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WafRuleSetSpec {
-    /// The contents of the rule files (`.conf`) and their data files, by relative path (up to 512 files and 4 MiB).
+    /// The contents of the rule files (`.conf`) and their data files, by relative path. Together they can have up to 4
+    /// MiB.
+    #[field(count = 0..=WAF_FILE_MAX_COUNT)]
     pub files: BTreeMap<String, String>,
     /// A `.tar.gz` release archive, in Base64. Write-only: its rule and data files are added to `files`. They replace
     /// stored files with the same paths, and a CRS release replaces the previous one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
 }
 
@@ -62,8 +61,7 @@ impl WafRuleSetSpec {
 impl Spec for WafRuleSetSpec {
     const KIND: Kind = Kind::WafRuleSet;
 
-    fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("files", self.files.len(), 0, WAF_FILE_MAX_COUNT);
+    fn check_rules(&self, errors: &mut FieldErrors) {
         errors.length("files", self.size_bytes(), 0, WAF_RULE_SET_MAX_BYTES);
         let has_rules = self.archive.is_some() || self.files.keys().any(|it| it.ends_with(".conf"));
         errors.require(has_rules, "files", "required", || {

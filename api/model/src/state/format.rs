@@ -13,11 +13,13 @@ use crate::message;
 
 mod added;
 mod combinations;
+mod declared;
 mod downgrade;
 mod rules;
 
 pub use crate::base::log_format::*;
 pub use added::{ADDED, Added};
+pub use declared::{AddedField, added_fields};
 
 impl State {
     /// The format of log entries that a node reads.
@@ -118,42 +120,38 @@ impl State {
         Err(Rejection::NotUnderstood { errors: errors.into_vec() })
     }
 
-    /// Refuses edits that use something of `added` which a member does not know.
+    /// Refuses edits that use something that a member does not know: an entry of `added`, or one of [`added_fields`].
     ///
     /// # Errors
     /// Each such field, with the nodes to upgrade.
-    pub fn check_known<'a>(&self, edits: &[Edit], added: &'a [Added]) -> Result<(), Rejection> {
-        let unknown = |added: &'a Added| Some((added, self.nodes_before(added.since)?));
-        let unknown: Vec<(&Added, String)> = added.iter().filter_map(unknown).collect();
+    pub fn check_known(&self, edits: &[Edit], added: &[Added]) -> Result<(), Rejection> {
+        let oldest = self.config.nodes.iter().map(|node| self.format_of(node.spec.node_id)).min();
+        let Some(oldest) = oldest.filter(|oldest| *oldest < FORMAT) else { return Ok(()) };
         let mut errors = FieldErrors::default();
         for edit in edits {
             let EditAction::Put { draft, .. } = &edit.action else { continue };
-            let mut unknown: Vec<_> =
-                unknown.iter().filter(|(added, _)| added.kind == edit.kind).collect();
-            if unknown.is_empty() {
-                continue;
-            }
-            let document = serde_json::to_value(draft).unwrap_or_default();
+            let mut document = serde_json::to_value(draft).unwrap_or_default()["draft"].take();
+            // Setting a password also sets `use_password`, which the author did not write.
+            let has_password = document.pointer("/spec/password_sealed").is_some();
+            let listed =
+                added.iter().filter(|added| added.kind == edit.kind && added.since > oldest);
+            let listed = listed.filter_map(|added| {
+                let value = document.pointer(added.pointer).filter(|it| (added.is_used)(it))?;
+                Some((added.pointer_in(value), added.since))
+            });
+            let mut unknown: Vec<_> = listed.collect();
+            unknown.extend(declared::remove_newer(edit.kind, &mut document, oldest));
+            unknown.retain(|(pointer, _)| !has_password || pointer != "/spec/use_password");
             errors.of(edit.resource(), |errors| {
-                // Setting a password also sets `use_password`, which the author did not write.
-                let has_password = document.pointer("/draft/spec/password_sealed").is_some();
-                unknown.retain(|(added, _)| !has_password || added.pointer != "/spec/use_password");
-                for (added, names) in unknown {
-                    let found = document.pointer(&format!("/draft{}", added.pointer));
-                    if let Some(value) = found.filter(|value| (added.is_used)(value)) {
-                        // The author wrote the field that this one is encrypted from.
-                        let pointer = added
-                            .pointer_in(value)
-                            .replace("secrets_sealed", "secrets")
-                            .replace("password_sealed", "password");
-                        errors.at(&pointer, "not_understood", || {
-                            message!(
-                                "format.not_supported",
-                                "is not supported by {nodes} yet; upgrade all nodes first",
-                                nodes = names
-                            )
-                        });
-                    }
+                for (pointer, since) in unknown {
+                    // The author wrote the field that a sealed one is encrypted from.
+                    errors.at(pointer.trim_end_matches("_sealed"), "not_understood", || {
+                        message!(
+                            "format.not_supported",
+                            "is not supported by {nodes} yet; upgrade all nodes first",
+                            nodes = self.nodes_before(since).unwrap_or_default()
+                        )
+                    });
                 }
             });
         }

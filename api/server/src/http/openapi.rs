@@ -142,7 +142,7 @@ pub fn document(features: &Features) -> Value {
         .unwrap_or_else(|| json!({}));
     if let Some(Value::Object(schemas)) = components.get_mut("schemas") {
         drafts::take_what_is_read(schemas);
-        drafts::tell_defaults(schemas);
+        ballast_model::complete_spec_schemas(schemas);
         status::describe(schemas, features);
         generators::simplify(schemas);
     }

@@ -55,6 +55,15 @@ impl Document {
                 "minItems" => {
                     value.as_array().is_none_or(|it| it.len() as u64 >= wanted.as_u64().unwrap())
                 }
+                "maxItems" => {
+                    value.as_array().is_none_or(|it| it.len() as u64 <= wanted.as_u64().unwrap())
+                }
+                "maxProperties" => {
+                    value.as_object().is_none_or(|it| it.len() as u64 <= wanted.as_u64().unwrap())
+                }
+                "minLength" => value
+                    .as_str()
+                    .is_none_or(|it| it.chars().count() as u64 >= wanted.as_u64().unwrap()),
                 "minimum" => value.as_f64().is_none_or(|it| it >= wanted.as_f64().unwrap()),
                 "maximum" => value.as_f64().is_none_or(|it| it <= wanted.as_f64().unwrap()),
                 "description" | "default" | "format" | "readOnly" | "propertyNames" | "pattern"

@@ -7,8 +7,8 @@ use std::collections::{BTreeSet, VecDeque};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-/// The kinds in the order of the page: their schema's name, and their heading.
-const KINDS: [(&str, &str); 22] = [
+/// The order of the page, with each kind's schema name and heading. Other kinds follow, under their schema name.
+const KINDS: &[(&str, &str)] = &[
     ("VirtualServer", "Virtual server"),
     ("Pool", "Pool"),
     ("Monitor", "Monitor"),
@@ -40,12 +40,11 @@ const TABLE_HEAD: &str = "| Field | Type | Default | Description |\n|---|---|---
 pub(crate) fn markdown(openapi: &Value) -> Result<String> {
     let schemas = &openapi["components"]["schemas"];
     let names = schemas.as_object().context("the OpenAPI document has no schemas")?.keys();
-    for name in names.filter_map(|it| it.strip_prefix("Draft_")?.strip_suffix("Spec")) {
-        KINDS.iter().find(|(known, _)| *known == name).context(format!("add {name} to KINDS"))?;
-    }
+    let names = names.filter_map(|it| it.strip_prefix("Draft_")?.strip_suffix("Spec"));
+    let others = names.filter(|name| KINDS.iter().all(|(known, _)| known != name));
     let mut page = Page { schemas, seen: BTreeSet::new(), pending: VecDeque::new() };
     let mut text = String::new();
-    for (name, heading) in KINDS {
+    for (name, heading) in KINDS.iter().copied().chain(others.map(|name| (name, name))) {
         let spec = &schemas[format!("Draft_{name}Spec")]["properties"]["spec"];
         text += &format!("## {heading}\n\n{}", page.section(spec));
         while let Some(name) = page.pending.pop_front() {
@@ -108,11 +107,7 @@ impl<'a> Page<'a> {
             let default = default.replace('|', "\\|");
             let mut kind = self.type_of(field);
             // The description has the whole range, with its unit.
-            if let Some(min) = field["minimum"].as_i64()
-                && [format!("{min} to "), format!("{min} ms to ")]
-                    .iter()
-                    .any(|it| meaning.contains(it))
-            {
+            if field["minimum"].is_i64() && states_range(&meaning) {
                 kind.truncate(kind.find(", ").unwrap_or(kind.len()));
             }
             text +=
@@ -179,6 +174,13 @@ fn take_default(meaning: &mut String) -> String {
         *meaning = format!("{before} {rest}").trim_end().to_owned();
     }
     default
+}
+
+/// Whether a description has a range in parentheses, such as `(10 ms to 1 day)`.
+fn states_range(meaning: &str) -> bool {
+    let mut remarks = meaning.split('(').skip(1).filter_map(|it| it.split(')').next());
+    remarks
+        .any(|it| it.starts_with(|c: char| c.is_ascii_digit() || c == '-') && it.contains(" to "))
 }
 
 fn name_of(schema: &Value) -> Option<&str> {

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::limits::{ACME_NAME_MAX_COUNT, ACME_TEXT_MAX_BYTES};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::is_server_name;
@@ -12,28 +11,27 @@ use crate::spec::tls::is_server_name;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The ACME account and domain names for an automatic certificate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcmeSource {
     /// Name of the ACME account that orders the certificate.
     pub account: String,
-    /// Names that the certificate covers (1 to 100). Each is a DNS name, a wildcard such as `*.example.com`, or an IP
-    /// address if the CA supports that.
+    /// Names that the certificate covers. Each is a DNS name, a wildcard such as `*.example.com`, or an IP address if
+    /// the CA supports that.
+    #[field(count = 1..=ACME_NAME_MAX_COUNT)]
     pub names: Vec<String>,
     /// Certificate profile to request if the CA offers several, such as `shortlived`. If omitted, the CA's default
     /// profile is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(length = 1..=ACME_TEXT_MAX_BYTES)]
     pub profile: Option<String>,
-    /// Type of the private key generated for each certificate. Defaults to `ecdsa_p256`.
-    #[serde(default, skip_serializing_if = "CertificateKeyType::is_default")]
+    /// Type of the private key generated for each certificate.
+    #[field(omit_default)]
     pub key_type: CertificateKeyType,
 }
 
 /// The type of a certificate's private key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CertificateKeyType {
     /// ECDSA with curve P-256.
     #[default]
@@ -49,26 +47,23 @@ pub enum CertificateKeyType {
 }
 
 /// The parameters with which a certificate was ordered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ordered {
     /// URL of the CA's ACME directory.
     pub directory_url: String,
     /// Names that were requested.
     pub names: BTreeSet<String>,
     /// Certificate profile that was requested, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
     /// Type of the private key. Omitted for `ecdsa_p256`.
-    #[serde(default, skip_serializing_if = "CertificateKeyType::is_default")]
+    #[field(omit_default)]
     pub key_type: CertificateKeyType,
 }
 
 /// Details of a certificate obtained with ACME.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obtained {
     /// Parameters of the order. If the configuration differs from them, a new certificate is ordered immediately.
     pub ordered: Ordered,
@@ -78,12 +73,6 @@ pub struct Obtained {
     pub not_before_ms: u64,
     /// End of the validity period, in milliseconds since the Unix epoch.
     pub not_after_ms: u64,
-}
-
-impl CertificateKeyType {
-    fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
 }
 
 impl Obtained {
@@ -158,10 +147,6 @@ impl AcmeSource {
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         crate::base::validate::name(errors, "account", &self.account);
-        if let Some(profile) = &self.profile {
-            errors.length("profile", profile.len(), 1, ACME_TEXT_MAX_BYTES);
-        }
-        errors.count("names", self.names.len(), 1, ACME_NAME_MAX_COUNT);
         errors.within("names", |errors| {
             let mut seen = BTreeSet::new();
             for (i, name) in self.names.iter().enumerate().take(ACME_NAME_MAX_COUNT) {

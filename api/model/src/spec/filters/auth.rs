@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-
 use super::{FilterSettings, Filters};
 use crate::base::kind::Kind;
 use crate::base::limits::{POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT};
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 use crate::spec::credential_set::{CREDENTIAL_MAX_BYTES, ENTRY_MAX_COUNT};
@@ -20,130 +19,115 @@ const COPY_HEADER_MAX_COUNT: usize = 64;
 const URL_MAX_BYTES: usize = 2_048;
 
 /// HTTP basic authentication (RFC 7617). Requests without a valid username and password get 401.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BasicAuth {
     /// Name of the credential set whose `users` are accepted.
     pub credential_set: String,
     /// Users of the set who are admitted (1 to 5,000). The others get 403. If omitted, all are admitted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>, required = false))]
+    #[schema(value_type = Vec<String>, required = false)]
     pub allowed_users: Option<Vec<String>>,
     /// Rate limit for each user.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_limit: Option<UserRateLimit>,
-    /// Realm in the `WWW-Authenticate` header (up to 256 bytes). Browsers remember one password per realm.
-    #[serde(default = "default_realm")]
+    /// Realm in the `WWW-Authenticate` header. Browsers remember one password per realm.
+    #[field(default = "Restricted", length = 1..=256)]
     pub realm: String,
     /// Request header that passes the username to the member, such as `Remote-User`. Clients cannot set it, and
     /// rules cannot read it. If omitted, the username is only logged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_header: Option<String>,
     /// Whether the member also receives the `Authorization` header, which contains the password.
-    #[serde(default)]
+    #[field(default)]
     pub forward_credentials: bool,
 }
 
 /// API key authentication. Requests without a valid key get 401.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApiKeyAuth {
     /// Name of the credential set whose `api_keys` are accepted.
     pub credential_set: String,
     /// Names of the keys in the set that are admitted (1 to 5,000). The others get 403. If omitted, all are admitted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>, required = false))]
+    #[schema(value_type = Vec<String>, required = false)]
     pub allowed_keys: Option<Vec<String>>,
     /// Rate limit for each key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_limit: Option<UserRateLimit>,
     /// Request header that contains the key. With `Authorization`, the value must be `Bearer` followed by the key.
-    #[serde(default = "default_key_header")]
+    #[field(default = "X-API-Key")]
     pub header: String,
     /// Query parameter that can contain the key instead of the header. Its value is masked in the access log. If
     /// omitted, only the header is accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<String>,
     /// Request header that passes the key's name to the member, such as `X-Consumer`. Clients cannot set it, and
     /// rules cannot read it. If omitted, the name is only logged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_header: Option<String>,
     /// Whether the member also receives the key.
-    #[serde(default)]
+    #[field(default)]
     pub forward_credentials: bool,
 }
 
 /// Forward authentication: an external service, such as Authelia, authentik or oauth2-proxy, decides on each request. A
 /// 2xx response admits the request. Any other response is sent to the client. Without a response, the client gets 503.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ForwardAuth {
     /// Name of the pool that contains the authentication service.
     pub pool: String,
     /// Path and optional query of the service's endpoint, such as `/api/authz/forward-auth`. It receives a `GET` request
     /// with the client's headers and no body.
-    #[serde(default = "default_path")]
+    #[field(default = "/")]
     pub path: String,
     /// `Host` header sent to the service. If omitted, the client's is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Headers of the service's response that are passed to the member (up to 64), such as `Remote-User`. Clients cannot
-    /// set them, and rules cannot read them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Headers of the service's response that are passed to the member, such as `Remote-User`. Clients cannot set them,
+    /// and rules cannot read them.
+    #[field(omit_default, count = 0..=COPY_HEADER_MAX_COUNT)]
     pub copy_headers: Vec<String>,
-    /// Headers of the service's response that are passed to the member under another name (up to 64), such as
+    /// Headers of the service's response that are passed to the member under another name, such as
     /// `X-Auth-Request-Email` (the key) as `X-Webauth-User` (the value). Clients cannot set either name, and rules
     /// cannot read them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
+    #[field(omit_default, count = 0..=COPY_HEADER_MAX_COUNT)]
+    #[schema(value_type = BTreeMap<String, String>)]
     pub copy_headers_as: BTreeMap<String, String>,
     /// Header of the service's response that names the user. Required for `allowed_users` and `rate_limit`. If omitted,
     /// the access log uses the first copied header whose name ends in `-User` or `-Username`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_from: Option<String>,
     /// Users who are admitted (1 to 5,000), exactly as the service names them in `user_from`. The others get 403. If
     /// omitted, the service alone decides.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>, required = false))]
+    #[schema(value_type = Vec<String>, required = false)]
     pub allowed_users: Option<Vec<String>>,
     /// Rate limit for each user that the service admits.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_limit: Option<UserRateLimit>,
     /// Whether the service gets the `X-Forwarded-Method`, `X-Forwarded-Host`, `X-Forwarded-Port` and `X-Forwarded-Uri`
     /// that a proxy in `http.trusted_proxies` sends. Enable it only if those proxies set or remove all four headers.
-    #[serde(default)]
+    #[field(default)]
     pub trust_forwarded_headers: bool,
     /// URL or path that clients are redirected to if the service responds with 401, such as `/oauth2/start?rd=${url}`.
     /// `${url}` is the requested URL, percent-encoded. Requests from scripts in a browser still get the 401 response,
     /// as all requests do if this is omitted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign_in_url: Option<String>,
-    /// Time limit for the service's complete response, in milliseconds (1 to 60,000). Defaults to 5,000.
-    #[serde(default = "default_timeout_ms")]
+    /// Time limit for the service's complete response, in milliseconds.
+    #[field(default = 5_000, range = 1..=60_000)]
     pub timeout_ms: u64,
 }
 
 /// A rate limit that counts each authenticated user or API key separately, across the cluster. Requests over the limit
 /// get 429. On one virtual server, filters of the same type with the same credential set or pool and the same limit
 /// share their counters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UserRateLimit {
-    /// Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
+    /// Number of requests allowed per interval, spread evenly over it.
+    #[field(range = 1..=POLICY_RATE_MAX_COUNT)]
     pub requests: u32,
-    /// Length of the interval, in seconds (1 to 86,400). Defaults to 1.
-    #[serde(default = "default_interval_s")]
+    /// Length of the interval, in seconds.
+    #[field(default = 1, range = 1..=POLICY_RATE_INTERVAL_MAX_S)]
     pub interval_s: u32,
-    /// Number of requests allowed in a burst (1 to 10,000,000). If omitted, it equals `requests`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Number of requests allowed in a burst. If omitted, it equals `requests`.
+    #[field(range = 1..=POLICY_RATE_MAX_COUNT)]
     pub burst: Option<u32>,
 }
 
@@ -161,14 +145,12 @@ impl ForwardAuth {
     }
 
     fn validate_identity(&self, errors: &mut FieldErrors) {
-        errors.count("copy_headers", self.copy_headers.len(), 0, COPY_HEADER_MAX_COUNT);
         errors.within("copy_headers", |errors| {
             for (i, name) in self.copy_headers.iter().enumerate().take(COPY_HEADER_MAX_COUNT) {
                 syntax::editable_field(errors, &i.to_string(), name);
             }
         });
         let mut taken: BTreeSet<_> = self.copy_headers.iter().map(|it| folded(it)).collect();
-        errors.count("copy_headers_as", self.copy_headers_as.len(), 0, COPY_HEADER_MAX_COUNT);
         errors.within("copy_headers_as", |errors| {
             for (from, to) in self.copy_headers_as.iter().take(COPY_HEADER_MAX_COUNT) {
                 syntax::editable_field(errors, from, from);
@@ -193,7 +175,6 @@ impl ForwardAuth {
             }),
         }
         validate_allowed(errors, "allowed_users", self.allowed_users.as_deref());
-        validate_limit(errors, self.rate_limit);
     }
 }
 
@@ -216,8 +197,6 @@ impl FilterSettings for BasicAuth {
     fn validate(&self, errors: &mut FieldErrors) {
         validate::name(errors, "credential_set", &self.credential_set);
         validate_allowed(errors, "allowed_users", self.allowed_users.as_deref());
-        validate_limit(errors, self.rate_limit);
-        errors.length("realm", self.realm.len(), 1, 256);
         errors.require(!self.realm.contains(char::is_control), "realm", "invalid_value", || {
             message!(
                 "credentials.control_character",
@@ -238,7 +217,6 @@ impl FilterSettings for ApiKeyAuth {
     fn validate(&self, errors: &mut FieldErrors) {
         validate::name(errors, "credential_set", &self.credential_set);
         validate_allowed(errors, "allowed_keys", self.allowed_keys.as_deref());
-        validate_limit(errors, self.rate_limit);
         syntax::editable_field(errors, "header", &self.header);
         if let Some(name) = &self.query {
             validate_parameter_name(errors, "query", name);
@@ -283,7 +261,6 @@ impl FilterSettings for ForwardAuth {
                 )
             });
         }
-        errors.range("timeout_ms", self.timeout_ms, 1, 60_000);
     }
 
     fn visit_references(&self, visit: &mut dyn FnMut(&str, Kind, &str)) {
@@ -308,39 +285,8 @@ fn validate_allowed(errors: &mut FieldErrors, segment: &str, names: Option<&[Str
     });
 }
 
-fn validate_limit(errors: &mut FieldErrors, limit: Option<UserRateLimit>) {
-    let Some(UserRateLimit { requests, interval_s, burst }) = limit else { return };
-    errors.within("rate_limit", |errors| {
-        errors.range("requests", requests, 1, POLICY_RATE_MAX_COUNT);
-        errors.range("interval_s", interval_s, 1, POLICY_RATE_INTERVAL_MAX_S);
-        if let Some(burst) = burst {
-            errors.range("burst", burst, 1, POLICY_RATE_MAX_COUNT);
-        }
-    });
-}
-
 fn is_url_text(text: &str) -> bool {
     text.len() <= URL_MAX_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic())
-}
-
-fn default_realm() -> String {
-    "Restricted".to_owned()
-}
-
-fn default_key_header() -> String {
-    "X-API-Key".to_owned()
-}
-
-fn default_interval_s() -> u32 {
-    1
-}
-
-fn default_path() -> String {
-    "/".to_owned()
-}
-
-fn default_timeout_ms() -> u64 {
-    5_000
 }
 
 #[cfg(test)]
@@ -348,6 +294,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::base::settings::Settings;
 
     #[test]
     fn settings_that_would_admit_or_name_the_wrong_user_are_rejected() {
@@ -367,6 +314,7 @@ mod tests {
         ] {
             let filters: Filters = serde_json::from_value(json!({filter: settings})).unwrap();
             let mut errors = FieldErrors::default();
+            filters.check_limits(&mut errors);
             filters.validate(&mut errors);
             let pointers: Vec<_> = errors.into_vec().into_iter().map(|it| it.pointer).collect();
             assert_eq!(pointers, [format!("/{filter}/{field}")]);

@@ -1,44 +1,45 @@
 //! Settings of the browser challenge.
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::security::{validate_paths, validate_words};
 
 /// Requires clients to keep a cookie, and busy clients to solve a proof of work.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BrowserChallenge {
     /// When clients are challenged.
+    #[field(default = ChallengeWhen::Always)]
     pub when: ChallengeWhen,
     /// With `when: overload`, the virtual server also counts as overloaded above this many requests per second, on all
-    /// nodes together (1 to 1,000,000).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// nodes together.
+    #[field(range = 1..=1_000_000)]
     pub overload_rate_per_s: Option<u32>,
-    /// Requests per minute that an address may send with the cookie alone (up to 1,000,000). Above that, it must solve a
-    /// proof of work, which needs JavaScript. With 0, every client must.
+    /// Requests per minute that an address may send with the cookie alone. Above that, it must solve a proof of work,
+    /// which needs JavaScript. With 0, every client must.
+    #[field(default = 300, range = 0..=1_000_000)]
     pub cookie_requests_per_minute: u32,
-    /// Difficulty of the proof of work (8 to 24). Each bit doubles the time that a browser needs.
+    /// Difficulty of the proof of work. Each bit doubles the time that a browser needs.
+    #[field(default = 18, range = 8..=24)]
     pub difficulty_bits: u8,
-    /// How long a passed challenge is valid, in seconds (1 minute to 30 days).
+    /// How long a passed challenge is valid, in seconds.
+    #[field(default = 86_400, range = 60..=30 * 86_400)]
     pub validity_s: u32,
     /// Paths that are never challenged (up to 64). `*` matches one segment, and a final `**` matches the rest.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub exempt_paths: Vec<String>,
     /// Clients whose `User-Agent` contains one of these strings are never challenged (up to 64). Any client can send
     /// them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub exempt_user_agents: Vec<String>,
 }
 
 /// When clients are challenged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ChallengeWhen {
     /// At all times.
     #[default]
@@ -47,24 +48,9 @@ pub enum ChallengeWhen {
     Overload,
 }
 
-impl Default for BrowserChallenge {
-    fn default() -> Self {
-        Self {
-            when: ChallengeWhen::Always,
-            overload_rate_per_s: None,
-            cookie_requests_per_minute: 300,
-            difficulty_bits: 18,
-            validity_s: 86_400,
-            exempt_paths: Vec::new(),
-            exempt_user_agents: Vec::new(),
-        }
-    }
-}
-
 impl FilterSettings for BrowserChallenge {
     fn validate(&self, errors: &mut FieldErrors) {
-        if let Some(rate) = self.overload_rate_per_s {
-            errors.range("overload_rate_per_s", rate, 1, 1_000_000);
+        if self.overload_rate_per_s.is_some() {
             errors.require(
                 self.when == ChallengeWhen::Overload,
                 "overload_rate_per_s",
@@ -72,9 +58,6 @@ impl FilterSettings for BrowserChallenge {
                 || message!("security.needs_overload", "is only allowed with when: overload"),
             );
         }
-        errors.range("cookie_requests_per_minute", self.cookie_requests_per_minute, 0, 1_000_000);
-        errors.range("difficulty_bits", self.difficulty_bits, 8, 24);
-        errors.range("validity_s", self.validity_s, 60, 30 * 86_400);
         validate_paths(errors, "exempt_paths", &self.exempt_paths);
         validate_words(errors, "exempt_user_agents", &self.exempt_user_agents);
     }

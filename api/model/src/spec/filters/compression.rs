@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
@@ -33,55 +32,45 @@ const DEFAULT_CONTENT_TYPES: [&str; 13] = [
 
 /// Compresses responses as they are streamed, with the best coding in the client's `Accept-Encoding`. Partial content,
 /// gRPC, responses that are already encoded and messages with `Cache-Control: no-transform` are left unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Compression {
     /// Content codings to offer. The client's highest q-value wins, and this order breaks ties. May be empty if
     /// `decompress` is set.
+    #[field(default = vec![ContentCoding::Zstd, ContentCoding::Brotli, ContentCoding::Gzip])]
     pub algorithms: Vec<ContentCoding>,
     /// Media types to compress (1 to 128), such as `application/json`, `text/*` or `application/*+json`. Event streams
     /// are compressed only if `text/event-stream` itself is listed.
+    #[field(default = DEFAULT_CONTENT_TYPES.map(str::to_owned).into())]
     pub content_types: Vec<String>,
-    /// Responses with a smaller `Content-Length` are not compressed, in bytes (0 to 1 GiB). Responses of unknown length
-    /// are always compressed.
+    /// Responses with a smaller `Content-Length` are not compressed, in bytes. Responses of unknown length are always
+    /// compressed.
+    #[field(default = 1024, range = 0..=1 << 30)]
     pub min_bytes: u64,
     /// When to compress for a request that came through a proxy, which is one with a `Via` header, like `gzip_proxied` in
     /// nginx. One matching condition is enough. If empty, such requests get no compression.
+    #[field(default = vec![ProxiedCondition::Any])]
     pub proxied: Vec<ProxiedCondition>,
-    /// Compression level for `gzip` and `deflate`, from 1 (fastest) to 9 (smallest).
+    /// Compression level for `gzip` and `deflate`. Higher levels are slower and give smaller responses.
+    #[field(default = 1, range = 1..=9)]
     pub gzip_level: u8,
-    /// Compression level for `brotli`, from 1 (fastest) to 6 (smallest).
+    /// Compression level for `brotli`. Higher levels are slower and give smaller responses.
+    #[field(default = 4, range = 1..=6)]
     pub brotli_level: u8,
-    /// Compression level for `zstd`, from 1 (fastest) to 9 (smallest).
+    /// Compression level for `zstd`. Higher levels are slower and give smaller responses.
+    #[field(default = 1, range = 1..=9)]
     pub zstd_level: u8,
     /// Whether to decompress a response of any media type if the client does not accept its content coding.
     pub decompress: bool,
-    /// Maximum size of a decompressed response body, in bytes (1 KiB to 1 TiB). A larger response is aborted.
+    /// Maximum size of a decompressed response body, in bytes. A larger response is aborted.
+    #[field(default = DECOMPRESS_DEFAULT_MAX_BYTES, range = 1 << 10..=1 << 40)]
     pub decompress_max_bytes: u64,
 }
 
-impl Default for Compression {
-    fn default() -> Self {
-        Self {
-            algorithms: vec![ContentCoding::Zstd, ContentCoding::Brotli, ContentCoding::Gzip],
-            content_types: DEFAULT_CONTENT_TYPES.map(str::to_owned).into(),
-            min_bytes: 1024,
-            proxied: vec![ProxiedCondition::Any],
-            gzip_level: 1,
-            brotli_level: 4,
-            zstd_level: 1,
-            decompress: false,
-            decompress_max_bytes: DECOMPRESS_DEFAULT_MAX_BYTES,
-        }
-    }
-}
-
 /// A condition under which the response to a proxy is compressed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProxiedCondition {
     /// Always.
     Any,
@@ -102,9 +91,8 @@ pub enum ProxiedCondition {
 }
 
 /// An HTTP content coding. `brotli` is `br` in HTTP headers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ContentCoding {
     /// Zstandard (RFC 8878).
     Zstd,
@@ -149,11 +137,6 @@ impl FilterSettings for Compression {
         errors.require(has_effect, "proxied", "conflict", || {
             message!("compression.any_with_others", "must not combine any with other conditions")
         });
-        errors.range("min_bytes", self.min_bytes, 0, 1 << 30);
-        errors.range("gzip_level", self.gzip_level, 1, 9);
-        errors.range("brotli_level", self.brotli_level, 1, 6);
-        errors.range("zstd_level", self.zstd_level, 1, 9);
-        errors.range("decompress_max_bytes", self.decompress_max_bytes, 1 << 10, 1 << 40);
     }
 }
 
@@ -171,13 +154,16 @@ pub(super) fn validate_content_types(errors: &mut FieldErrors, ranges: &[String]
 pub(super) mod tests {
     use serde_json::{Value, json};
 
+    use crate::base::settings::Settings;
     use crate::base::validate::FieldErrors;
     use crate::spec::filters::Filters;
 
     /// The pointers of the validation errors in a `filters` object.
     pub(crate) fn invalid_fields(filters: Value) -> Vec<String> {
         let mut errors = FieldErrors::default();
-        serde_json::from_value::<Filters>(filters).unwrap().validate(&mut errors);
+        let filters = serde_json::from_value::<Filters>(filters).unwrap();
+        filters.check_limits(&mut errors);
+        filters.validate(&mut errors);
         errors.into_vec().into_iter().map(|error| error.pointer).collect()
     }
 

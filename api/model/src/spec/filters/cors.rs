@@ -1,8 +1,7 @@
 //! Settings of the CORS filter.
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
@@ -12,33 +11,29 @@ const LIST_MAX_COUNT: usize = 256;
 
 /// Cross-origin resource sharing (CORS). Ballast responds to preflight requests itself, before authentication, and
 /// replaces the members' `Access-Control-*` headers. Ballast's own error responses get the headers too.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cors {
-    /// Allowed origins (1 to 256), such as `https://app.example.com`. `https://*.example.com` allows all subdomains,
+    /// Allowed origins, such as `https://app.example.com`. `https://*.example.com` allows all subdomains,
     /// `http://localhost:*` all ports, and `*` every origin.
+    #[field(count = 1..=LIST_MAX_COUNT)]
     pub allow_origins: Vec<String>,
     /// Methods that preflight requests may ask for. If empty, any method is allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub allow_methods: Vec<String>,
     /// Request headers that preflight requests may ask for. If empty, any header is allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub allow_headers: Vec<String>,
     /// Response headers that scripts may read, in addition to the CORS-safelisted ones.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub expose_headers: Vec<String>,
     /// Whether requests may carry cookies and HTTP authentication. Not allowed with the origin `*`.
-    #[serde(default)]
+    #[field(default)]
     pub allow_credentials: bool,
-    /// How long browsers may cache a preflight response, in seconds (0 to 2,592,000).
-    #[serde(default = "default_max_age_s")]
+    /// How long browsers may cache a preflight response, in seconds.
+    #[field(default = 600, range = 0..=2_592_000)]
     pub max_age_s: u32,
-}
-
-fn default_max_age_s() -> u32 {
-    600
 }
 
 /// An entry of [`Cors::allow_origins`] other than `*`.
@@ -96,7 +91,6 @@ impl<'a> OriginPattern<'a> {
 
 impl FilterSettings for Cors {
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("allow_origins", self.allow_origins.len(), 1, LIST_MAX_COUNT);
         errors.within("allow_origins", |errors| {
             for (i, origin) in self.allow_origins.iter().enumerate().take(LIST_MAX_COUNT) {
                 let is_valid = origin.len() <= 320 && OriginPattern::parse(origin).is_some();
@@ -123,14 +117,12 @@ impl FilterSettings for Cors {
             ("expose_headers", &self.expose_headers, syntax::field_name),
         ];
         for (field, names, check) in lists {
-            errors.count(field, names.len(), 0, LIST_MAX_COUNT);
             errors.within(field, |errors| {
                 for (i, name) in names.iter().enumerate().take(LIST_MAX_COUNT) {
                     check(errors, &i.to_string(), name);
                 }
             });
         }
-        errors.range("max_age_s", self.max_age_s, 0, 2_592_000);
     }
 }
 

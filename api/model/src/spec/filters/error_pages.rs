@@ -2,53 +2,48 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
 use super::static_files::{HOST, base_directory, is_directory_host};
 use crate::base::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
 
 /// Replaces the bodies of error responses. The status and headers such as `WWW-Authenticate`, `Retry-After` and `Allow`
 /// are kept. gRPC calls are left unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ErrorPages {
-    /// The pages (1 to 16). They apply to Ballast's own errors, including those of rules and other filters, and take
-    /// precedence over `http.error_pages`.
+    /// The pages. They apply to Ballast's own errors, including those of rules and other filters, and take precedence
+    /// over `http.error_pages`.
+    #[field(count = 1..=ERROR_PAGE_MAX_COUNT)]
     pub pages: Vec<CustomErrorPage>,
 }
 
 /// An error page, inline or from a file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CustomErrorPage {
     /// Status codes that use this page (400 to 599). If empty, the page is used for every error status that has no page
     /// of its own.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[field(omit_default)]
     pub statuses: BTreeSet<u16>,
     /// Media type of the page, sent as `Content-Type`.
-    #[serde(default = "html")]
+    #[field(default = html())]
     pub content_type: String,
     /// Content of the page (1 byte to 64 KiB). Set either this or `file`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
     /// Absolute path of a file with the content (at most 1 MiB), in a directory that `node.toml` allows. If a node
     /// cannot read it, the response is left unchanged. `${host}` stands for the request's host name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// The value of `${host}` for hosts that have no directory or file of their own. If omitted, their responses are
     /// left unchanged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_host: Option<String>,
     /// Whether the page also replaces members' responses with these statuses.
-    #[serde(default)]
+    #[field(default)]
     pub intercept: bool,
 }
 
@@ -69,7 +64,6 @@ impl ErrorPages {
 
 impl FilterSettings for ErrorPages {
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("pages", self.pages.len(), 1, ERROR_PAGE_MAX_COUNT);
         let mut taken = BTreeSet::new();
         errors.within("pages", |errors| {
             for (i, page) in self.pages.iter().enumerate().take(ERROR_PAGE_MAX_COUNT) {

@@ -1,17 +1,15 @@
 //! Settings of the filter that runs scripts.
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
 use crate::base::kind::Kind;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::script::validate_scripts;
 
 /// Runs scripts for HTTP requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LuaScripts {
     /// Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order. A rule's list

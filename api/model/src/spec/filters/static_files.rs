@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::{FilterSettings, Filters};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
@@ -21,43 +20,42 @@ const PATH_MAX_BYTES: usize = 1_024;
 /// Serves files from a directory on each node, with range requests and conditional requests. The directory must be
 /// inside one of `filters.allowed_directories` in `node.toml`. No path can leave it, and no symbolic
 /// link unless `symlink_targets` allows that.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StaticFiles {
     /// The document root, such as `/var/www/shop`. The request's path, after any rewrite, is looked up below it.
     /// `${host}` stands for the request's host name. Required unless `internal_locations` is set.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub root: Option<String>,
     /// More directories (up to 16), searched in order if `root` has no matching file. They may contain `${host}`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub fallback_roots: Vec<String>,
     /// The value of `${host}` for hosts that have no directory of their own. If omitted, they have no files.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub default_host: Option<String>,
     /// Directories (up to 16) outside the root that symbolic links may lead into, such as `/var/www/shop/shared`. Each
     /// must be inside an allowed directory. If empty, links that leave the root match no file.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub symlink_targets: Vec<String>,
     /// Whether FastCGI members get the root with its symbolic links resolved, in place of the pool's `fastcgi.root`, like
     /// `$realpath_root` in nginx. PHP then runs a new release as soon as its link is switched. Requires `fallback: pool`.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub resolve_root: bool,
     /// File names (up to 16) that are tried in order when a directory is requested.
+    #[field(default = vec!["index.html".to_owned()])]
     pub index: Vec<String>,
     /// Paths below the root (up to 16) that are tried in order, like `try_files` in nginx. `${path}` stands for the
     /// request's path, as in `${path}.html`. If empty, only the request's path is tried.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub try_paths: Vec<String>,
     /// The page of a single-page application (SPA), such as `/index.html`. It is sent when no file matches, except for
     /// requests for scripts, style sheets, images, fonts, data files and `/.well-known/`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub spa_fallback: Option<String>,
     /// What happens to requests that no file matches: `not_found` responds with 404, and `pool` forwards them.
+    #[field(default = StaticFallback::NotFound)]
     pub fallback: StaticFallback,
     /// Extensions (up to 16) of server-side scripts. These files and their backup copies are never sent. With
     /// `fallback: pool`, requests for them are forwarded.
+    #[field(default = [".php", ".phtml", ".phar"].map(str::to_owned).into())]
     pub script_extensions: Vec<String>,
     /// Whether to list the contents of directories that have no index file.
     pub directory_listing: bool,
@@ -65,20 +63,20 @@ pub struct StaticFiles {
     pub serve_dotfiles: bool,
     /// Whether to send `NAME.br`, `NAME.zst` or `NAME.gz` in place of `NAME` if it exists and the client accepts it.
     pub precompressed: bool,
-    /// Media types by file extension (up to 256), such as `.log: text/plain`. They override the built-in types.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    /// Media types by file extension, such as `.log: text/plain`. They override the built-in types.
+    #[field(omit_default, count = 0..=CONTENT_TYPE_MAX_COUNT)]
     pub content_types: BTreeMap<String, String>,
     /// The media type of files with an unknown extension.
+    #[field(default = "application/octet-stream")]
     pub default_content_type: String,
     /// Directories (up to 16) whose files are sent only when a member's response names them in `X-Accel-Redirect`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub internal_locations: Vec<InternalLocation>,
 }
 
 /// What happens to a request that no file matches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StaticFallback {
     /// The client gets 404.
     #[default]
@@ -88,38 +86,14 @@ pub enum StaticFallback {
 }
 
 /// Maps the paths in `X-Accel-Redirect` to a directory.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InternalLocation {
     /// The start of the path in the header, such as `/protected`. The first location that matches is used.
     pub prefix: String,
     /// The directory in which the rest of the path is looked up.
     pub root: String,
-}
-
-impl Default for StaticFiles {
-    fn default() -> Self {
-        Self {
-            root: None,
-            fallback_roots: Vec::new(),
-            default_host: None,
-            symlink_targets: Vec::new(),
-            resolve_root: false,
-            index: vec!["index.html".to_owned()],
-            try_paths: Vec::new(),
-            spa_fallback: None,
-            fallback: StaticFallback::NotFound,
-            script_extensions: [".php", ".phtml", ".phar"].map(str::to_owned).into(),
-            directory_listing: false,
-            serve_dotfiles: false,
-            precompressed: false,
-            content_types: BTreeMap::new(),
-            default_content_type: "application/octet-stream".to_owned(),
-            internal_locations: Vec::new(),
-        }
-    }
 }
 
 /// The part of `root` that is the same for all hosts.
@@ -249,7 +223,6 @@ impl FilterSettings for StaticFiles {
         each(errors, "script_extensions", &self.script_extensions, |errors, at, text| {
             extension(errors, at, text);
         });
-        errors.count("content_types", self.content_types.len(), 0, CONTENT_TYPE_MAX_COUNT);
         errors.within("content_types", |errors| {
             for (key, value) in self.content_types.iter().take(CONTENT_TYPE_MAX_COUNT) {
                 extension(errors, key, key);
@@ -339,10 +312,13 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::base::settings::Settings;
 
     fn pointers(settings: Value) -> Vec<String> {
         let mut errors = FieldErrors::default();
-        serde_json::from_value::<StaticFiles>(settings).unwrap().validate(&mut errors);
+        let settings = serde_json::from_value::<StaticFiles>(settings).unwrap();
+        settings.check_limits(&mut errors);
+        settings.validate(&mut errors);
         errors.into_vec().into_iter().map(|error| error.pointer).collect()
     }
 

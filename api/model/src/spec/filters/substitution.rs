@@ -1,9 +1,8 @@
 //! Settings of the substitution filter.
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
 use super::compression::validate_content_types;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -16,47 +15,39 @@ pub const REPLACE_MAX_BYTES: usize = 16 * 1024;
 
 /// Replaces literal strings in response bodies as they are streamed, and adds a default charset. Compressed responses
 /// are decompressed first. Partial content and responses with `Cache-Control: no-transform` are left unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Substitution {
     /// Strings to replace (at most 32). If several match at the same position, the first one listed wins. Replaced text
     /// is not searched again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub replacements: Vec<BodyReplacement>,
     /// Media types in which to replace (1 to 128), such as `text/html` or `text/*`. Event streams are changed only if
     /// `text/event-stream` itself is listed.
+    #[field(default = vec!["text/html".to_owned()])]
     pub content_types: Vec<String>,
     /// A charset, such as `utf-8`, that is added to the `Content-Type` of text, JavaScript and XML responses that have
     /// none, regardless of `content_types`. The body is not converted.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub default_charset: Option<String>,
 }
 
-impl Default for Substitution {
-    fn default() -> Self {
-        let content_types = vec!["text/html".to_owned()];
-        Self { replacements: Vec::new(), content_types, default_charset: None }
-    }
-}
-
 /// A literal string in a response body, and its replacement.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BodyReplacement {
-    /// The string to find (1 to 1,024 bytes).
+    /// The string to find.
+    #[field(length = 1..=FIND_MAX_BYTES)]
     pub find: String,
-    /// The string to insert instead (at most 16 KiB). If empty, the match is removed.
-    #[serde(default)]
+    /// The string to insert instead. If empty, the match is removed.
+    #[field(default, length = 0..=REPLACE_MAX_BYTES)]
     pub replace: String,
     /// Whether to replace only the first occurrence in each response.
-    #[serde(default)]
+    #[field(default)]
     pub once: bool,
     /// Whether to ignore the case of ASCII letters.
-    #[serde(default)]
+    #[field(default)]
     pub ignore_case: bool,
 }
 
@@ -64,14 +55,6 @@ impl FilterSettings for Substitution {
     fn validate(&self, errors: &mut FieldErrors) {
         let min_count = usize::from(self.default_charset.is_none());
         errors.count("replacements", self.replacements.len(), min_count, REPLACEMENT_MAX_COUNT);
-        errors.within("replacements", |errors| {
-            for (i, entry) in self.replacements.iter().enumerate().take(REPLACEMENT_MAX_COUNT) {
-                errors.within(i, |errors| {
-                    errors.length("find", entry.find.len(), 1, FIND_MAX_BYTES);
-                    errors.length("replace", entry.replace.len(), 0, REPLACE_MAX_BYTES);
-                });
-            }
-        });
         validate_content_types(errors, &self.content_types);
         if let Some(charset) = &self.default_charset {
             let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.+".contains(&byte);

@@ -1,8 +1,7 @@
 //! Settings of the URL mapping filter.
 
-use serde::{Deserialize, Serialize};
-
 use super::FilterSettings;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
@@ -13,51 +12,38 @@ const LIST_MAX_COUNT: usize = 64;
 /// Translates between public URLs and the member's, like nginx's `proxy_redirect` or Apache's `ProxyPassReverse`. It
 /// changes `Location`, `Content-Location`, `Refresh` and `Set-Cookie` in responses, and the WebDAV headers `Destination`
 /// and `If` in requests. Bodies are not changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UrlMapping {
     /// Whether to restore the scheme, host and path prefix that the client used in the member's URLs and cookies. This
     /// applies only where no explicit mapping matches.
+    #[field(default = true)]
     pub automatic: bool,
-    /// URL prefixes to translate (up to 64), such as `http://app.internal:8080/` to `/app/`. Each side is an absolute
-    /// URL or a path. The first match applies.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// URL prefixes to translate, such as `http://app.internal:8080/` to `/app/`. Each side is an absolute URL or a
+    /// path. The first match applies.
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub urls: Vec<Mapping>,
-    /// Prefixes of the cookie attribute `Path` to translate (up to 64), such as `/` to `/app`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Prefixes of the cookie attribute `Path` to translate, such as `/` to `/app`.
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub cookie_paths: Vec<Mapping>,
-    /// Values of the cookie attribute `Domain` to translate (up to 64). An empty `public` removes the attribute, which
-    /// limits the cookie to the requested host.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Values of the cookie attribute `Domain` to translate. An empty `public` removes the attribute, which limits the
+    /// cookie to the requested host.
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub cookie_domains: Vec<Mapping>,
     /// Whether to add the attribute `Secure` to cookies when the client uses HTTPS.
     pub secure_cookies: bool,
 }
 
 /// A value as the member uses it, and as clients see it. Paths are matched on whole segments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mapping {
     /// The value that the member uses.
     pub member: String,
     /// The value that clients see.
     pub public: String,
-}
-
-impl Default for UrlMapping {
-    fn default() -> Self {
-        Self {
-            automatic: true,
-            urls: Vec::new(),
-            cookie_paths: Vec::new(),
-            cookie_domains: Vec::new(),
-            secure_cookies: false,
-        }
-    }
 }
 
 impl FilterSettings for UrlMapping {
@@ -69,7 +55,6 @@ impl FilterSettings for UrlMapping {
             ("cookie_domains", &self.cookie_domains, cookie_domain),
         ];
         for (field, list, check) in lists {
-            errors.count(field, list.len(), 0, LIST_MAX_COUNT);
             errors.within(field, |errors| {
                 for (i, mapping) in list.iter().enumerate().take(LIST_MAX_COUNT) {
                     errors.within(i, |errors| {

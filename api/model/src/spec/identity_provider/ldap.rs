@@ -1,13 +1,12 @@
 //! Settings for signing in with a username and password from an LDAP directory, including Active Directory.
 
-use serde::{Deserialize, Serialize};
-
 use super::dn::Dn;
 use super::filter::{Filter, SyntaxError};
 use super::has_host;
 use crate::base::limits::{
     IDENTITY_TEXT_MAX_BYTES, LDAP_SERVER_MAX_COUNT, LDAP_TIMEOUT_MAX_MS, LDAP_TIMEOUT_MIN_MS,
 };
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::pem::Content;
 use crate::message;
@@ -19,60 +18,43 @@ pub const USERNAME: &str = "{username}";
 pub const DN: &str = "{dn}";
 
 /// An LDAP directory (RFC 4511) and how to look up users and groups in it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct LdapSettings {
-    /// LDAP server URLs, tried in order (1 to 8). Use `ldaps://host[:636]`, or `ldap://host[:389]`, which is upgraded
-    /// with StartTLS before anything else is sent.
+    /// LDAP server URLs, tried in order. Use `ldaps://host[:636]`, or `ldap://host[:389]`, which is upgraded with
+    /// StartTLS before anything else is sent.
+    #[field(count = 1..=LDAP_SERVER_MAX_COUNT)]
     pub servers: Vec<String>,
     /// Whether `ldap://` servers are used without TLS. Anyone on the network path can then read the passwords.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub plain: bool,
     /// CA certificates used to verify the LDAP servers, in PEM format (up to 64 certificates and 256 KiB). If omitted,
     /// the node's system trust store is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
     /// Distinguished name (DN) of the account used for searches. Its password is the provider's `secret`. If omitted,
     /// searches are anonymous.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_dn: Option<String>,
     /// Template for a user's DN, such as `uid={username},ou=people,dc=example,dc=com`. It replaces the user search and
     /// must contain `{username}`. Set exactly one of `user_dn` and `user_base`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_dn: Option<String>,
     /// Base DN for the user search, such as `ou=people,dc=example,dc=com`. Set exactly one of `user_dn` and
     /// `user_base`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_base: Option<String>,
     /// Search filter (RFC 4515) that finds the user's entry. Must contain `{username}`. For Active Directory, use
     /// `(sAMAccountName={username})`.
-    #[serde(default = "default_user_filter")]
+    #[field(default = format!("(uid={USERNAME})"))]
     pub user_filter: String,
     /// Base DN for the group search. If omitted, only the groups in the user's `memberOf` attribute are used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_base: Option<String>,
     /// Search filter that finds the user's groups. Must contain `{dn}` or `{username}`.
-    #[serde(default = "default_group_filter")]
+    #[field(default = format!("(|(member={DN})(uniqueMember={DN})(memberUid={USERNAME}))"))]
     pub group_filter: String,
     /// Whether to resolve nested groups in Active Directory. Requires `group_base`, under which they are searched.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub nested_groups: bool,
-    /// Total time allowed for each server, in milliseconds (100 to 30,000). When it expires, the next server is tried.
-    #[serde(default = "default_timeout_ms")]
+    /// Total time allowed for each server, in milliseconds. When it expires, the next server is tried.
+    #[field(default = 3_000, range = LDAP_TIMEOUT_MIN_MS..=LDAP_TIMEOUT_MAX_MS)]
     pub timeout_ms: u32,
-}
-
-fn default_user_filter() -> String {
-    format!("(uid={USERNAME})")
-}
-
-fn default_group_filter() -> String {
-    format!("(|(member={DN})(uniqueMember={DN})(memberUid={USERNAME}))")
-}
-
-fn default_timeout_ms() -> u32 {
-    3_000
 }
 
 impl LdapSettings {
@@ -85,11 +67,11 @@ impl LdapSettings {
             bind_dn: None,
             user_dn: None,
             user_base: Some(user_base.into()),
-            user_filter: default_user_filter(),
+            user_filter: Self::default_user_filter(),
             group_base: None,
-            group_filter: default_group_filter(),
+            group_filter: Self::default_group_filter(),
             nested_groups: false,
-            timeout_ms: default_timeout_ms(),
+            timeout_ms: Self::default_timeout_ms(),
         }
     }
 
@@ -116,7 +98,6 @@ impl LdapSettings {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("servers", self.servers.len(), 1, LDAP_SERVER_MAX_COUNT);
         errors.within("servers", |errors| {
             for (i, server) in self.servers.iter().enumerate().take(LDAP_SERVER_MAX_COUNT) {
                 let rest =
@@ -191,7 +172,6 @@ impl LdapSettings {
         );
         validate_filter(errors, "user_filter", &self.user_filter, &[USERNAME]);
         validate_filter(errors, "group_filter", &self.group_filter, &[DN, USERNAME]);
-        errors.range("timeout_ms", self.timeout_ms, LDAP_TIMEOUT_MIN_MS, LDAP_TIMEOUT_MAX_MS);
     }
 }
 

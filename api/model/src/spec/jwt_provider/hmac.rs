@@ -4,9 +4,9 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use serde::{Deserialize, Serialize};
 
 use crate::base::resource::Sealed;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -15,27 +15,24 @@ const SECRET_MIN_BYTES: usize = 32;
 const SECRET_MAX_BYTES: usize = 1_024;
 
 /// A secret shared with the issuer. Only tokens signed with this secret and algorithm are accepted.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JwtHmac {
     /// Signature algorithm.
     pub algorithm: HmacAlgorithm,
     /// The shared secret (32 to 1,024 bytes). Write-only, and encrypted at rest. If omitted in an update, the current
     /// secret is kept.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
     /// Whether `secret` is base64-encoded (standard or URL-safe). It is decoded when it is set.
     pub base64: bool,
     /// The secret, encrypted with the cluster key. Set by the server only, never returned.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_sealed: Option<Sealed>,
 }
 
 /// A JWT signature algorithm with a shared secret (RFC 7518 §3.2).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HmacAlgorithm {
     /// HMAC with SHA-256.
@@ -48,17 +45,6 @@ pub enum HmacAlgorithm {
     /// HMAC with SHA-512.
     #[serde(rename = "HS512")]
     Hs512,
-}
-
-impl HmacAlgorithm {
-    /// The name in a token's header.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Hs256 => "HS256",
-            Self::Hs384 => "HS384",
-            Self::Hs512 => "HS512",
-        }
-    }
 }
 
 impl JwtHmac {

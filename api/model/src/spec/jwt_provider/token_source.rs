@@ -1,27 +1,22 @@
 //! Where a request carries its token.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::syntax;
 
 /// Where to look for the token. Set at least one field. If a request has several tokens, all must be valid, and claims
 /// come from the first in the order header, query, cookie.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TokenSource {
     /// Request header that contains the token. The prefix `Bearer` is required for `Authorization`, and optional for
     /// other headers.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
     /// Query parameter that contains the token. Its value is masked in the access log.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub query: Option<String>,
     /// Cookie that contains the token.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cookie: Option<String>,
 }
 

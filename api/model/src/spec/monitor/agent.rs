@@ -2,9 +2,7 @@
 //!
 //! Invariant: what is declared can be sent as it is.
 
-use serde::{Deserialize, Serialize};
-
-use crate::base::validate::FieldErrors;
+use crate::base::settings::settings;
 
 /// Longest text that an agent is sent, in bytes.
 pub const AGENT_SEND_MAX_BYTES: usize = 256;
@@ -15,23 +13,13 @@ pub const AGENT_SEND_MAX_BYTES: usize = 256;
 /// (no sessions at all); a percentage of the configured weight, such as `75%`; and `maxconn:30` (requests in flight per
 /// node; 0 restores the configured limit). Text after `#` is displayed as a message. Anything that the line does not
 /// mention keeps its previous value.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct AgentProbe {
-    /// String to send to the agent on connecting, such as the member's name and a newline (1 to 256 bytes). If omitted,
-    /// nothing is sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// String to send to the agent on connecting, such as the member's name and a newline. If omitted, nothing is sent.
+    #[field(length = 1..=AGENT_SEND_MAX_BYTES)]
     pub send: Option<String>,
     /// Whether the probe fails if the agent is unreachable or its response is not understood. If false, the agent's
     /// last response stays in effect and the problem is reported in the member's status reason.
     pub required: bool,
-}
-
-impl AgentProbe {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        if let Some(text) = &self.send {
-            errors.length("send", text.len(), 1, AGENT_SEND_MAX_BYTES);
-        }
-    }
 }

@@ -1,8 +1,7 @@
 //! Health checks for MySQL, PostgreSQL and Redis.
 
-use serde::{Deserialize, Serialize};
-
 use super::{validate_name, validate_pattern};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -10,9 +9,8 @@ use crate::message;
 pub const QUERY_MAX_BYTES: usize = 4_096;
 
 /// The replication role that a database server must have.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplicationRole {
     /// The role is not checked.
     #[default]
@@ -23,38 +21,24 @@ pub enum ReplicationRole {
     Replica,
 }
 
-impl ReplicationRole {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Any => "any",
-            Self::Primary => "primary",
-            Self::Replica => "replica",
-        }
-    }
-}
-
 /// Settings for a MySQL, MariaDB or PostgreSQL health check.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct SqlProbe {
     /// User to log in as (1 to 255 bytes), with the monitor's `password` if it has one. The user needs no privileges.
     pub user: String,
     /// Database to connect to (1 to 255 bytes). If omitted, MySQL selects none and PostgreSQL uses `postgres`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
     /// Required replication role. A MySQL server is a replica if `read_only` is on, and a PostgreSQL server if it is in
     /// recovery.
-    #[serde(default)]
+    #[field(default)]
     pub role: ReplicationRole,
-    /// SQL statement that must succeed (1 to 4,096 bytes). Its result is limited to 64 KiB. If omitted, none is run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// SQL statement that must succeed. Its result is limited to 64 KiB. If omitted, none is run.
+    #[field(length = 1..=QUERY_MAX_BYTES)]
     pub query: Option<String>,
     /// Regular expression that the first row of the result must match, with its columns separated by spaces. Requires
     /// `query`. If omitted, any result passes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect_regex: Option<String>,
 }
 
@@ -63,7 +47,6 @@ impl SqlProbe {
         validate_name(errors, "user", Some(&self.user), 255);
         validate_name(errors, "database", self.database.as_deref(), 255);
         if let Some(query) = &self.query {
-            errors.length("query", query.len(), 1, QUERY_MAX_BYTES);
             errors.require(!query.contains('\0'), "query", "invalid_value", super::contains_nul);
         }
         validate_pattern(errors, "expect_regex", self.expect_regex.as_deref());
@@ -75,14 +58,12 @@ impl SqlProbe {
 }
 
 /// Settings for a Redis or Valkey health check.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct RedisProbe {
     /// ACL user to authenticate as (1 to 255 bytes). Requires the monitor's `password`. If omitted, the default user is
     /// used.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Required replication role, read with `INFO replication`. With `replica`, the link to the primary must be up.
     pub role: ReplicationRole,

@@ -1,49 +1,42 @@
 //! TLS settings that a monitor uses instead of the pool's.
 
-use serde::{Deserialize, Serialize};
-
 use super::MonitorKind;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::pool::tls::PoolTls;
 use crate::spec::tls::{is_server_name, validate_ca_pem};
-use crate::spec::yes;
 
 /// TLS settings for a monitor's probes, independent of the pool's.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct ProbeEncryption {
     /// Whether and when TLS starts.
-    #[serde(default)]
+    #[field(default)]
     pub mode: EncryptionMode,
     /// Whether to verify member certificates. A certificate must be valid, match the server name and be issued by a
     /// trusted CA.
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub verify: bool,
     /// Whether a member's certificate must match the server name. If false, any valid certificate from the CAs in
-    /// `ca_pem` is accepted, which requires `ca_pem`. Defaults to true.
-    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    /// `ca_pem` is accepted, which requires `ca_pem`.
+    #[field(default = true, omit_default)]
     pub verify_name: bool,
     /// CA certificates used to verify members, in PEM format (up to 64 certificates and 256 KiB). Requires `verify`. If
     /// omitted, the node's system trust store is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
     /// Server name to send (SNI) and to verify: a DNS name or an IP address. If omitted, it is the member's host name in
     /// `dns_members` (not through SRV), and its address otherwise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
     /// Name of the certificate to present to members that request one (mutual TLS, mTLS). If omitted, none is
     /// presented.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
 }
 
 /// Whether and when a probe starts TLS.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EncryptionMode {
     /// TLS from the start of the connection. Types `mysql` and `postgresql` negotiate it within their protocol instead.
     #[default]

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -14,16 +13,15 @@ use crate::message;
 pub const VARIABLE_MAX_COUNT: usize = 32;
 
 /// Settings for an external health check. The probe passes if the program exits with status 0.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct ExternalProbe {
     /// Name of the program in `monitors.programs` in `node.toml`. The probe fails on a node that does not list it.
     pub program: String,
-    /// Values for the program (up to 32, of up to 4,096 bytes each). A variable `NAME` is passed in the environment as
+    /// Values that the check receives. Each can have up to 4,096 bytes. A variable `NAME` is passed in the environment as
     /// `BALLAST_VAR_NAME`. Names consist of up to 64 letters, digits and underscores.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(omit_default, count = 0..=VARIABLE_MAX_COUNT)]
     pub variables: BTreeMap<String, String>,
 }
 
@@ -39,7 +37,6 @@ impl ExternalProbe {
         } else {
             validate::name(errors, "program", &self.program);
         }
-        errors.count("variables", self.variables.len(), 0, VARIABLE_MAX_COUNT);
         errors.within("variables", |errors| {
             for (name, value) in self.variables.iter().take(VARIABLE_MAX_COUNT) {
                 let is_valid = (1..=64).contains(&name.len())

@@ -2,8 +2,7 @@
 //!
 //! Invariant: what is declared can be sent as it is.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -11,24 +10,20 @@ use crate::message;
 pub const GRPC_SERVICE_MAX_BYTES: usize = 256;
 
 /// Settings for a gRPC health check, which calls `Check` on `grpc.health.v1.Health` and expects `SERVING`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct GrpcProbe {
-    /// Name of the service to check, such as `shop.v1.Carts` (up to 256 bytes). If empty, the server as a whole is
-    /// checked.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    /// Name of the service to check, such as `shop.v1.Carts`. If empty, the server as a whole is checked.
+    #[field(omit_default, length = 0..=GRPC_SERVICE_MAX_BYTES)]
     pub service: String,
     /// Value of the `:authority` pseudo-header (1 to 255 characters). If omitted, the member's address and port are
     /// sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
 }
 
 impl GrpcProbe {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let is_visible = |text: &str| text.bytes().all(|b| b.is_ascii_graphic());
-        errors.length("service", self.service.len(), 0, GRPC_SERVICE_MAX_BYTES);
         errors.require(is_visible(&self.service), "service", "invalid_service", || {
             message!("field.not_visible_ascii", "must contain only visible ASCII characters")
         });

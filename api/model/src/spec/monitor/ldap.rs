@@ -1,23 +1,19 @@
 //! Health checks for directory servers.
 
-use serde::{Deserialize, Serialize};
-
 use super::validate_name;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 
 /// Settings for an LDAP health check.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct LdapProbe {
     /// Distinguished name (DN) to bind as (1 to 2,048 bytes). Requires the monitor's `password`. If omitted, the bind
     /// is anonymous.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bind_dn: Option<String>,
     /// DN of an entry that must be readable after the bind, such as `dc=example,dc=com` (1 to 2,048 bytes). If omitted,
     /// only the bind is checked.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub entry_dn: Option<String>,
 }
 

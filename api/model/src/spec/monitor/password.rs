@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::tcp::TcpProbe;
 use super::{MonitorKind, MonitorSpec};
+use crate::base::settings::Settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -18,6 +19,8 @@ pub const PASSWORD_MAX_BYTES: usize = 1_024;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Password(pub String);
+
+impl Settings for Password {}
 
 impl Password {
     /// Whether it passes validation.

@@ -1,24 +1,17 @@
 //! Health checks for mail servers.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// Settings for an SMTP health check.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct SmtpProbe {
     /// Host name to send in `EHLO`, or in `HELO` if the server rejects `EHLO` (1 to 255 characters).
+    #[field(default = "localhost")]
     pub hello: String,
-}
-
-impl Default for SmtpProbe {
-    fn default() -> Self {
-        Self { hello: "localhost".to_owned() }
-    }
 }
 
 impl SmtpProbe {

@@ -1,9 +1,8 @@
 //! Send/expect scripts for TCP health checks.
 
-use serde::{Deserialize, Serialize};
-
 use super::udp::from_hex;
 use super::{exclusive, validate_pattern};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -15,44 +14,36 @@ pub const STEP_MAX_BYTES: usize = 4_096;
 pub const PASSWORD_PLACEHOLDER: &str = "${password}";
 
 /// A send/expect script for a TCP health check.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct TcpProbe {
-    /// Steps to run in order on one connection (up to 16). If empty, the probe only connects.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Steps to run in order on one connection. If empty, the probe only connects.
+    #[field(omit_default, count = 0..=STEP_MAX_COUNT)]
     pub steps: Vec<TcpStep>,
 }
 
 /// One step of a script. It sends data, waits for data, or does both in that order. It searches up to 16 KiB of the
 /// data received since the last send or the previous match.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct TcpStep {
     /// String to send (1 to 4,096 bytes). No line ending is added. `${password}` is replaced with the monitor's
     /// password.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
     /// Line to send, followed by CRLF (1 to 4,096 bytes). `${password}` is replaced with the monitor's password. Not
     /// allowed with `send`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub send_line: Option<String>,
     /// Bytes to send, in hexadecimal (1 to 4,096 bytes). Bytes may be separated by spaces or colons. Not allowed with
     /// `send` or `send_line`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub send_hex: Option<String>,
     /// String that the response must contain (1 to 4,096 bytes).
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
     /// Bytes that the response must contain, in hexadecimal (1 to 4,096 bytes). Not allowed with `expect`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expect_hex: Option<String>,
     /// Regular expression that the response bytes must match, such as `^220 `. Not allowed with `expect` or
     /// `expect_hex`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expect_regex: Option<String>,
 }
 
@@ -63,7 +54,6 @@ impl TcpProbe {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("steps", self.steps.len(), 0, STEP_MAX_COUNT);
         errors.within("steps", |errors| {
             for (i, step) in self.steps.iter().enumerate().take(STEP_MAX_COUNT) {
                 errors.within(i, |errors| step.validate(errors));

@@ -2,8 +2,7 @@
 //!
 //! Invariant: a certificate is warned of before it fails the probe.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::is_server_name;
@@ -13,21 +12,19 @@ pub const CERTIFICATE_DAYS_MAX: u32 = 3_650;
 
 /// Settings for a TLS health check. The handshake uses the monitor's `encryption`, or else the pool's `tls`. Without
 /// either, any unexpired certificate is accepted.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct TlsProbe {
     /// Server name to send (SNI). If the pool's `tls` verifies certificates, the certificate must match this name. If
     /// omitted, the pool's `server_name` is used, or else the member's address.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// Warns if the certificate expires within this many days (1 to 3,650). The warning appears in the member's status
-    /// reason. Must be greater than `fail_days`. If omitted, there is no warning.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Warns if the certificate expires within this many days. The warning appears in the member's status reason. Must
+    /// be greater than `fail_days`. If omitted, there is no warning.
+    #[field(range = 1..=CERTIFICATE_DAYS_MAX)]
     pub warn_days: Option<u32>,
-    /// Fails the probe if the certificate expires within this many days (1 to 3,650). If omitted, the probe fails only
-    /// once the certificate has expired.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Fails the probe if the certificate expires within this many days. If omitted, the probe fails only once the
+    /// certificate has expired.
+    #[field(range = 1..=CERTIFICATE_DAYS_MAX)]
     pub fail_days: Option<u32>,
 }
 
@@ -40,11 +37,6 @@ impl TlsProbe {
                     "must be an IP address or a DNS name without a trailing dot"
                 )
             });
-        }
-        for (segment, days) in [("warn_days", self.warn_days), ("fail_days", self.fail_days)] {
-            if let Some(days) = days {
-                errors.range(segment, days, 1, CERTIFICATE_DAYS_MAX);
-            }
         }
         if let (Some(warn), Some(fail)) = (self.warn_days, self.fail_days) {
             errors.require(warn > fail, "warn_days", "out_of_range", || {

@@ -2,42 +2,31 @@
 //!
 //! Invariant: what is declared fits one datagram that no link on the way has to cut up.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::{FieldErrors, StaticMessage, static_message};
 use crate::message;
 use crate::spec::policy::syntax::Regex;
-use crate::spec::yes;
 
 /// Largest datagram that is sent, in bytes: what an Ethernet frame takes.
 pub const UDP_PROBE_MAX_BYTES: usize = 1_472;
 
 /// Settings for a UDP health check, which sends one datagram and checks the response.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct UdpProbe {
-    /// Payload to send, as a string (up to 1,472 bytes). If both `send` and `send_hex` are omitted, an empty datagram
-    /// is sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Payload to send, as a string. If both `send` and `send_hex` are omitted, an empty datagram is sent.
+    #[field(length = 0..=UDP_PROBE_MAX_BYTES)]
     pub send: Option<String>,
     /// Payload to send, in hexadecimal (up to 1,472 bytes). Bytes may be separated by spaces or colons. Not allowed
     /// with `send`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub send_hex: Option<String>,
     /// Whether the member must respond. If false, the probe also passes when nothing arrives within `timeout_ms`; it
     /// fails only on an ICMP port or host unreachable error, or on a response that does not match `expect`.
+    #[field(default = true)]
     pub answer_required: bool,
     /// Regular expression that the response bytes must match, such as `^\x00\x01` or `OK`. It can match anywhere in the
     /// response. If omitted, any response passes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-}
-
-impl Default for UdpProbe {
-    fn default() -> Self {
-        Self { send: None, send_hex: None, answer_required: yes(), expect: None }
-    }
 }
 
 impl UdpProbe {
@@ -62,9 +51,6 @@ impl UdpProbe {
                 field = "send"
             )
         });
-        if let Some(text) = &self.send {
-            errors.length("send", text.len(), 0, UDP_PROBE_MAX_BYTES);
-        }
         if let Some(hex) = &self.send_hex {
             match from_hex(hex) {
                 Ok(bytes) => {

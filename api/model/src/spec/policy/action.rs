@@ -2,21 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use super::rewrite::Redirect;
 use super::syntax;
 use crate::base::kind::Kind;
 use crate::base::limits::{POLICY_BODY_MAX_BYTES, POLICY_SPLIT_MAX_COUNT};
 use crate::base::message::Message;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// The action of a rule: the string `"continue"`, `"stop"` or `"close"`, or an object with exactly one field, such as
 /// `{"pool": "web"}`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub enum Action {
     /// Continues with the next rule. After the last rule, the request goes to the virtual server's pool.
     #[default]
@@ -56,34 +54,32 @@ impl Action {
 }
 
 /// A traffic split between pools by percentage.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Split {
-    /// Pools and their shares of the traffic (1 to 32 pools). The percentages must add up to 100.
+    /// Pools and their shares of the traffic. The percentages must add up to 100.
+    #[field(count = 1..=POLICY_SPLIT_MAX_COUNT)]
     pub pools: Vec<SplitPool>,
     /// Key that keeps a client on the same pool while the percentages are unchanged. When you change them, only clients near the
     /// boundaries between pools move. If omitted, a pool is chosen at random for each request.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_by: Option<StableBy>,
 }
 
 /// A pool and its share of a traffic split.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct SplitPool {
     /// Name of the pool.
     pub pool: String,
-    /// Percentage of requests sent to the pool (0 to 100).
+    /// Percentage of requests sent to the pool.
+    #[field(range = 0..=100)]
     pub percent: u8,
 }
 
 /// The key that identifies a client in a traffic split: `"source"`, `{"cookie": "uid"}` or `{"header": "X-User"}`.
 /// Requests without the cookie or header fall back to the client's IP address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StableBy {
     /// The client's IP address.
     Source,
@@ -94,24 +90,24 @@ pub enum StableBy {
 }
 
 /// A fixed response returned by the load balancer.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Respond {
-    /// HTTP status code (200 to 599).
+    /// HTTP status code.
+    #[field(range = 200..=599)]
     pub status: u16,
     /// Media type of the body, sent as `Content-Type`.
-    #[serde(default = "default_content_type")]
+    #[field(default = "text/plain; charset=utf-8")]
     pub content_type: String,
-    /// Response body (up to 64 KiB). Must be empty for status 204, 205 and 304. If omitted, the body is empty.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    /// Response body. Must be empty for status 204, 205 and 304. If omitted, the body is empty.
+    #[field(omit_default, length = 0..=POLICY_BODY_MAX_BYTES)]
     pub body: String,
 }
 
 impl Respond {
     /// An answer without a body.
     pub fn new(status: u16) -> Self {
-        Self { status, content_type: default_content_type(), body: String::new() }
+        Self { status, content_type: Self::default_content_type(), body: String::new() }
     }
 
     /// Whether answers of that status have a body at all (RFC 9110 §15.3.5, §15.3.6, §15.4.5).
@@ -120,8 +116,6 @@ impl Respond {
     }
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("status", self.status, 200, 599);
-        errors.length("body", self.body.len(), 0, POLICY_BODY_MAX_BYTES);
         errors.require(self.has_body() || self.body.is_empty(), "body", "not_allowed", || {
             message!(
                 "policy.body_not_allowed",
@@ -145,13 +139,11 @@ pub(crate) fn validate_content_type(errors: &mut FieldErrors, content_type: &str
 
 impl Split {
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("pools", self.pools.len(), 1, POLICY_SPLIT_MAX_COUNT);
         let mut names = BTreeSet::new();
         errors.within("pools", |errors| {
             for (i, share) in self.pools.iter().enumerate().take(POLICY_SPLIT_MAX_COUNT) {
                 errors.within(i, |errors| {
                     pool(errors, &share.pool);
-                    errors.range("percent", share.percent, 0, 100);
                     errors.require(names.insert(&share.pool), "pool", "duplicate", || {
                         message!(
                             "field.duplicate_value",
@@ -183,8 +175,4 @@ pub(super) fn pool(errors: &mut FieldErrors, name: &str) {
     errors.require(!name.is_empty(), "pool", "required", || {
         message!("field.required", "is required")
     });
-}
-
-fn default_content_type() -> String {
-    "text/plain; charset=utf-8".to_owned()
 }

@@ -10,6 +10,7 @@ use crate::base::kind::Kind;
 use crate::base::limits::{REGION_CIDR_MAX_COUNT, REGION_SELECTOR_MAX_COUNT};
 use crate::base::message::Message;
 use crate::base::resource::Spec;
+use crate::base::settings::{Settings, settings};
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
 use crate::message;
@@ -35,6 +36,8 @@ pub struct Cidr {
     address: IpAddr,
     prefix_length: u8,
 }
+
+impl Settings for Cidr {}
 
 impl Cidr {
     /// A network.
@@ -160,36 +163,35 @@ impl<'de> Deserialize<'de> for Cidr {
 }
 
 /// A named IP list (CIDR set), such as the networks of a country or an office.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegionSpec {
-    /// Networks in CIDR notation, such as `192.0.2.0/24` (up to 100,000).
+    /// Networks in CIDR notation, such as `192.0.2.0/24`.
+    #[field(count = 0..=REGION_CIDR_MAX_COUNT)]
     #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    #[schema(value_type = Vec<String>)]
     pub cidrs: Vec<Cidr>,
-    /// Networks that expire automatically (up to 100,000). See `ballastctl region add`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Networks that expire automatically. See `ballastctl region add`.
+    #[field(count = 0..=REGION_CIDR_MAX_COUNT, since = PACKETS)]
     pub temporary: Vec<TemporaryNetwork>,
     /// Countries whose networks belong to the region, as ISO 3166 codes such as `DE`. Each node looks them up in its
     /// GeoIP databases.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(count = 0..=REGION_SELECTOR_MAX_COUNT, since = OPERATIONS)]
     pub countries: Vec<String>,
     /// Continents whose networks belong to the region: `AF`, `AN`, `AS`, `EU`, `NA`, `OC` or `SA`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(count = 0..=REGION_SELECTOR_MAX_COUNT, since = OPERATIONS)]
     pub continents: Vec<String>,
     /// Autonomous system (AS) numbers whose networks belong to the region.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(count = 0..=REGION_SELECTOR_MAX_COUNT, since = OPERATIONS)]
     pub asns: Vec<u32>,
 }
 
 /// A network that belongs to a region until it expires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TemporaryNetwork {
     /// Network in CIDR notation.
-    #[cfg_attr(feature = "openapi", schema(value_type = String))]
+    #[schema(value_type = String)]
     pub cidr: Cidr,
     /// Expiration time, in milliseconds since the Unix epoch.
     pub until_ms: u64,
@@ -256,12 +258,11 @@ impl Spec for RegionSpec {
         }
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    fn check_rules(&self, errors: &mut FieldErrors) {
         for (field, codes, known) in [
             ("countries", &self.countries, COUNTRIES),
             ("continents", &self.continents, CONTINENTS),
         ] {
-            errors.count(field, codes.len(), 0, REGION_SELECTOR_MAX_COUNT);
             errors.within(field, |errors| {
                 for (i, code) in codes.iter().enumerate() {
                     let is_known = known.split(' ').any(|it| it.eq_ignore_ascii_case(code.trim()));
@@ -278,9 +279,6 @@ impl Spec for RegionSpec {
                 }
             });
         }
-        errors.count("asns", self.asns.len(), 0, REGION_SELECTOR_MAX_COUNT);
-        errors.count("cidrs", self.cidrs.len(), 0, REGION_CIDR_MAX_COUNT);
-        errors.count("temporary", self.temporary.len(), 0, REGION_CIDR_MAX_COUNT);
     }
 }
 

@@ -1,7 +1,5 @@
 //! When a rule matches.
 
-use serde::{Deserialize, Serialize};
-
 use super::cidr::Cidr;
 use super::connection::CertificateMatch;
 use super::rewrite::Scheme;
@@ -10,6 +8,7 @@ use crate::base::limits::{
     POLICY_CONDITION_MAX_COUNT, POLICY_CONDITION_MAX_DEPTH, POLICY_LIST_MAX_COUNT,
     POLICY_TEXT_MAX_BYTES,
 };
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -20,10 +19,9 @@ use crate::message;
 /// Hosts, methods, media types and header names are case-insensitive; everything else is case-sensitive. Regular
 /// expressions (up to 1,024 bytes) use RE2 syntax, without lookaround or backreferences. They operate on bytes and
 /// match anywhere unless anchored; `(?i)` ignores ASCII case.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[cfg_attr(feature = "openapi", schema(no_recursion))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
+#[schema(no_recursion)]
 pub enum Condition {
     /// Matches the host name, without the port. Use an exact name such as `example.com`, or `*.example.com` for
     /// subdomains at any depth.
@@ -41,14 +39,14 @@ pub enum Condition {
     /// Matches the media type of the request body, such as `application/json` or `text/*`. Parameters are ignored.
     ContentType(Vec<String>),
     /// Matches the client's IP address against networks in CIDR notation.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    #[schema(value_type = Vec<String>)]
     Source(Vec<Cidr>),
     /// Matches the client's IP address against the named regions.
     Region(Vec<String>),
     /// Matches the scheme that the client used, as reported by a trusted proxy if there is one.
     Scheme(Scheme),
     /// Matches the port that the client connected to, as reported by a trusted proxy if there is one.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::Port>))]
+    #[schema(value_type = Vec<crate::base::schema::Port>)]
     Port(Vec<u16>),
     /// Matches the server name (SNI) of the TLS handshake. Use an exact name, or `*.example.com` for subdomains at any
     /// depth. It never matches without TLS or without a name.
@@ -71,9 +69,8 @@ pub enum Condition {
 
 /// A path match, with exactly one field: `{"exact": "/login"}`, `{"prefix": "/api"}`,
 /// `{"prefix_ignore_case": "/admin"}` or `{"regex": "^/v[0-9]+/"}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PathMatch {
     /// Matches this exact path.
     Exact(String),
@@ -87,9 +84,8 @@ pub enum PathMatch {
 }
 
 /// A match on the path and query string.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UriMatch {
     /// Regular expression to search for (up to 1,024 bytes). The query string is not decoded.
@@ -98,39 +94,33 @@ pub struct UriMatch {
 
 /// A test of a pool's members. A member is available if it is enabled, has a weight, passes its monitors and is not
 /// ejected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PoolDown {
     /// Name of the pool.
     pub pool: String,
-    /// The pool counts as down while fewer members than this are available (1 to 10,000). If omitted, it is down when
-    /// none is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The pool counts as down while fewer members than this are available. If omitted, it is down when none is.
+    #[field(range = 1..=10_000)]
     pub min_members: Option<u16>,
 }
 
 /// A match on a header, cookie, query parameter or variable. Set at most one of `equals`, `prefix` and `regex`; with
 /// only `name`, it matches if the field is present.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FieldMatch {
     /// Name of the header, cookie, query parameter or variable. If it occurs more than once, any occurrence can match.
     pub name: String,
     /// Exact value to match (up to 4,096 bytes).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equals: Option<String>,
     /// Prefix that the value must start with (up to 4,096 bytes).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// Regular expression that the value must match (up to 1,024 bytes).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regex: Option<String>,
-    /// Exact number of occurrences that must match (1 to 1,024). Each header line is one occurrence. If omitted, one
-    /// or more must match.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Exact number of occurrences that must match. Each header line is one occurrence. If omitted, one or more must
+    /// match.
+    #[field(range = 1..=1_024)]
     pub count: Option<u16>,
 }
 
@@ -179,9 +169,6 @@ impl FieldMatch {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        if let Some(count) = self.count {
-            errors.range("count", count, 1, 1_024);
-        }
         let given = [&self.equals, &self.prefix, &self.regex];
         if given.iter().filter(|value| value.is_some()).count() > 1 {
             errors.here(
@@ -348,7 +335,6 @@ impl Condition {
             }),
             Self::PoolDown(test) => errors.within("pool_down", |errors| {
                 validate::name(errors, "pool", &test.pool);
-                errors.range("min_members", test.min_members.unwrap_or(1), 1, 10_000);
             }),
             Self::Scheme(_) | Self::All(_) | Self::Any(_) | Self::Not(_) => {}
         }

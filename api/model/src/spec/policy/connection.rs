@@ -1,33 +1,27 @@
 //! Conditions on the client's TLS connection.
 
-use serde::{Deserialize, Serialize};
-
 use super::FieldMatch;
+use crate::base::settings::settings;
 
 /// A match on a verified client certificate. Set at most one of `equals`, `prefix` and `regex`; with none, it matches if
 /// the certificate has the field.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CertificateMatch {
     /// The field to compare. If it has several values, any of them can match.
     pub field: CertificateField,
     /// Exact value to match (up to 4,096 bytes).
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub equals: Option<String>,
     /// Prefix that the value must start with (up to 4,096 bytes).
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// Regular expression that the value must match (up to 1,024 bytes).
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub regex: Option<String>,
 }
 
 /// A field of a client certificate, in the format of the `X-Client-*` headers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CertificateField {
     /// The SHA-256 fingerprint, in lowercase hexadecimal without colons.
@@ -56,18 +50,6 @@ impl CertificateField {
         Self::San,
         Self::Serial,
     ];
-
-    /// The name in the configuration and in templates.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Fingerprint => "fingerprint",
-            Self::Subject => "subject",
-            Self::CommonName => "common_name",
-            Self::Issuer => "issuer",
-            Self::San => "san",
-            Self::Serial => "serial",
-        }
-    }
 
     /// The header that carries the field to members.
     pub fn header(self) -> &'static str {

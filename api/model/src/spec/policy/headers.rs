@@ -2,22 +2,17 @@
 
 use std::ops::RangeInclusive;
 
-use serde::{Deserialize, Serialize};
-
 use super::template::Place;
 use super::{HeaderEdits, Piece, Template, syntax};
 use crate::base::limits::POLICY_HEADER_EDIT_MAX_COUNT;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
-/// Longest `expires_s`: 10 years.
-const EXPIRES_MAX_S: u32 = 315_360_000;
-
 /// A regular expression replacement in a header. It replaces the first match in each line of the header; lines without
 /// a match are unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HeaderReplacement {
     /// Name of the header.
@@ -40,7 +35,6 @@ impl HeaderEdits {
     }
 
     pub(super) fn validate_replacements(&self, errors: &mut FieldErrors) {
-        errors.count("replace", self.replace.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
         errors.within("replace", |errors| {
             for (i, it) in self.replace.iter().enumerate().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                 errors.within(i, |errors| it.validate(errors));
@@ -49,14 +43,7 @@ impl HeaderEdits {
     }
 
     pub(super) fn validate_response_settings(&self, errors: &mut FieldErrors) {
-        errors.count("statuses", self.statuses.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
-        errors.within("statuses", |errors| {
-            for (i, status) in self.statuses.iter().enumerate().take(POLICY_HEADER_EDIT_MAX_COUNT) {
-                errors.range(&i.to_string(), *status, 100, 599);
-            }
-        });
         let ranges = &self.status_ranges;
-        errors.count("status_ranges", ranges.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
         errors.within("status_ranges", |errors| {
             for (i, range) in ranges.iter().enumerate().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                 errors.require(status_range(range).is_some(), i, "out_of_range", || {
@@ -71,15 +58,11 @@ impl HeaderEdits {
             ("content_types", &self.content_types),
             ("except_content_types", &self.except_content_types),
         ] {
-            errors.count(segment, types.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
             errors.within(segment, |errors| {
                 for (i, range) in types.iter().enumerate().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                     syntax::media_range(errors, &i.to_string(), range);
                 }
             });
-        }
-        if let Some(expires_s) = self.expires_s {
-            errors.range("expires_s", expires_s, 0, EXPIRES_MAX_S);
         }
     }
 

@@ -2,59 +2,55 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::action::pool;
 use super::headers::HeaderReplacement;
 use super::template::{Place, Template};
 use super::{PolicyRule, syntax, variables};
 use crate::base::limits::{
     POLICY_CLAIM_MAX_COUNT, POLICY_HEADER_EDIT_MAX_COUNT, POLICY_KEY_PART_MAX_COUNT,
-    POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT, POLICY_TEXT_MAX_BYTES,
+    POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT, POLICY_TEXT_MAX_BYTES, TIMEOUT_MAX_MS,
 };
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 use crate::spec::jwt_provider::TokenSource;
 
 /// Header changes, applied in the order `remove`, `replace`, `expires_s`, `set`, `add`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct HeaderEdits {
-    /// Names of the headers to remove (up to 64).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Names of the headers to remove.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
     pub remove: Vec<String>,
-    /// Headers to set, replacing any existing values (up to 64). Values can contain variables such as
-    /// `${client_address}`.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
+    /// Headers to set, replacing any existing values. Values can contain variables such as `${client_address}`.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
+    #[schema(value_type = BTreeMap<String, String>)]
     pub set: BTreeMap<String, Template>,
-    /// Headers to add, keeping any existing values (up to 64). Values can contain variables such as
-    /// `${client_address}`.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
+    /// Headers to add, keeping any existing values. Values can contain variables such as `${client_address}`.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
+    #[schema(value_type = BTreeMap<String, String>)]
     pub add: BTreeMap<String, Template>,
-    /// Regular expression replacements within header values (up to 64).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Regular expression replacements within header values.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
     pub replace: Vec<HeaderReplacement>,
-    /// For responses only: sets `Cache-Control: max-age` and `Expires` to this lifetime, in seconds (0 to 315,360,000).
-    /// Set to 0 for `no-cache`. Unless statuses are listed, it applies only to statuses 200 to 399.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// For responses only: sets `Cache-Control: max-age` and `Expires` to this lifetime, in seconds. Set to 0 for
+    /// `no-cache`. Unless statuses are listed, it applies only to statuses 200 to 399.
+    #[field(range = 0..=3_650 * 86_400)]
     pub expires_s: Option<u32>,
-    /// For responses only: the statuses that these changes apply to (up to 64). If this and `status_ranges` are
-    /// omitted, they apply to every response.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// For responses only: the statuses that these changes apply to. If this and `status_ranges` are omitted, they
+    /// apply to every response.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT, range = 100..=599)]
     pub statuses: Vec<u16>,
-    /// For responses only: ranges of statuses that these changes apply to, such as `200-399` (up to 64).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// For responses only: ranges of statuses that these changes apply to, such as `200-399`.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
     pub status_ranges: Vec<String>,
-    /// For responses only: the media types that these changes apply to, such as `text/html` or `image/*` (up to 64).
-    /// The response must also have one of the listed statuses, if any. If omitted, they apply to every type.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// For responses only: the media types that these changes apply to, such as `text/html` or `image/*`. The response
+    /// must also have one of the listed statuses, if any. If omitted, they apply to every type.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
     pub content_types: Vec<String>,
-    /// For responses only: the media types that these changes do not apply to (up to 64). With either list, a 304
-    /// response without `Content-Type` is left unchanged.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// For responses only: the media types that these changes do not apply to. With either list, a 304 response without
+    /// `Content-Type` is left unchanged.
+    #[field(omit_default, count = 0..=POLICY_HEADER_EDIT_MAX_COUNT)]
     pub except_content_types: Vec<String>,
 }
 
@@ -67,14 +63,12 @@ impl HeaderEdits {
     pub(super) fn validate(&self, errors: &mut FieldErrors, group_count: usize) {
         self.validate_replacements(errors);
         self.validate_response_settings(errors);
-        errors.count("remove", self.remove.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
         errors.within("remove", |errors| {
             for (i, name) in self.remove.iter().enumerate().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                 syntax::editable_field(errors, &i.to_string(), name);
             }
         });
         for (segment, fields) in [("set", &self.set), ("add", &self.add)] {
-            errors.count(segment, fields.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
             errors.within(segment, |errors| {
                 for (name, value) in fields.iter().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                     syntax::editable_field(errors, name, name);
@@ -86,42 +80,38 @@ impl HeaderEdits {
 }
 
 /// Traffic mirroring: sends copies of requests to another pool.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Mirror {
     /// Name of the pool that receives the copies.
     pub pool: String,
-    /// Percentage of requests to mirror, sampled at random (0 to 100). Defaults to 100.
-    #[serde(default = "default_mirror_percent")]
+    /// Percentage of requests to mirror, sampled at random.
+    #[field(default = 100, range = 0..=100)]
     pub percent: u8,
 }
 
 impl Mirror {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         pool(errors, &self.pool);
-        errors.range("percent", self.percent, 0, 100);
     }
 }
 
 /// Timeout overrides for a rule. An omitted timeout keeps the virtual server's value.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestTimeouts {
-    /// Idle timeout while receiving the request body, in milliseconds (100 ms to 1 day). It overrides the virtual
-    /// server's `body_idle_timeout_ms` wherever that applies.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Idle timeout while receiving the request body, in milliseconds. It overrides the virtual server's
+    /// `body_idle_timeout_ms` wherever that applies.
+    #[field(range = 100..=TIMEOUT_MAX_MS)]
     pub body_idle_timeout_ms: Option<u64>,
-    /// Idle timeout while receiving the member's response, in milliseconds (100 ms to 1 day).
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Idle timeout while receiving the member's response, in milliseconds.
+    #[field(range = 100..=TIMEOUT_MAX_MS, since = PROTOCOL_SETTINGS)]
     pub response_idle_timeout_ms: Option<u64>,
-    /// Timeout for the first byte of the member's response, in milliseconds (100 ms to 1 day).
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Timeout for the first byte of the member's response, in milliseconds.
+    #[field(range = 100..=TIMEOUT_MAX_MS)]
     pub response_timeout_ms: Option<u64>,
-    /// Idle timeout for upgraded (WebSocket) connections, in milliseconds (100 ms to 1 day). Traffic in either
-    /// direction resets it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Idle timeout for upgraded (WebSocket) connections, in milliseconds. Traffic in either direction resets it.
+    #[field(range = 100..=TIMEOUT_MAX_MS)]
     pub tunnel_idle_timeout_ms: Option<u64>,
 }
 
@@ -130,56 +120,40 @@ impl RequestTimeouts {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
-
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        let timeouts = [
-            ("body_idle_timeout_ms", self.body_idle_timeout_ms),
-            ("response_idle_timeout_ms", self.response_idle_timeout_ms),
-            ("response_timeout_ms", self.response_timeout_ms),
-            ("tunnel_idle_timeout_ms", self.tunnel_idle_timeout_ms),
-        ];
-        for (segment, timeout_ms) in timeouts {
-            if let Some(timeout_ms) = timeout_ms {
-                errors.timeout_ms(segment, timeout_ms, 100);
-            }
-        }
-    }
 }
 
 /// A limit on the rate of requests that share a key.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RateLimit {
-    /// Request attributes that together form the rate limit key (1 to 8). A missing attribute counts as an empty value,
-    /// so clients cannot bypass the limit by omitting it.
-    #[serde(default = "default_key")]
+    /// Request attributes that together form the rate limit key. A missing attribute counts as an empty value, so
+    /// clients cannot bypass the limit by omitting it.
+    #[field(default = vec![KeyPart::Address], count = 1..=POLICY_KEY_PART_MAX_COUNT)]
     pub key: Vec<KeyPart>,
-    /// Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
+    /// Number of requests allowed per interval, spread evenly over it.
+    #[field(range = 1..=POLICY_RATE_MAX_COUNT)]
     pub requests: u32,
-    /// Length of the interval, in seconds (1 to 86,400).
-    #[serde(default = "default_interval_s")]
+    /// Length of the interval, in seconds.
+    #[field(default = 1, range = 1..=POLICY_RATE_INTERVAL_MAX_S)]
     pub interval_s: u32,
-    /// Number of requests allowed in a burst (1 to 10,000,000). If omitted, it equals `requests`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Number of requests allowed in a burst. If omitted, it equals `requests`.
+    #[field(range = 1..=POLICY_RATE_MAX_COUNT)]
     pub burst: Option<u32>,
-    /// Status for requests over the limit (400 to 599). If omitted, it is 429.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Status for requests over the limit. If omitted, it is 429.
+    #[field(range = 400..=599)]
     pub status: Option<u16>,
     /// Name of a counter that several rules of this policy share. Their limits must have the same key, rate and burst.
     /// If omitted, the limit has its own counter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// Whether `zone` is shared with equal limits in all policies that also set this. A scoped account cannot join a
     /// zone that a policy outside its scope uses.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub across_policies: bool,
 }
 
 /// A component of a rate limit key, such as `"address"` or `{"header": "X-Api-Key"}`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyPart {
     /// The client's IP address. For IPv6, only the first 64 bits are used, because one client controls a whole /64.
     Address,
@@ -202,7 +176,7 @@ impl RateLimit {
     /// A limit by the client's address.
     pub fn new(requests: u32, interval_s: u32) -> Self {
         Self {
-            key: default_key(),
+            key: Self::default_key(),
             requests,
             interval_s,
             burst: None,
@@ -218,7 +192,6 @@ impl RateLimit {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("key", self.key.len(), 1, POLICY_KEY_PART_MAX_COUNT);
         errors.within("key", |errors| {
             for (i, part) in self.key.iter().enumerate().take(POLICY_KEY_PART_MAX_COUNT) {
                 let repeats = self.key[..i].contains(part);
@@ -238,11 +211,8 @@ impl RateLimit {
                 });
             }
         });
-        errors.range("requests", self.requests, 1, POLICY_RATE_MAX_COUNT);
-        errors.range("interval_s", self.interval_s, 1, POLICY_RATE_INTERVAL_MAX_S);
-        errors.range("burst", self.burst(), 1, POLICY_RATE_MAX_COUNT);
-        if let Some(status) = self.status {
-            errors.range("status", status, 400, 599);
+        if self.burst.is_none() {
+            errors.range("burst", self.burst(), 1, POLICY_RATE_MAX_COUNT);
         }
         errors.require(self.zone.is_some() || !self.across_policies, "zone", "required", || {
             message!("field.required", "is required")
@@ -275,29 +245,27 @@ pub(super) fn validate_zones(rules: &[PolicyRule], errors: &mut FieldErrors) {
 }
 
 /// JWT validation: requests must carry a valid token (RFC 7519).
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RequireJwt {
     /// Name of the JWT provider that defines the keys, issuer and audience.
     pub provider: String,
-    /// Required claims, by name (up to 32). A name that starts with `/` is a JSON pointer into the claims, such as
+    /// Required claims, by name. A name that starts with `/` is a JSON pointer into the claims, such as
     /// `/realm_access/roles`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(omit_default, count = 0..=POLICY_CLAIM_MAX_COUNT)]
     pub claims: BTreeMap<String, ClaimMatch>,
-    /// Required scopes (up to 32). All of them must be in the token's `scope` (RFC 8693 §4.2) or `scp` claim.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Required scopes. All of them must be in the token's `scope` (RFC 8693 §4.2) or `scp` claim.
+    #[field(omit_default, count = 0..=POLICY_CLAIM_MAX_COUNT)]
     pub scopes: Vec<String>,
     /// Header, query parameter or cookie that contains the token. If omitted, the token must be in
     /// `Authorization: Bearer`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub token_from: Option<Box<TokenSource>>,
 }
 
 /// A match on a JWT claim: `{"equals": "x"}` or `{"contains": "x"}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClaimMatch {
     /// The claim equals this value.
     Equals(ClaimValue),
@@ -306,8 +274,8 @@ pub enum ClaimMatch {
 }
 
 /// A string, integer or boolean.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[serde(untagged)]
 pub enum ClaimValue {
     /// A boolean.
@@ -334,7 +302,6 @@ impl RequireJwt {
         if let Some(source) = &self.token_from {
             errors.within("token_from", |errors| source.validate(errors));
         }
-        errors.count("claims", self.claims.len(), 0, POLICY_CLAIM_MAX_COUNT);
         errors.within("claims", |errors| {
             for (name, wanted) in self.claims.iter().take(POLICY_CLAIM_MAX_COUNT) {
                 let (ClaimMatch::Equals(value) | ClaimMatch::Contains(value)) = wanted;
@@ -350,7 +317,6 @@ impl RequireJwt {
                 });
             }
         });
-        errors.count("scopes", self.scopes.len(), 0, POLICY_CLAIM_MAX_COUNT);
         errors.within("scopes", |errors| {
             for (i, scope) in self.scopes.iter().enumerate().take(POLICY_CLAIM_MAX_COUNT) {
                 errors.require(syntax::is_scope(scope), i, "invalid_scope", || {
@@ -363,16 +329,4 @@ impl RequireJwt {
             }
         });
     }
-}
-
-fn default_mirror_percent() -> u8 {
-    100
-}
-
-fn default_key() -> Vec<KeyPart> {
-    vec![KeyPart::Address]
-}
-
-fn default_interval_s() -> u32 {
-    1
 }

@@ -3,45 +3,38 @@
 use std::net::Ipv6Addr;
 use std::num::NonZeroU16;
 
-use serde::{Deserialize, Serialize};
-
 use super::syntax;
 use super::template::{Piece, Place, Template};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// An HTTP redirect. Omitted parts of the URL are taken from the request; at least one part must change.
 /// Values are templates, which can contain variables such as `${host}`, `${path}`, `${query}`, `${header.NAME}` and
 /// `${var.NAME}`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Redirect {
     /// Redirect status code: 301, 302, 303, 307 or 308 (RFC 9110 §15.4).
-    #[serde(default = "default_redirect_status")]
+    #[field(default = 302)]
     pub status: u16,
     /// Scheme to redirect to. If omitted, the request's scheme is kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
     /// Host to redirect to. If omitted, the request's host is kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<Template>,
-    /// Port to redirect to (1 to 65535). If omitted while `scheme` or `host` is set, the scheme's standard port is
-    /// used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Port to redirect to. If omitted while `scheme` or `host` is set, the scheme's standard port is used.
+    #[field(range = 1..=u16::MAX)]
     pub port: Option<u16>,
     /// Path to redirect to. If omitted, the request's path is kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
     /// Query string of the redirect URL. If omitted, the request's query string is kept.
-    #[serde(default, skip_serializing_if = "QueryRewrite::is_keep")]
+    #[field(omit_default)]
     pub query: QueryRewrite,
 }
 
 /// A URL scheme.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// Plain HTTP.
     Http,
@@ -49,40 +42,26 @@ pub enum Scheme {
     Https,
 }
 
-impl Scheme {
-    /// As in URLs.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-        }
-    }
-}
-
 /// A rewrite of the request sent to the member. The client does not see it.
 /// Values are templates, which can contain variables such as `${host}`, `${path}`, `${query}`, `${header.NAME}` and
 /// `${var.NAME}`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Rewrite {
     /// New value of the `Host` header, with an optional port, as in `app.internal:8080`. It does not change which member
     /// is contacted. If omitted, the host is unchanged.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<Template>,
     /// How to rewrite the path. If omitted, the path is unchanged.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
     /// How to rewrite the query string. If omitted, the query string is unchanged.
-    #[serde(skip_serializing_if = "QueryRewrite::is_keep")]
+    #[field(omit_default)]
     pub query: QueryRewrite,
 }
 
 /// A path rewrite, with exactly one field. The result always starts with `/`, and bytes that are not valid in a path
 /// are percent-encoded (`%XX`).
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub enum PathRewrite {
     /// Replaces the whole path.
     Set(Template),
@@ -93,9 +72,8 @@ pub enum PathRewrite {
 }
 
 /// A path prefix replacement. Paths without the prefix are unchanged.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PrefixRewrite {
     /// Prefix to replace, matched on whole segments. For example, `/api` matches `/api` and `/api/x`, but not `/apix`.
     pub from: String,
@@ -104,9 +82,8 @@ pub struct PrefixRewrite {
 }
 
 /// A regular expression replacement in the path. Paths that do not match are unchanged.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RegexRewrite {
     /// Regular expression to search for (up to 1,024 bytes).
     pub pattern: String,
@@ -115,9 +92,8 @@ pub struct RegexRewrite {
 }
 
 /// How to handle the query string: `"keep"`, `"drop"` or `{"set": "a=1"}`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub enum QueryRewrite {
     /// Keeps the query string.
     #[default]
@@ -147,7 +123,7 @@ impl Redirect {
     /// A redirect with status 302 that changes nothing yet.
     pub fn new() -> Self {
         Self {
-            status: default_redirect_status(),
+            status: Self::default_status(),
             scheme: None,
             host: None,
             port: None,
@@ -174,9 +150,6 @@ impl Redirect {
                      domain, as in .example.com"
                 )
             });
-        }
-        if let Some(port) = self.port {
-            errors.range("port", port, 1, u16::MAX);
         }
         if let Some(path) = &self.path {
             errors.within("path", |errors| path.validate(errors, group_count));
@@ -275,8 +248,4 @@ fn is_open_redirect(host: &Template) -> bool {
     let has_domain = matches!(pieces.last(), Some(Piece::Literal(end))
         if end.split('.').skip(1).filter(|label| !label.is_empty()).count() >= 2);
     pieces.iter().any(is_chosen) && !has_domain
-}
-
-fn default_redirect_status() -> u16 {
-    302
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::template::Place;
 use super::{HeaderEdits, Piece, PolicyRule, PolicySpec, Template};
 use crate::base::limits::{POLICY_LIST_MAX_COUNT, POLICY_TEXT_MAX_BYTES};
+use crate::base::settings::Settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -18,6 +19,8 @@ use crate::message;
 #[serde(transparent)]
 #[non_exhaustive]
 pub struct Secrets(BTreeMap<String, String>);
+
+impl Settings for Secrets {}
 
 impl Secrets {
     /// Whether there are none.

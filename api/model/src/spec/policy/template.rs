@@ -8,6 +8,7 @@ use super::connection::CertificateField;
 use super::{syntax, variables};
 use crate::base::limits::POLICY_TEXT_MAX_BYTES;
 use crate::base::message::Message;
+use crate::base::settings::Settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -23,6 +24,8 @@ use crate::message;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(transparent)]
 pub struct Template(String);
+
+impl Settings for Template {}
 
 /// A part of a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,20 +1,18 @@
 //! Variables, which carry a value from one rule to later ones.
 
-use serde::{Deserialize, Serialize};
-
 use super::template::Place;
 use super::{Action, Condition, PathRewrite, Piece, PolicyRule, QueryRewrite, Template, syntax};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// Maximum number of variables that one rule sets.
-const VARIABLE_MAX_COUNT: usize = 16;
+pub(super) const VARIABLE_MAX_COUNT: usize = 16;
 
 /// A variable assignment. The steps run in the order `value`, `extract`, `divide_by`. If a step has no result, the
 /// variable is empty.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SetVariable {
     /// Name of the variable: 1 to 64 letters, digits, `_` and `-`.
@@ -23,11 +21,10 @@ pub struct SetVariable {
     pub value: Template,
     /// Regular expression to search the value for (up to 1,024 bytes). The variable gets the first capture group, or
     /// the whole match if there is no group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extract: Option<String>,
-    /// Reads the value as a non-negative integer and divides it by this number, rounding down (1 to 4,294,967,295). Use
-    /// it to group numeric IDs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Reads the value as a non-negative integer and divides it by this number, rounding down. Use it to group numeric
+    /// IDs.
+    #[field(range = 1..=u32::MAX)]
     pub divide_by: Option<u32>,
 }
 
@@ -87,7 +84,6 @@ impl PolicyRule {
 }
 
 pub(super) fn validate(variables: &[SetVariable], errors: &mut FieldErrors, group_count: usize) {
-    errors.count("variables", variables.len(), 0, VARIABLE_MAX_COUNT);
     errors.within("variables", |errors| {
         for (i, variable) in variables.iter().enumerate().take(VARIABLE_MAX_COUNT) {
             errors.within(i, |errors| {
@@ -95,9 +91,6 @@ pub(super) fn validate(variables: &[SetVariable], errors: &mut FieldErrors, grou
                 variable.value.validate_with_groups(errors, "value", Place::Text, group_count);
                 if let Some(pattern) = &variable.extract {
                     syntax::regex(errors, "extract", pattern);
-                }
-                if let Some(divisor) = variable.divide_by {
-                    errors.range("divide_by", divisor, 1, u32::MAX);
                 }
             });
         }

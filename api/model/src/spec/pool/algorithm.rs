@@ -1,14 +1,14 @@
 //! Load balancing algorithms.
 
-use serde::{Deserialize, Serialize};
+use crate::base::settings::settings;
 
 /// A load balancing algorithm.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Algorithm {
     /// Learns each member's latency under load and its error rate, and selects the best of three random members. Its
     /// settings are in `adaptive`.
+    #[variant(since = OPERATIONS)]
     Adaptive,
     /// Hashes the request key configured in `consistent_hash`. It uses a Maglev lookup table that is identical on every
     /// node, so adding or removing a member remaps few of the other members' keys.
@@ -35,21 +35,6 @@ pub enum Algorithm {
 }
 
 impl Algorithm {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Adaptive => "adaptive",
-            Self::ConsistentHash => "consistent_hash",
-            Self::LeastConnections => "least_connections",
-            Self::LeastTime => "least_time",
-            Self::P2c => "p2c",
-            Self::PeakEwma => "peak_ewma",
-            Self::Random => "random",
-            Self::RoundRobin => "round_robin",
-            Self::SourceHash => "source_hash",
-        }
-    }
-
     /// Whether identical requests can be sent to different members.
     pub fn spreads(self) -> bool {
         !matches!(self, Self::ConsistentHash | Self::SourceHash)

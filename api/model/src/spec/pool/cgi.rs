@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::PoolSpec;
 use super::http2::MemberProtocol;
 use super::unix_socket::is_normalized;
 use crate::base::message::Message;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -19,78 +18,57 @@ const PARAMETER_VALUE_MAX_BYTES: usize = 4_096;
 
 /// How requests are mapped to scripts on FastCGI members, such as PHP-FPM. Ballast does not read the members' files:
 /// the script is determined from the request path alone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FastCgiSettings {
     /// Document root on the members, such as `/var/www/app/public`. It is sent as `DOCUMENT_ROOT`, and `SCRIPT_FILENAME`
     /// is this directory followed by the script's path. Required unless `script_extensions` is empty and there is no
     /// `front_controller`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub root: Option<String>,
-    /// File name extensions of the scripts that clients may request (up to 32). The path is split after the first
-    /// segment with such an extension, and the rest becomes `PATH_INFO`. Other paths go to `front_controller`, or get
-    /// 404. If empty, every request goes to `front_controller` or, without one, has its whole path in `SCRIPT_NAME`.
+    /// File name extensions of the scripts that clients may request. The path is split after the first segment with
+    /// such an extension, and the rest becomes `PATH_INFO`. Other paths go to `front_controller`, or get 404. If empty,
+    /// every request goes to `front_controller` or, without one, has its whole path in `SCRIPT_NAME`.
+    #[field(default = vec![".php".to_owned()], count = 0..=LIST_MAX_COUNT)]
     pub script_extensions: Vec<String>,
     /// File name of the script that handles paths ending in a slash.
+    #[field(default = "index.php")]
     pub index: String,
     /// Path of the script that handles all requests that do not name a script, such as `/index.php` for Laravel, Symfony
     /// or WordPress. If omitted, such requests get 404.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub front_controller: Option<String>,
     /// Path at which the application is mounted, such as `/blog`, if a rule removes that prefix. It is added to
     /// `SCRIPT_NAME` and `DOCUMENT_URI`, so that the application builds correct URLs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub script_prefix: Option<String>,
-    /// Directories that are handled by their own `index` rather than by `front_controller`, such as `/wp-admin/` (up to
-    /// 32). Each must start and end with a slash, and does not include its subdirectories.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Directories that are handled by their own `index` rather than by `front_controller`, such as `/wp-admin/`. Each
+    /// must start and end with a slash, and does not include its subdirectories.
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub index_directories: Vec<String>,
     /// Whether to run scripts below a directory whose name has a file extension, as in `/example.com/index.php`. If
     /// false, such a path does not name a script, which keeps PHP from running `/upload.jpg` for `/upload.jpg/x.php`.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub allow_dotted_directories: bool,
     /// PHP-FPM's `ping.path`, such as `/ping`. An `http` monitor with this path reaches PHP-FPM itself rather than a
     /// script; clients do not. If omitted, monitor paths are mapped to scripts like any other request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ping_path: Option<String>,
-    /// Extra parameters to send, by name (up to 64). They replace standard variables and request headers of the same
-    /// name. Values are literal text of up to 4,096 bytes and are not secret.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    /// Extra parameters to send, by name. They replace standard variables and request headers of the same name. Values
+    /// are literal text of up to 4,096 bytes and are not secret.
+    #[field(omit_default, count = 0..=PARAMETER_MAX_COUNT)]
     pub parameters: BTreeMap<String, String>,
 }
 
 /// Settings for members that speak uwsgi, the native protocol of the uWSGI server.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UwsgiSettings {
     /// Path at which the application is mounted, such as `/app`. It is sent as `SCRIPT_NAME`, and removed from the start
     /// of `PATH_INFO` if it is there. If omitted, the application is mounted at the root.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub script_name: Option<String>,
-    /// Extra parameters to send, by name (up to 64). They replace standard variables and request headers of the same
-    /// name. Values are literal text of up to 4,096 bytes and are not secret.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    /// Extra parameters to send, by name. They replace standard variables and request headers of the same name. Values
+    /// are literal text of up to 4,096 bytes and are not secret.
+    #[field(omit_default, count = 0..=PARAMETER_MAX_COUNT)]
     pub parameters: BTreeMap<String, String>,
-}
-
-impl Default for FastCgiSettings {
-    fn default() -> Self {
-        Self {
-            root: None,
-            script_extensions: vec![".php".to_owned()],
-            index: "index.php".to_owned(),
-            front_controller: None,
-            script_prefix: None,
-            index_directories: Vec::new(),
-            allow_dotted_directories: false,
-            ping_path: None,
-            parameters: BTreeMap::new(),
-        }
-    }
 }
 
 impl PoolSpec {
@@ -158,7 +136,6 @@ impl FastCgiSettings {
                 )
             }),
         }
-        errors.count("script_extensions", self.script_extensions.len(), 0, LIST_MAX_COUNT);
         errors.within("script_extensions", |errors| {
             for (i, extension) in self.script_extensions.iter().enumerate() {
                 let is_valid = extension.strip_prefix('.').is_some_and(|rest| {
@@ -196,7 +173,6 @@ impl FastCgiSettings {
     }
 
     fn validate_index_directories(&self, errors: &mut FieldErrors) {
-        errors.count("index_directories", self.index_directories.len(), 0, LIST_MAX_COUNT);
         let has_effect = self.index_directories.is_empty() || self.front_controller.is_some();
         errors.require(has_effect, "index_directories", "not_allowed", || {
             message!(
@@ -240,7 +216,6 @@ fn validate_file_path(errors: &mut FieldErrors, field: &str, path: &str) {
 }
 
 fn validate_parameters(errors: &mut FieldErrors, parameters: &BTreeMap<String, String>) {
-    errors.count("parameters", parameters.len(), 0, PARAMETER_MAX_COUNT);
     errors.within("parameters", |errors| {
         for (name, value) in parameters {
             let is_name = (1..=PARAMETER_NAME_MAX_BYTES).contains(&name.len())

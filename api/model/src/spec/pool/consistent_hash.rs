@@ -3,8 +3,7 @@
 //! Invariant: the table's size is prime, without which a member's preferences would not reach every
 //! slot (Eisenbud et al., "Maglev", NSDI 2016, §3.4).
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -16,27 +15,27 @@ pub const HASH_TABLE_SIZE_MAX: u32 = 655_373;
 const KEY_NAME_MAX_BYTES: usize = 128;
 
 /// Settings for the `consistent_hash` algorithm.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsistentHash {
     /// Request attribute to hash. Defaults to the client's IP address, which is also used for TCP connections and for
     /// requests that lack the attribute.
     pub key: HashKey,
-    /// Number of slots in the lookup table (a prime from 251 to 655,373). About 100 slots per unit of weight balance
-    /// the load to within 1%.
+    /// Number of slots in the lookup table. It must be a prime. About 100 slots per unit of weight balance the load to
+    /// within 1%.
+    #[field(default = 65_537, range = HASH_TABLE_SIZE_MIN..=HASH_TABLE_SIZE_MAX)]
     pub table_size: u32,
-    /// How far a member may exceed its fair share of requests in flight, in percent (1 to 1,000). Excess requests go to
-    /// the next member for their key (Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded
-    /// Loads", 2018). If omitted, load is not bounded.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// How far a member may exceed its fair share of requests in flight, in percent. Excess requests go to the next
+    /// member for their key (Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded Loads", 2018). If
+    /// omitted, load is not bounded.
+    #[field(range = 1..=1_000)]
     pub load_excess_percent: Option<u32>,
 }
 
 /// The request attribute used as the hash key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case", tag = "type", deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[serde(tag = "type")]
 pub enum HashKey {
     /// The value of a cookie.
     Cookie {
@@ -60,15 +59,8 @@ pub enum HashKey {
     SourceAddress,
 }
 
-impl Default for ConsistentHash {
-    fn default() -> Self {
-        Self { key: HashKey::default(), table_size: 65_537, load_excess_percent: None }
-    }
-}
-
 impl ConsistentHash {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("table_size", self.table_size, HASH_TABLE_SIZE_MIN, HASH_TABLE_SIZE_MAX);
         errors.require(is_prime(self.table_size), "table_size", "not_prime", || {
             message!(
                 "pool.table_size_not_prime",
@@ -76,9 +68,6 @@ impl ConsistentHash {
                 value = self.table_size
             )
         });
-        if let Some(percent) = self.load_excess_percent {
-            errors.range("load_excess_percent", percent, 1, 1_000);
-        }
         errors.within("key", |errors| self.key.validate(errors));
     }
 }

@@ -5,11 +5,10 @@
 
 use std::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
-
-use super::opt_out::{self, PoolSetting};
-use super::{AdminState, default_weight, is_zero};
+use super::AdminState;
+use super::opt_out::PoolSetting;
 use crate::base::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -26,40 +25,38 @@ pub const DNS_TTL_MAX_S: u32 = 86_400;
 /// traffic node resolves the name independently and again when the TTL expires. An address that disappears from DNS is
 /// drained (see `missing_max_s`): it gets no new sessions and is removed after `drain_s`, while its open connections
 /// continue. If resolution fails, the last good result is kept.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct DnsMember {
     /// Host name, without a trailing dot (up to 253 characters). It is looked up as written, without search domains,
     /// unless `lookup` is `system`.
     pub host: String,
-    /// Where the name is looked up. Defaults to `dns`.
-    #[serde(default, skip_serializing_if = "NameLookup::is_dns")]
+    /// Where the name is looked up.
+    #[field(since = OPERATIONS)]
     pub lookup: NameLookup,
     /// Type of DNS record to query.
-    #[serde(default)]
+    #[field(default)]
     pub record: DnsRecord,
     /// Port that the members listen on (1 to 65535). Required if `record` is `address`; not allowed with `srv`, whose
     /// records include the port.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// Address family to use.
-    #[serde(default)]
+    #[field(default)]
     pub family: AddressFamily,
-    /// Weight of each address (0 to 256). With `srv`, it applies only to records with weight 0; other records use their
-    /// own weight, scaled so that the highest is at most 256.
-    #[serde(default = "default_weight")]
+    /// Weight of each address. With `srv`, it applies only to records with weight 0; other records use their own
+    /// weight, scaled so that the highest is at most 256.
+    #[field(default = 1, range = 0..=MEMBER_WEIGHT_MAX)]
     pub weight: u16,
     /// Priority group of the addresses, as for a member's `priority`. With `srv`, groups are numbered upward from this
-    /// value, and a lower SRV priority gives a higher group. Defaults to 0.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    /// value, and a lower SRV priority gives a higher group.
+    #[field(omit_default)]
     pub priority: u32,
-    /// Maximum number of concurrent requests or TCP connections to each address, per node (1 to 1,000,000). If omitted,
-    /// there is no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Maximum number of concurrent requests or TCP connections to each address, per node. If omitted, there is no
+    /// limit.
+    #[field(range = 1..=MEMBER_CONNECTION_LIMIT_MAX)]
     pub connection_limit: Option<u32>,
     /// Settings of the pool that do not apply to the addresses of this name. If empty, all of them apply.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(count = 0..=3, since = OPERATIONS)]
     pub opt_out: Vec<PoolSetting>,
     /// Administrative state of all addresses of this name. If omitted, an existing entry keeps its state and a new
     /// entry is enabled.
@@ -67,37 +64,34 @@ pub struct DnsMember {
     pub admin_state: AdminState,
     /// Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for the
     /// `draining` state. If omitted, there is no deadline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_until_ms: Option<u64>,
-    /// Maximum number of addresses used as members (1 to 256). If DNS returns more, current members are preferred, and
-    /// then the lowest addresses. Up to the same number of additional addresses can be draining.
-    #[serde(default = "default_address_max_count")]
+    /// Maximum number of addresses used as members. If DNS returns more, current members are preferred, and then the
+    /// lowest addresses. Up to the same number of additional addresses can be draining.
+    #[field(default = 32, range = 1..=DNS_ADDRESS_MAX_COUNT)]
     pub address_max_count: u32,
-    /// Minimum time between lookups regardless of the TTL, in seconds (1 to 86,400).
-    #[serde(default = "default_ttl_min_s")]
+    /// Minimum time between lookups regardless of the TTL, in seconds.
+    #[field(default = 5, range = 1..=DNS_TTL_MAX_S)]
     pub ttl_min_s: u32,
     /// Maximum time that a DNS response is cached, in seconds (`ttl_min_s` to 86,400).
-    #[serde(default = "default_ttl_max_s")]
+    #[field(default = 300)]
     pub ttl_max_s: u32,
-    /// How long an address can be missing from DNS responses before it is drained, in seconds (0 to 86,400). If
-    /// omitted, it is drained immediately, or after 120 seconds if the name server returns a rotating subset of the
-    /// addresses.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// How long an address can be missing from DNS responses before it is drained, in seconds. If omitted, it is
+    /// drained immediately, or after 120 seconds if the name server returns a rotating subset of the addresses.
+    #[field(range = 0..=DNS_TTL_MAX_S, since = PROTOCOL_SETTINGS)]
     pub missing_max_s: Option<u32>,
-    /// How long an address that disappeared from DNS is drained before it is removed, in seconds (0 to 86,400).
-    #[serde(default = "default_drain_s")]
+    /// How long an address that disappeared from DNS is drained before it is removed, in seconds.
+    #[field(default = 60, range = 0..=DNS_TTL_MAX_S)]
     pub drain_s: u32,
-    /// Name servers to query, such as `10.0.0.53:53` (up to 4). If one fails, the next is tried. If empty, those in the
-    /// node's `/etc/resolv.conf` are used.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Name servers to query, such as `10.0.0.53:53`. If one fails, the next is tried. If empty, those in the node's
+    /// `/etc/resolv.conf` are used.
+    #[field(omit_default, count = 0..=DNS_RESOLVER_MAX_COUNT)]
+    #[schema(value_type = Vec<String>)]
     pub resolvers: Vec<SocketAddr>,
 }
 
 /// Where a host name is looked up.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NameLookup {
     /// Exactly as written, without search domains.
     #[default]
@@ -106,16 +100,9 @@ pub enum NameLookup {
     System,
 }
 
-impl NameLookup {
-    fn is_dns(&self) -> bool {
-        *self == Self::Dns
-    }
-}
-
 /// The type of DNS record to query.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DnsRecord {
     /// A and AAAA records.
     #[default]
@@ -124,20 +111,9 @@ pub enum DnsRecord {
     Srv,
 }
 
-impl DnsRecord {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Address => "address",
-            Self::Srv => "srv",
-        }
-    }
-}
-
 /// The IP address family to use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AddressFamily {
     /// Both IPv4 and IPv6.
     #[default]
@@ -162,17 +138,17 @@ impl DnsMember {
             record: DnsRecord::Address,
             port: Some(port),
             family: AddressFamily::Any,
-            weight: default_weight(),
+            weight: Self::default_weight(),
             priority: 0,
             connection_limit: None,
             opt_out: Vec::new(),
             admin_state: AdminState::Enabled,
             drain_until_ms: None,
-            address_max_count: default_address_max_count(),
-            ttl_min_s: default_ttl_min_s(),
-            ttl_max_s: default_ttl_max_s(),
+            address_max_count: Self::default_address_max_count(),
+            ttl_min_s: Self::default_ttl_min_s(),
+            ttl_max_s: Self::default_ttl_max_s(),
             missing_max_s: None,
-            drain_s: default_drain_s(),
+            drain_s: Self::default_drain_s(),
             resolvers: Vec::new(),
         }
     }
@@ -218,11 +194,6 @@ impl DnsMember {
                 );
             }
         }
-        errors.range("weight", self.weight, 0, MEMBER_WEIGHT_MAX);
-        if let Some(limit) = self.connection_limit {
-            errors.range("connection_limit", limit, 1, MEMBER_CONNECTION_LIMIT_MAX);
-        }
-        opt_out::validate(errors, &self.opt_out);
         let drains = self.admin_state == AdminState::Draining;
         errors.require(
             drains || self.drain_until_ms.is_none(),
@@ -237,25 +208,18 @@ impl DnsMember {
                 )
             },
         );
-        errors.range("address_max_count", self.address_max_count, 1, DNS_ADDRESS_MAX_COUNT);
-        errors.range("ttl_min_s", self.ttl_min_s, 1, DNS_TTL_MAX_S);
         if self.ttl_max_s < self.ttl_min_s {
             let message = message!(
                 "pool.ttl_max_below_min",
                 "must be at least ttl_min_s, which is {min} (got {value}; the default is {default})",
                 min = self.ttl_min_s,
                 value = self.ttl_max_s,
-                default = default_ttl_max_s()
+                default = Self::default_ttl_max_s()
             );
             errors.push("ttl_max_s", "out_of_range", message);
         } else {
             errors.range("ttl_max_s", self.ttl_max_s, 1, DNS_TTL_MAX_S);
         }
-        if let Some(missing_max_s) = self.missing_max_s {
-            errors.range("missing_max_s", missing_max_s, 0, DNS_TTL_MAX_S);
-        }
-        errors.range("drain_s", self.drain_s, 0, DNS_TTL_MAX_S);
-        errors.count("resolvers", self.resolvers.len(), 0, DNS_RESOLVER_MAX_COUNT);
         errors.within("resolvers", |errors| {
             for (i, resolver) in self.resolvers.iter().enumerate() {
                 let ip = resolver.ip();
@@ -281,22 +245,6 @@ fn is_host_name(name: &str) -> bool {
             && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
     };
     name.len() <= 253 && name.split('.').all(is_label)
-}
-
-fn default_address_max_count() -> u32 {
-    32
-}
-
-fn default_ttl_min_s() -> u32 {
-    5
-}
-
-fn default_ttl_max_s() -> u32 {
-    300
-}
-
-fn default_drain_s() -> u32 {
-    60
 }
 
 #[cfg(test)]

@@ -1,14 +1,12 @@
 //! What is spoken with the members of a pool.
 
-use serde::{Deserialize, Serialize};
-
-use crate::base::validate::FieldErrors;
+use crate::base::limits::TIMEOUT_MAX_MS;
+use crate::base::settings::settings;
 
 /// The protocol in which requests are sent to members. It applies to HTTP virtual servers and to `http` monitors without
 /// their own `port`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MemberProtocol {
     /// HTTP/1.1 (RFC 9112), with one connection per concurrent request.
     #[default]
@@ -18,8 +16,10 @@ pub enum MemberProtocol {
     /// `http2.websockets`; other upgrades use HTTP/1.1.
     Http2,
     /// FastCGI, as spoken by PHP-FPM, with a new connection for each request. Requires the `fastcgi` settings.
+    #[variant(since = OPERATIONS)]
     Fastcgi,
     /// uwsgi, the native protocol of the uWSGI server, with a new connection for each request.
+    #[variant(since = OPERATIONS)]
     Uwsgi,
 }
 
@@ -28,42 +28,32 @@ impl MemberProtocol {
     pub fn is_cgi(self) -> bool {
         matches!(self, Self::Fastcgi | Self::Uwsgi)
     }
-
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Http1 => "http1",
-            Self::Http2 => "http2",
-            Self::Fastcgi => "fastcgi",
-            Self::Uwsgi => "uwsgi",
-        }
-    }
 }
 
 /// Settings for HTTP/2 connections to members.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PoolHttp2 {
-    /// Maximum number of connections per member and worker thread (1 to 64). A new connection is opened when the
-    /// existing ones reach their stream limit. When all connections are full, requests wait up to `connect_timeout_ms`
-    /// and then fail with 503 `queue_timeout`, which does not count as a member failure.
+    /// Maximum number of connections per member and worker thread. A new connection is opened when the existing ones
+    /// reach their stream limit. When all connections are full, requests wait up to `connect_timeout_ms` and then fail
+    /// with 503 `queue_timeout`, which does not count as a member failure.
+    #[field(default = 4, range = 1..=64)]
     pub connection_max_count: u32,
-    /// Maximum number of concurrent streams per connection (1 to 1,024). If the member's own limit is lower, that limit
-    /// applies.
+    /// Maximum number of concurrent streams per connection. If the member's own limit is lower, that limit applies.
+    #[field(default = 128, range = 1..=1_024)]
     pub stream_max_count: u32,
-    /// Interval between `PING` frames on connections with active requests, in milliseconds (100 ms to 1 day). A
-    /// connection that does not respond before the next ping is closed. By default, gRPC servers close connections that ping more
-    /// often than every 5 minutes. Pings cannot be disabled.
+    /// Interval between `PING` frames on connections with active requests, in milliseconds. A connection that does not
+    /// respond before the next ping is closed. By default, gRPC servers close connections that ping more often than
+    /// every 5 minutes. Pings cannot be disabled.
+    #[field(default = Some(300_000), range = 100..=TIMEOUT_MAX_MS)]
     pub ping_interval_ms: Option<u64>,
     /// How WebSockets are proxied to HTTP/2 members.
     pub websockets: MemberWebSockets,
 }
 
 /// How WebSockets are proxied to HTTP/2 members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MemberWebSockets {
     /// Uses an HTTP/2 stream (extended CONNECT, RFC 8441) if the member advertises support
     /// (`SETTINGS_ENABLE_CONNECT_PROTOCOL`), and an HTTP/1.1 connection otherwise.
@@ -74,38 +64,6 @@ pub enum MemberWebSockets {
     /// Always uses HTTP/2, for members that support nothing else. If the member does not advertise extended CONNECT,
     /// the request is not forwarded and fails with 502 `upstream_no_extended_connect`.
     Http2,
-}
-
-impl MemberWebSockets {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Auto => "auto",
-            Self::Http1 => "http1",
-            Self::Http2 => "http2",
-        }
-    }
-}
-
-impl Default for PoolHttp2 {
-    fn default() -> Self {
-        Self {
-            connection_max_count: 4,
-            stream_max_count: 128,
-            ping_interval_ms: Some(300_000),
-            websockets: MemberWebSockets::default(),
-        }
-    }
-}
-
-impl PoolHttp2 {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("connection_max_count", self.connection_max_count, 1, 64);
-        errors.range("stream_max_count", self.stream_max_count, 1, 1_024);
-        if let Some(interval_ms) = self.ping_interval_ms {
-            errors.timeout_ms("ping_interval_ms", interval_ms, 100);
-        }
-    }
 }
 
 #[cfg(test)]

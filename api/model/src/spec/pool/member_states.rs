@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{AdminState, PoolSpec};
+use crate::base::settings::Settings;
 
 /// What an operator wants of one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +57,8 @@ pub struct GivenStates {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     dns_members: BTreeSet<usize>,
 }
+
+impl Settings for GivenStates {}
 
 impl GivenStates {
     /// Finds them in a pool's document; none where it gives the state of every member.

@@ -1,14 +1,11 @@
 //! Pool settings that individual members can opt out of.
 
-use serde::{Deserialize, Serialize};
-
 use super::{MemberSpec, PoolSpec};
-use crate::base::validate::FieldErrors;
+use crate::base::settings::settings;
 
 /// A setting of the pool that a member can opt out of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PoolSetting {
     /// The member is not health checked, and is always considered up.
@@ -31,8 +28,4 @@ impl PoolSpec {
     pub fn is_monitored(&self, member: &MemberSpec) -> bool {
         !self.monitors.is_empty() && member.uses(PoolSetting::Monitors)
     }
-}
-
-pub(super) fn validate(errors: &mut FieldErrors, opt_out: &[PoolSetting]) {
-    errors.count("opt_out", opt_out.len(), 0, 3);
 }

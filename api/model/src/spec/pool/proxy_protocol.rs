@@ -2,12 +2,11 @@
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use serde::{Deserialize, Serialize};
+use crate::base::settings::settings;
 
 /// A version of the PROXY protocol (HAProxy's `proxy-protocol.txt`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProxyProtocolVersion {
     /// Version 1 (text).
     V1,
@@ -16,9 +15,8 @@ pub enum ProxyProtocolVersion {
 }
 
 /// Which of a client's UDP datagrams carry the PROXY protocol header, since UDP has no connection setup.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AnnouncedDatagrams {
     /// Every datagram, as DNS servers expect (Unbound, dnsdist, Knot, PowerDNS).
     #[default]

@@ -10,7 +10,6 @@ pub const SOURCE_ADDRESS_MAX_COUNT: usize = 64;
 impl PoolSpec {
     pub(super) fn validate_source_addresses(&self, errors: &mut FieldErrors) {
         let addresses = &self.source_addresses;
-        errors.count("source_addresses", addresses.len(), 0, SOURCE_ADDRESS_MAX_COUNT);
         errors.within("source_addresses", |errors| {
             for (i, address) in addresses.iter().enumerate().take(SOURCE_ADDRESS_MAX_COUNT) {
                 validate::not_mapped(errors, i, *address);

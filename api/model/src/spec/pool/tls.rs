@@ -1,83 +1,60 @@
 //! TLS to the members of a pool.
 
-use serde::{Deserialize, Serialize};
-
 use super::PoolSpec;
 use super::dns::DnsRecord;
 use crate::base::kind::Kind;
 use crate::base::resource::Reference;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::pem::Content;
 use crate::message;
 use crate::spec::tls::suite::{self, CipherSuite, KeyExchangeGroup};
 use crate::spec::tls::{TlsVersion, is_server_name, tidy_pem, validate_ca_pem, validate_versions};
-use crate::spec::yes;
 
 /// TLS settings for connections to a pool's members. They apply to `http`, `https`, `tcp` and `tls` virtual servers,
 /// and to monitors without their own `port` or `encryption`.
 /// With `tls_passthrough`, the client's own TLS is forwarded instead.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PoolTls {
     /// Whether to verify member certificates. A certificate must be valid, match the server name and be issued by a
     /// trusted CA. If false, anything that responds at a member's address is trusted.
-    #[serde(default = "yes")]
+    #[field(default = true)]
     pub verify: bool,
     /// Whether a member's certificate must match the server name. If false, any valid certificate from the CAs in
-    /// `ca_pem` is accepted, which requires `ca_pem`. Defaults to true.
-    #[serde(default = "yes", skip_serializing_if = "super::is_true")]
+    /// `ca_pem` is accepted, which requires `ca_pem`.
+    #[field(default = true, since = OPERATIONS)]
     pub verify_name: bool,
     /// CA certificates used to verify members, in PEM format (up to 64 certificates and 256 KiB). Requires `verify`. If
     /// omitted, the node's system trust store is used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
     /// Server name to send (SNI, RFC 6066 §3) and to verify in member certificates: a DNS name or an IP address. If
     /// omitted, it is the host name in `dns_members` when all members come from that one name (not through SRV), and
     /// each member's address otherwise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
     /// Whether to use each request's host, after rewriting, as the server name. `tls` virtual servers use the client's
     /// SNI. Connections and TLS sessions are reused only for the same name. `server_name` still applies to health
     /// checks and to clients that send no DNS name.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = OPERATIONS)]
     pub server_name_from_host: bool,
     /// Name of the certificate to present to members that request one (mutual TLS, mTLS). If omitted, none is
     /// presented.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
     /// Minimum TLS version.
-    #[serde(default = "tls_12")]
+    #[field(default = TlsVersion::Tls12)]
     pub min_version: TlsVersion,
     /// Maximum TLS version.
-    #[serde(default = "tls_13")]
+    #[field(default = TlsVersion::Tls13)]
     pub max_version: TlsVersion,
     /// Cipher suites offered to members, by IANA name, in order of preference. Each enabled TLS version needs at least
     /// one. If empty, all supported suites are offered.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub cipher_suites: Vec<CipherSuite>,
     /// Key exchange groups offered to members, by IANA name, in order of preference. TLS 1.3 sends a key share for the
     /// first group, so a member that wants another costs an extra round trip. Each enabled TLS version needs at least
     /// one. If empty, `x25519`, `secp256r1`, `secp384r1` and `X25519MLKEM768` are offered.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub key_exchange_groups: Vec<KeyExchangeGroup>,
-}
-
-impl Default for PoolTls {
-    fn default() -> Self {
-        Self {
-            verify: true,
-            verify_name: true,
-            ca_pem: None,
-            server_name: None,
-            server_name_from_host: false,
-            client_certificate: None,
-            min_version: tls_12(),
-            max_version: tls_13(),
-            cipher_suites: Vec::new(),
-            key_exchange_groups: Vec::new(),
-        }
-    }
 }
 
 impl PoolTls {
@@ -147,14 +124,6 @@ impl PoolSpec {
         }
         Some(tls)
     }
-}
-
-fn tls_12() -> TlsVersion {
-    TlsVersion::Tls12
-}
-
-fn tls_13() -> TlsVersion {
-    TlsVersion::Tls13
 }
 
 #[cfg(test)]

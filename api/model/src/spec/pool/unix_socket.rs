@@ -8,7 +8,8 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use super::opt_out::PoolSetting;
-use super::{AdminState, MemberSpec, PoolSpec, default_weight, is_zero, member_address};
+use super::{AdminState, MemberSpec, PoolSpec, member_address};
+use crate::base::settings::is_default;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -97,9 +98,9 @@ pub(super) struct MemberDocument {
     port: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     path: Option<String>,
-    #[serde(default = "default_weight")]
+    #[serde(default = "MemberSpec::default_weight")]
     weight: u16,
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     priority: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     connection_limit: Option<u32>,

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
+use super::dns::DnsMember;
 use super::{AdminState, MemberSpec, PoolSpec};
-use crate::base::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT};
+use crate::base::limits::POOL_MEMBER_MAX_COUNT;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -27,7 +27,6 @@ impl PoolSpec {
 
     /// Validates the members that are discovered through DNS.
     pub(super) fn validate_dns(&self, errors: &mut FieldErrors) {
-        errors.count("dns_members", self.dns_members.len(), 0, DNS_MEMBER_MAX_COUNT);
         let member_count = self.member_max_count();
         errors.require(
             self.dns_members.is_empty() || member_count <= POOL_MEMBER_MAX_COUNT,
@@ -81,9 +80,6 @@ impl PoolSpec {
 
     /// Validates the settings that determine which members receive traffic.
     pub(super) fn validate_health(&self, errors: &mut FieldErrors) {
-        if let Some(count) = self.priority_min_members {
-            errors.range("priority_min_members", count as usize, 1, POOL_MEMBER_MAX_COUNT);
-        }
         let has_one_active_group = self.priority_min_members == Some(1);
         errors.require(self.failback || has_one_active_group, "failback", "not_allowed", || {
             message!(
@@ -92,10 +88,6 @@ impl PoolSpec {
                  members a lower priority"
             )
         });
-        errors.range("slow_start_s", self.slow_start_s, 0, 3_600);
-        if let Some(percent) = self.panic_threshold_percent {
-            errors.range("panic_threshold_percent", percent, 1, 100);
-        }
         if let Some(ejection) = &self.outlier_ejection {
             errors.within("outlier_ejection", |errors| ejection.validate(errors));
         }
@@ -134,13 +126,6 @@ impl MemberSpec {
             Some(path) => self.validate_path(path, errors),
             None => errors.range("port", self.port, 1, u16::MAX),
         }
-        errors.range("weight", self.weight, 0, MEMBER_WEIGHT_MAX);
-        if let Some(limit) = self.connection_limit {
-            errors.range("connection_limit", limit, 1, MEMBER_CONNECTION_LIMIT_MAX);
-        }
-        if let Some(id) = self.quic_server_id {
-            errors.range("quic_server_id", id, 1, u16::MAX);
-        }
         let usable = !self.address.is_unspecified() && !self.address.is_multicast();
         errors.require(usable, "address", "invalid_address", || {
             message!(
@@ -149,7 +134,6 @@ impl MemberSpec {
                 address = self.address
             )
         });
-        super::opt_out::validate(errors, &self.opt_out);
         let drains = self.admin_state == AdminState::Draining;
         errors.require(
             drains || self.drain_until_ms.is_none(),

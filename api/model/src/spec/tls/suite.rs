@@ -3,15 +3,14 @@
 //! Invariant: what passes [`validate`] can handshake in each version that is allowed, as far as it
 //! depends on settings; whether a certificate's key fits is seen where the key is.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::TlsVersion;
 
 /// A cipher suite, by IANA name. Only AEAD suites with forward secrecy are supported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CipherSuite {
     /// TLS 1.3 (RFC 8446 §B.4).
     #[serde(rename = "TLS_AES_256_GCM_SHA384")]
@@ -60,8 +59,8 @@ impl CipherSuite {
 }
 
 /// A key exchange group, by IANA name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyExchangeGroup {
     /// X25519 (RFC 7748).
     #[serde(rename = "x25519")]

@@ -2,47 +2,47 @@
 
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
-
 use super::{TrafficGroupSpec, without_repeats};
 use crate::base::limits::{BGP_COMMUNITY_MAX_COUNT, BGP_PEER_MAX_COUNT};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// How a traffic group's addresses are announced with BGP. Every healthy node announces each address as a host route, so
 /// that routers can spread traffic over the nodes (ECMP).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupBgp {
-    /// BGP peers that get the routes (up to 64). If empty, all do.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// BGP peers that get the routes. If empty, all do.
+    #[field(omit_default, count = 0..=BGP_PEER_MAX_COUNT)]
     pub peers: Vec<String>,
-    /// Communities (up to 32), such as `65000:100`, the large community `4200000000:1:2`, or `no-export`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Communities, such as `65000:100`, the large community `4200000000:1:2`, or `no-export`.
+    #[field(omit_default, count = 0..=BGP_COMMUNITY_MAX_COUNT)]
     pub communities: Vec<String>,
     /// Multi-exit discriminator (MED). Routers prefer the lowest.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub med: Option<u32>,
     /// Local preference, for iBGP peers. Routers prefer the highest.
+    #[field(default = 100)]
     pub local_preference: u32,
-    /// Additional copies of the local AS number in the AS path (0 to 10), for eBGP peers.
+    /// Additional copies of the local AS number in the AS path, for eBGP peers.
+    #[field(range = 0..=10)]
     pub prepend_count: u8,
     /// Which failures of an address's virtual servers make a node withdraw it.
     pub withdraw_when: WithdrawWhen,
-    /// How long a node must be healthy before it announces an address again, in seconds (0 to 300). The time doubles with
-    /// each repeated failure, up to eight times this value (flap damping).
+    /// How long a node must be healthy before it announces an address again, in seconds. The time doubles with each
+    /// repeated failure, up to eight times this value (flap damping).
+    #[field(default = 10, range = 0..=300)]
     pub hold_down_s: u32,
-    /// How long a node announces its routes as least preferred before a planned withdrawal, in seconds (0 to 60;
-    /// graceful shutdown, RFC 8326).
+    /// How long a node announces its routes as least preferred before a planned withdrawal, in seconds. This is
+    /// graceful shutdown (RFC 8326).
+    #[field(default = 2, range = 0..=60)]
     pub graceful_shutdown_s: u32,
 }
 
 /// Which failures make a node withdraw an address. A virtual server is down if it cannot listen, or if none of its pools
 /// has an available member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WithdrawWhen {
     /// All virtual servers on the address are down. Those without pools, such as redirects, do not keep it announced.
     #[default]
@@ -77,21 +77,6 @@ impl FromStr for Community {
     }
 }
 
-impl Default for GroupBgp {
-    fn default() -> Self {
-        Self {
-            peers: Vec::new(),
-            communities: Vec::new(),
-            med: None,
-            local_preference: 100,
-            prepend_count: 0,
-            withdraw_when: WithdrawWhen::default(),
-            hold_down_s: 10,
-            graceful_shutdown_s: 2,
-        }
-    }
-}
-
 impl GroupBgp {
     /// Whether this peer gets the routes.
     pub fn has_peer(&self, peer: &str) -> bool {
@@ -100,9 +85,7 @@ impl GroupBgp {
 
     pub(super) fn validate(&self, group: &TrafficGroupSpec, errors: &mut FieldErrors) {
         errors.within("bgp", |errors| {
-            errors.count("peers", self.peers.len(), 0, BGP_PEER_MAX_COUNT);
             without_repeats(errors, "peers", &self.peers);
-            errors.count("communities", self.communities.len(), 0, BGP_COMMUNITY_MAX_COUNT);
             errors.within("communities", |errors| {
                 for (i, text) in self.communities.iter().enumerate() {
                     errors.require(text.parse::<Community>().is_ok(), i, "invalid_value", || {
@@ -114,9 +97,6 @@ impl GroupBgp {
                     });
                 }
             });
-            errors.range("prepend_count", self.prepend_count, 0, 10);
-            errors.range("hold_down_s", self.hold_down_s, 0, 300);
-            errors.range("graceful_shutdown_s", self.graceful_shutdown_s, 0, 60);
         });
         let vrrp_only =
             || message!("bgp.vrrp_only", "is not allowed with bgp, which replaces VRRP");

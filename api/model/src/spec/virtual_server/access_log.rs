@@ -8,47 +8,36 @@ use std::fmt;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
 use crate::base::limits::{LOGGED_HEADER_MAX_COUNT, LOGGED_HEADER_NAME_MAX_BYTES};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
 use crate::message;
 
 /// Access log settings. A plain `true` or `false` is shorthand for setting `enabled` and leaving the other fields at
 /// their defaults.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct AccessLogSettings {
     /// Whether requests are written to the node's access log.
+    #[field(default = true)]
     pub enabled: bool,
-    /// Percentage of successful requests to log (0 to 100; fractions such as 0.1 are allowed). Failed requests, which
-    /// have a failure reason or a status of 500 or higher, are always logged.
+    /// Percentage of successful requests to log. Fractions such as 0.1 are allowed. Failed requests, which have a
+    /// failure reason or a status of 500 or higher, are always logged.
+    #[field(default = 100.0, range = 0.0..=100.0)]
     pub sample_percent: f64,
     /// Whether to log only failed requests.
     pub failures_only: bool,
-    /// Names of the request headers to log (up to 16). Other headers, including `authorization` and `cookie`, are not
-    /// logged unless listed here. Values are truncated to 1,024 bytes, and only the first value of a repeated header is
+    /// Names of the request headers to log. Other headers, including `authorization` and `cookie`, are not logged
+    /// unless listed here. Values are truncated to 1,024 bytes, and only the first value of a repeated header is
     /// logged.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default, count = 0..=LOGGED_HEADER_MAX_COUNT)]
     pub request_headers: Vec<String>,
-    /// Names of the response headers to log, as sent by the member (up to 16). Values are handled as for
-    /// `request_headers`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Names of the response headers to log, as sent by the member. Values are handled as for `request_headers`.
+    #[field(omit_default, count = 0..=LOGGED_HEADER_MAX_COUNT)]
     pub response_headers: Vec<String>,
-}
-
-impl Default for AccessLogSettings {
-    fn default() -> Self {
-        Self {
-            enabled: true,
-            sample_percent: 100.0,
-            failures_only: false,
-            request_headers: Vec::new(),
-            response_headers: Vec::new(),
-        }
-    }
 }
 
 impl From<bool> for AccessLogSettings {
@@ -59,12 +48,10 @@ impl From<bool> for AccessLogSettings {
 
 impl AccessLogSettings {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("sample_percent", self.sample_percent, 0.0, 100.0);
         for (segment, names) in [
             ("request_headers", &self.request_headers),
             ("response_headers", &self.response_headers),
         ] {
-            errors.count(segment, names.len(), 0, LOGGED_HEADER_MAX_COUNT);
             let mut seen = BTreeSet::new();
             errors.within(segment, |errors| {
                 for (i, name) in names.iter().enumerate() {

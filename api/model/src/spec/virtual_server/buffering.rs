@@ -2,8 +2,7 @@
 //!
 //! Invariant: what is held is bounded for each message, each connection, and each worker of a node.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 
 /// Least that may be held of a message, in bytes.
@@ -16,50 +15,31 @@ const CONNECTION_MAX_BYTES: u32 = 256 * 1024 * 1024;
 /// Request and response buffering, which is off unless configured. Messages are streamed unbuffered once a connection
 /// reaches its limit, or once all connections of a worker thread together reach `data_plane.buffering_max_bytes` in
 /// `node.toml`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Buffering {
-    /// Maximum request body size to buffer before selecting a member, in bytes (1,024 to 67,108,864). Buffering keeps
-    /// slow uploads from tying up a member and lets the pool's `retry` resend the request. A larger body is streamed
-    /// once it exceeds this size, or from the start if its length is known; to reject large bodies, use
-    /// `body_max_bytes`. Upgrades and gRPC calls to pools with `protocol` `http2` are never buffered. If omitted,
-    /// request bodies are streamed. A buffered body is sent with `Content-Length`, unless it has trailers.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Maximum request body size to buffer before selecting a member, in bytes. Buffering keeps slow uploads from tying
+    /// up a member and lets the pool's `retry` resend the request. A larger body is streamed once it exceeds this size,
+    /// or from the start if its length is known; to reject large bodies, use `body_max_bytes`. Upgrades and gRPC calls
+    /// to pools with `protocol` `http2` are never buffered. If omitted, request bodies are streamed. A buffered body is
+    /// sent with `Content-Length`, unless it has trailers.
+    #[field(range = MESSAGE_MIN_BYTES..=MESSAGE_MAX_BYTES)]
     pub request_max_bytes: Option<u32>,
-    /// Maximum amount of a response to buffer for a slow client, in bytes (1,024 to 67,108,864). The buffer grows in
-    /// steps of 20 KiB. It frees the member as soon as it has sent its response, and does not delay clients that keep
-    /// up. If omitted, the member waits for the client.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Maximum amount of a response to buffer for a slow client, in bytes. The buffer grows in steps of 20 KiB. It
+    /// frees the member as soon as it has sent its response, and does not delay clients that keep up. If omitted, the
+    /// member waits for the client.
+    #[field(range = MESSAGE_MIN_BYTES..=MESSAGE_MAX_BYTES)]
     pub response_max_bytes: Option<u32>,
     /// Maximum total buffer size for one connection, in bytes (1,024 to 268,435,456). Must be at least
     /// `request_max_bytes` and `response_max_bytes`. It matters for HTTP/2, where many requests share a connection.
+    #[field(default = 4 * 1024 * 1024)]
     pub connection_max_bytes: u32,
-}
-
-impl Default for Buffering {
-    fn default() -> Self {
-        Self {
-            request_max_bytes: None,
-            response_max_bytes: None,
-            connection_max_bytes: 4 * 1024 * 1024,
-        }
-    }
 }
 
 impl Buffering {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        let limits = [
-            ("request_max_bytes", self.request_max_bytes),
-            ("response_max_bytes", self.response_max_bytes),
-        ];
-        let mut largest = MESSAGE_MIN_BYTES;
-        for (field, bytes) in limits {
-            if let Some(bytes) = bytes {
-                errors.range(field, bytes, MESSAGE_MIN_BYTES, MESSAGE_MAX_BYTES);
-                largest = largest.max(bytes.min(MESSAGE_MAX_BYTES));
-            }
-        }
+        let limits = [self.request_max_bytes, self.response_max_bytes].into_iter().flatten();
+        let largest = limits.max().unwrap_or(0).clamp(MESSAGE_MIN_BYTES, MESSAGE_MAX_BYTES);
         let connection_bytes = self.connection_max_bytes;
         errors.range("connection_max_bytes", connection_bytes, largest, CONNECTION_MAX_BYTES);
     }

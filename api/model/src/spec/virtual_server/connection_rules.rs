@@ -1,17 +1,16 @@
 //! Allow and deny rules for client connections in proxy mode.
 
-use serde::{Deserialize, Serialize};
-
 use super::VirtualServerSpec;
 use crate::base::kind::Kind;
 use crate::base::resource::Reference;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::Cidr;
 use crate::spec::script::{list_references, validate_scripts};
 
 /// Most rules of one virtual server.
-const RULE_MAX_COUNT: usize = 64;
+pub(super) const RULE_MAX_COUNT: usize = 64;
 /// Most networks in one rule. Longer lists belong in a region.
 const SOURCE_MAX_COUNT: usize = 256;
 /// Most regions in one rule.
@@ -19,29 +18,27 @@ const REGION_MAX_COUNT: usize = 16;
 
 /// An allow or deny rule (ACL) for new connections. It matches clients in any of its `sources` or `regions`, and all
 /// clients if it has neither.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConnectionRule {
     /// What happens to a matching connection.
     pub action: ConnectionAction,
-    /// Client networks to match, such as `192.0.2.0/24` (up to 256).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    /// Client networks to match, such as `192.0.2.0/24`.
+    #[field(omit_default, count = 0..=SOURCE_MAX_COUNT)]
+    #[schema(value_type = Vec<String>)]
     pub sources: Vec<Cidr>,
-    /// Names of the regions (IP lists) to match (up to 16).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Names of the regions (IP lists) to match.
+    #[field(omit_default, count = 0..=REGION_MAX_COUNT)]
     pub regions: Vec<String>,
     /// Whether matching clients are exempt from `source_limits`, for action `allow` only.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(omit_default)]
     pub skip_source_limits: bool,
 }
 
 /// What a connection rule does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionAction {
     /// Accepts the connection.
     Allow,
@@ -59,8 +56,6 @@ impl ConnectionRule {
     }
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.count("sources", self.sources.len(), 0, SOURCE_MAX_COUNT);
-        errors.count("regions", self.regions.len(), 0, REGION_MAX_COUNT);
         let fits = self.action == ConnectionAction::Allow || !self.skip_source_limits;
         errors.require(fits, "skip_source_limits", "not_allowed", || {
             message!(
@@ -100,7 +95,6 @@ impl VirtualServerSpec {
             message!("script.needs_proxy", "is only allowed when mode is proxy")
         });
         let rules = &self.connection_rules;
-        errors.count("connection_rules", rules.len(), 0, RULE_MAX_COUNT);
         let fits = rules.is_empty() || !self.mode.forwards_packets();
         errors.require(fits, "connection_rules", "not_allowed", || {
             message!(

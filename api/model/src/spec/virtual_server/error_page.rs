@@ -2,27 +2,26 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::policy::validate_content_type;
 
 /// A custom error page for requests that fail before a member responds. It replaces the one-line text error. Responses
 /// from members and policies are not replaced, and gRPC calls still get a gRPC status.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorPage {
     /// Status codes that use this page (400 to 599). If empty, the page is used for every status that has no page of
     /// its own.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[field(omit_default)]
     pub statuses: BTreeSet<u16>,
     /// Media type of the page, sent as `Content-Type`.
-    #[serde(default = "html")]
+    #[field(default = html())]
     pub content_type: String,
-    /// Content of the page (1 byte to 64 KiB).
+    /// Content of the page.
+    #[field(length = 1..=POLICY_BODY_MAX_BYTES)]
     pub body: String,
 }
 
@@ -39,12 +38,10 @@ impl ErrorPage {
 }
 
 pub(super) fn validate(errors: &mut FieldErrors, pages: &[ErrorPage]) {
-    errors.count("error_pages", pages.len(), 0, ERROR_PAGE_MAX_COUNT);
     let mut taken = BTreeSet::new();
     errors.within("error_pages", |errors| {
         for (i, page) in pages.iter().enumerate().take(ERROR_PAGE_MAX_COUNT) {
             errors.within(i, |errors| {
-                errors.length("body", page.body.len(), 1, POLICY_BODY_MAX_BYTES);
                 validate_content_type(errors, &page.content_type);
                 let is_first = page.statuses.iter().all(|status| taken.insert(*status));
                 let is_other = !page.statuses.is_empty() || taken.insert(0);

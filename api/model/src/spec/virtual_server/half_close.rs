@@ -1,13 +1,12 @@
 //! What becomes of a request whose client has said that it sends no more.
 
-use serde::{Deserialize, Serialize};
+use crate::base::settings::settings;
 
 /// What happens to an HTTP/1.1 request in progress when the client closes its side of the connection (FIN). The node
 /// cannot distinguish a client that has disconnected from one that has half-closed and is waiting for the response. A
 /// connection reset always aborts the request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientHalfClose {
     /// Completes the request and sends the response if the client is still connected.
     Continue,
@@ -18,15 +17,4 @@ pub enum ClientHalfClose {
     /// Aborts the request at any stage within about a second, closing its connection or stream to the member. Use this
     /// if responses are expensive to produce and clients never half-close.
     Abort,
-}
-
-impl ClientHalfClose {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Continue => "continue",
-            Self::AbortQueued => "abort_queued",
-            Self::Abort => "abort",
-        }
-    }
 }

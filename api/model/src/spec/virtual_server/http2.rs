@@ -2,44 +2,24 @@
 //!
 //! Invariant: every limit has a default that ordinary clients stay below.
 
-use serde::{Deserialize, Serialize};
-
-use crate::base::validate::FieldErrors;
+use crate::base::settings::settings;
 
 /// Limits for each HTTP/2 or HTTP/3 client connection. A client that exceeds a limit gets `REFUSED_STREAM`, or `GOAWAY`
 /// with `ENHANCE_YOUR_CALM` (`H3_EXCESSIVE_LOAD` in HTTP/3), and the violation is counted.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Http2Limits {
-    /// Maximum number of concurrent streams (1 to 1,000). It is advertised as `SETTINGS_MAX_CONCURRENT_STREAMS`.
+    /// Maximum number of concurrent streams. It is advertised as `SETTINGS_MAX_CONCURRENT_STREAMS`.
+    #[field(default = 128, range = 1..=1_000)]
     pub stream_max_count: u16,
-    /// Maximum number of requests per connection (1 to 1,000,000,000). The client then gets `GOAWAY` and must open a
-    /// new connection; requests in flight complete.
+    /// Maximum number of requests per connection. The client then gets `GOAWAY` and must open a new connection;
+    /// requests in flight complete.
+    #[field(default = 100_000, range = 1..=1_000_000_000)]
     pub request_max_count: u32,
-    /// Maximum number of stream resets (`RST_STREAM`) in 10 seconds (10 to 1,000,000).
+    /// Maximum number of stream resets (`RST_STREAM`) in 10 seconds.
+    #[field(default = 500, range = 10..=1_000_000)]
     pub reset_max_count: u32,
-    /// Maximum number of control frames in 10 seconds (10 to 1,000,000). This counts `SETTINGS`, `PING`, `PRIORITY` and
-    /// unknown frames.
+    /// Maximum number of control frames in 10 seconds. This counts `SETTINGS`, `PING`, `PRIORITY` and unknown frames.
+    #[field(default = 500, range = 10..=1_000_000)]
     pub control_frame_max_count: u32,
-}
-
-impl Default for Http2Limits {
-    fn default() -> Self {
-        Self {
-            stream_max_count: 128,
-            request_max_count: 100_000,
-            reset_max_count: 500,
-            control_frame_max_count: 500,
-        }
-    }
-}
-
-impl Http2Limits {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("stream_max_count", self.stream_max_count, 1, 1_000);
-        errors.range("request_max_count", self.request_max_count, 1, 1_000_000_000);
-        errors.range("reset_max_count", self.reset_max_count, 10, 1_000_000);
-        errors.range("control_frame_max_count", self.control_frame_max_count, 10, 1_000_000);
-    }
 }

@@ -1,8 +1,7 @@
 //! HTTP/3 (RFC 9114) with clients.
 
-use serde::{Deserialize, Serialize};
-
 use super::{Protocol, VirtualServerSpec};
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::TlsVersion;
@@ -11,9 +10,8 @@ use crate::spec::tls::TlsVersion;
 const ALT_SVC_MAX_AGE_MAX_S: u32 = 30 * 86_400;
 
 /// QUIC settings for HTTP/3 clients. Changes apply to new connections.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuicSettings {
     /// Whether returning clients can send requests before the handshake is complete (0-RTT), at the risk that an attacker
     /// makes a `GET` run twice. `GET`, `HEAD` and `OPTIONS` requests without a body are forwarded at once with
@@ -21,21 +19,21 @@ pub struct QuicSettings {
     /// certificates.
     pub early_data: bool,
     /// When clients must prove their address with a Retry packet before the handshake, which costs one round trip.
+    #[field(default = QuicRetry::Auto)]
     pub retry: QuicRetry,
-    /// How long clients remember that HTTP/3 is available, in seconds (up to 30 days). Set to 0 to send no `Alt-Svc`
-    /// header.
+    /// How long clients remember that HTTP/3 is available, in seconds. Set to 0 to send no `Alt-Svc` header.
+    #[field(default = 86_400, range = 0..=ALT_SVC_MAX_AGE_MAX_S)]
     pub alt_svc_max_age_s: u32,
     /// UDP port to advertise in `Alt-Svc`, if a device in front of Ballast translates ports. If omitted, it is the port
     /// that the client connected to.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<crate::base::schema::Port>))]
+    #[field(range = 1..=u16::MAX)]
+    #[schema(value_type = Option<crate::base::schema::Port>)]
     pub alt_svc_port: Option<u16>,
 }
 
 /// When QUIC clients must prove their address with a Retry packet (RFC 9000 §8.1.2).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QuicRetry {
     /// While many handshakes are incomplete, or if the virtual server has `source_limits`, `connection_rules` or
     /// `connection_scripts`.
@@ -43,30 +41,6 @@ pub enum QuicRetry {
     Auto,
     /// For every connection.
     Always,
-}
-
-impl Default for QuicSettings {
-    fn default() -> Self {
-        Self {
-            early_data: false,
-            retry: QuicRetry::Auto,
-            alt_svc_max_age_s: 86_400,
-            alt_svc_port: None,
-        }
-    }
-}
-
-impl QuicSettings {
-    pub(super) fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("alt_svc_max_age_s", self.alt_svc_max_age_s, 0, ALT_SVC_MAX_AGE_MAX_S);
-        if let Some(port) = self.alt_svc_port {
-            errors.range("alt_svc_port", port, 1, u16::MAX);
-        }
-    }
 }
 
 impl VirtualServerSpec {

@@ -1,7 +1,6 @@
 //! Keeping clients on TLS: sent there by redirect, and told to stay by HSTS (RFC 6797).
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -11,21 +10,16 @@ const MAX_AGE_MAX_S: u64 = 10 * 365 * 24 * 3_600;
 const PRELOAD_MAX_AGE_MIN_S: u64 = 365 * 24 * 3_600;
 
 /// A redirect of every HTTP request to the same URL over HTTPS. Requests do not reach policies or members.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForceHttps {
     /// Redirect status code: 301, 302, 307 or 308. Codes 307 and 308 preserve the method and body (RFC 9110 §15.4);
     /// clients may cache 301 and 308.
+    #[field(default = 308)]
     pub status: u16,
-    /// HTTPS port to redirect to (1 to 65535).
+    /// HTTPS port to redirect to.
+    #[field(default = 443, range = 1..=u16::MAX)]
     pub port: u16,
-}
-
-impl Default for ForceHttps {
-    fn default() -> Self {
-        Self { status: 308, port: 443 }
-    }
 }
 
 impl ForceHttps {
@@ -38,31 +32,28 @@ impl ForceHttps {
                 status = self.status
             )
         });
-        errors.range("port", self.port, 1, u16::MAX);
     }
 }
 
 /// HTTP Strict Transport Security (HSTS, RFC 6797): adds `Strict-Transport-Security` to every response. It replaces the
 /// member's header, unless a policy overrides it for the request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hsts {
-    /// How long clients must use only HTTPS, in seconds (0 to 315,360,000, or 10 years). Set to 0 to make clients
-    /// forget the policy.
+    /// How long clients must use only HTTPS, in seconds. Set to 0 to make clients forget the policy.
+    #[field(range = 0..=MAX_AGE_MAX_S)]
     pub max_age_s: u64,
     /// Whether the policy also applies to subdomains.
-    #[serde(default)]
+    #[field(default)]
     pub include_subdomains: bool,
     /// Whether browsers may add the host to their HSTS preload lists. Requires `include_subdomains` and a `max_age_s`
     /// of at least one year (31,536,000). Removal from the lists takes months.
-    #[serde(default)]
+    #[field(default)]
     pub preload: bool,
 }
 
 impl Hsts {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("max_age_s", self.max_age_s, 0, MAX_AGE_MAX_S);
         let may_preload = self.include_subdomains && self.max_age_s >= PRELOAD_MAX_AGE_MIN_S;
         errors.require(!self.preload || may_preload, "preload", "not_allowed", || {
             message!(

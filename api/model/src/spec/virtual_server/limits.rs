@@ -1,16 +1,14 @@
 //! Who is turned away at the door: by source, and by priority where the node runs short.
 
-use serde::{Deserialize, Serialize};
-
 use super::Protocol;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// The load shedding priority of a virtual server. When a node runs low on file descriptors, memory or CPU time,
 /// virtual servers with a lower priority refuse new connections first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings(as_str)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Refuses new connections from 80% of the node's capacity.
     Low,
@@ -30,50 +28,39 @@ impl Priority {
             Self::High => 100,
         }
     }
-
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Low => "low",
-            Self::Normal => "normal",
-            Self::High => "high",
-        }
-    }
 }
 
 /// Per-source connection limits, enforced separately on each node. A source is an IP address or a subnet. A node tracks
 /// up to 262,144 sources across all virtual servers; connections from further sources are accepted and counted in
 /// `ballast_untracked_sources_total`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceLimits {
-    /// Maximum number of concurrent connections or UDP sessions per source (1 to 1,000,000). Not available in the
-    /// kernel modes. If omitted, there is no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Maximum number of concurrent connections or UDP sessions per source. Not available in the kernel modes. If
+    /// omitted, there is no limit.
+    #[field(range = 1..=1_000_000)]
     pub connection_max_count: Option<u32>,
-    /// Maximum sustained rate of new connections per source, per second (1 to 1,000,000). If omitted, there is no
-    /// limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Maximum sustained rate of new connections per source, per second. If omitted, there is no limit.
+    #[field(range = 1..=1_000_000)]
     pub connection_rate_per_s: Option<u32>,
-    /// Number of new connections allowed in a burst (1 to 1,000,000). Requires `connection_rate_per_s`, and equals it
-    /// if omitted.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Number of new connections allowed in a burst. Requires `connection_rate_per_s`, and equals it if omitted.
+    #[field(range = 1..=1_000_000)]
     pub connection_burst_count: Option<u32>,
-    /// Prefix length that groups IPv4 addresses into one source (8 to 32).
+    /// Prefix length that groups IPv4 addresses into one source.
+    #[field(default = 32, range = 8..=32)]
     pub ipv4_prefix_length: u8,
-    /// Prefix length that groups IPv6 addresses into one source (16 to 128). A subscriber usually has a /64.
+    /// Prefix length that groups IPv6 addresses into one source. A subscriber usually has a /64.
+    #[field(default = 64, range = 16..=128)]
     pub ipv6_prefix_length: u8,
     /// What happens to a connection over a limit: `close` closes it at once, and `respond` (for `http` and `https` only)
     /// sends 429 first.
-    #[serde(skip_serializing_if = "OnExcess::is_close")]
+    #[field(default = OnExcess::Close, since = OPERATIONS)]
     pub on_excess: OnExcess,
 }
 
 /// What happens to a connection that exceeds a per-source limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnExcess {
     /// Closes the connection at once.
@@ -91,22 +78,7 @@ impl OnExcess {
     }
 }
 
-impl Default for SourceLimits {
-    fn default() -> Self {
-        Self {
-            connection_max_count: None,
-            connection_rate_per_s: None,
-            connection_burst_count: None,
-            ipv4_prefix_length: 32,
-            ipv6_prefix_length: 64,
-            on_excess: OnExcess::Close,
-        }
-    }
-}
-
 impl SourceLimits {
-    const MAX: u32 = 1_000_000;
-
     /// Whether anything is limited at all.
     pub fn is_set(&self) -> bool {
         self.connection_max_count.is_some() || self.connection_rate_per_s.is_some()
@@ -124,16 +96,6 @@ impl SourceLimits {
                 )
             },
         );
-        let counts = [
-            ("connection_max_count", self.connection_max_count),
-            ("connection_rate_per_s", self.connection_rate_per_s),
-            ("connection_burst_count", self.connection_burst_count),
-        ];
-        for (field, count) in counts {
-            if let Some(count) = count {
-                errors.range(field, count, 1, Self::MAX);
-            }
-        }
         let has_rate = self.connection_rate_per_s.is_some();
         errors.require(
             has_rate || self.connection_burst_count.is_none(),
@@ -147,7 +109,5 @@ impl SourceLimits {
                 )
             },
         );
-        errors.range("ipv4_prefix_length", self.ipv4_prefix_length, 8, 32);
-        errors.range("ipv6_prefix_length", self.ipv6_prefix_length, 16, 128);
     }
 }

@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
 use super::{Mode, Protocol, ServerNames, Transport, VirtualServerSpec};
 use crate::base::kind::Kind;
 use crate::base::limits::{PACKET_REGION_MAX_COUNT, SOURCE_ADDRESS_MAX_COUNT};
 use crate::base::message::Message;
 use crate::base::resource::Reference;
+use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
 
@@ -17,54 +16,55 @@ use crate::message;
 const PACKET_RATE_MAX: u32 = 100_000_000;
 
 /// Settings for the kernel modes `nat`, `dr` and `tunnel`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PacketSettings {
-    /// Source NAT (SNAT) addresses that members see instead of the client's address, for mode `nat` (up to 64). Put
-    /// them in the virtual server's traffic group so that responses return to the node that has the connection. If
-    /// empty, members see the client's address and must use an address of that traffic group as their gateway.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::base::schema::IpAddress>))]
+    /// Source NAT (SNAT) addresses that members see instead of the client's address, for mode `nat`. Put them in the
+    /// virtual server's traffic group so that responses return to the node that has the connection. If empty, members
+    /// see the client's address and must use an address of that traffic group as their gateway.
+    #[field(omit_default, count = 0..=SOURCE_ADDRESS_MAX_COUNT)]
+    #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub source_addresses: Vec<IpAddr>,
     /// Encapsulation used to send packets to members, for mode `tunnel`.
+    #[field(default = PacketSettings::DEFAULT.tunnel)]
     pub tunnel: Tunnel,
-    /// UDP port on which members decapsulate packets if `tunnel` is `gue` (1 to 65535).
-    #[cfg_attr(feature = "openapi", schema(value_type = crate::base::schema::Port))]
+    /// UDP port on which members decapsulate packets if `tunnel` is `gue`.
+    #[field(default = PacketSettings::DEFAULT.gue_port, range = 1..=u16::MAX)]
+    #[schema(value_type = crate::base::schema::Port)]
     pub gue_port: u16,
     /// When to use SYN cookies, for protocol `tcp`. They protect members from SYN floods with spoofed addresses: a new
     /// client must respond before its connection is forwarded.
+    #[field(default = PacketSettings::DEFAULT.syn_cookies)]
     pub syn_cookies: SynCookies,
-    /// Number of half-open connections per node above which `auto` turns SYN cookies on (16 to 1,000,000). They are
-    /// turned off again 30 seconds after the flood subsides.
+    /// Number of half-open connections per node above which `auto` turns SYN cookies on. They are turned off again 30
+    /// seconds after the flood subsides.
+    #[field(default = PacketSettings::DEFAULT.half_open_max_count, range = 16..=1_000_000)]
     pub half_open_max_count: u32,
-    /// Deny list: regions whose clients are blocked (up to 64).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Deny list: regions whose clients are blocked.
+    #[field(omit_default, count = 0..=PACKET_REGION_MAX_COUNT)]
     pub deny_regions: Vec<String>,
-    /// Allow list: regions whose clients are the only ones accepted (up to 64). If empty, all clients outside
-    /// `deny_regions` are accepted.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Allow list: regions whose clients are the only ones accepted. If empty, all clients outside `deny_regions` are
+    /// accepted.
+    #[field(omit_default, count = 0..=PACKET_REGION_MAX_COUNT)]
     pub allow_regions: Vec<String>,
     /// Allow and deny lists of TLS server names and HTTP hosts, for protocol `tcp`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub server_names: Option<Box<ServerNames>>,
-    /// Pools for clients in specific regions (up to 64). If networks overlap, the longest prefix wins.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Pools for clients in specific regions. If networks overlap, the longest prefix wins.
+    #[field(omit_default, count = 0..=PACKET_REGION_MAX_COUNT)]
     pub region_pools: Vec<RegionPool>,
-    /// Maximum sustained packet rate per source, in packets per second (1 to 100,000,000). Excess packets are dropped.
-    /// Sources are grouped by the prefix lengths in `source_limits`. If omitted, there is no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Maximum sustained packet rate per source, in packets per second. Excess packets are dropped. Sources are grouped
+    /// by the prefix lengths in `source_limits`. If omitted, there is no limit.
+    #[field(range = 1..=PACKET_RATE_MAX)]
     pub packet_rate_per_s: Option<u32>,
-    /// Number of packets allowed in a burst from one source (1 to 100,000,000). Requires `packet_rate_per_s`, and
-    /// equals it if omitted.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Number of packets allowed in a burst from one source. Requires `packet_rate_per_s`, and equals it if omitted.
+    #[field(range = 1..=PACKET_RATE_MAX)]
     pub packet_burst_count: Option<u32>,
 }
 
 /// The encapsulation used to send packets to members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tunnel {
     /// IP-in-IP (RFC 2003, RFC 2473), known in Linux as `ipip` and `ip6tnl`.
     #[default]
@@ -75,9 +75,8 @@ pub enum Tunnel {
 }
 
 /// When to use SYN cookies to verify new clients before their connections reach a member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SynCookies {
     /// While more than `half_open_max_count` connections are half-open.
     #[default]
@@ -89,9 +88,8 @@ pub enum SynCookies {
 }
 
 /// A pool for the clients in a region.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegionPool {
     /// Name of the region.
     pub region: String,
@@ -131,12 +129,6 @@ impl PacketSettings {
             ]
         });
         regions.chain(pools)
-    }
-}
-
-impl Default for PacketSettings {
-    fn default() -> Self {
-        Self::DEFAULT
     }
 }
 
@@ -239,7 +231,6 @@ impl PacketSettings {
                 value = "tunnel"
             )
         });
-        errors.range("gue_port", self.gue_port, 1, u16::MAX);
         let is_tcp = server.protocol.transport() == Transport::Tcp;
         errors.require(
             is_tcp || self.syn_cookies != SynCookies::Always,
@@ -265,7 +256,6 @@ impl PacketSettings {
                 )
             });
         }
-        errors.range("half_open_max_count", self.half_open_max_count, 16, 1_000_000);
         for (field, regions) in
             [("deny_regions", &self.deny_regions), ("allow_regions", &self.allow_regions)]
         {
@@ -273,14 +263,6 @@ impl PacketSettings {
         }
         let regions = self.region_pools.iter().map(|item| item.region.as_str());
         validate_regions(errors, "region_pools", regions);
-        for (field, count) in [
-            ("packet_rate_per_s", self.packet_rate_per_s),
-            ("packet_burst_count", self.packet_burst_count),
-        ] {
-            if let Some(count) = count {
-                errors.range(field, count, 1, PACKET_RATE_MAX);
-            }
-        }
         errors.require(
             self.packet_rate_per_s.is_some() || self.packet_burst_count.is_none(),
             "packet_burst_count",
@@ -298,7 +280,6 @@ impl PacketSettings {
     /// Validates the source addresses. If there are any, each address family of the virtual server needs one.
     fn validate_sources(&self, errors: &mut FieldErrors, server: &VirtualServerSpec) {
         let sources = &self.source_addresses;
-        errors.count("source_addresses", sources.len(), 0, SOURCE_ADDRESS_MAX_COUNT);
         if sources.is_empty() {
             return;
         }
@@ -347,7 +328,6 @@ fn validate_regions<'a>(
     field: &str,
     regions: impl ExactSizeIterator<Item = &'a str>,
 ) {
-    errors.count(field, regions.len(), 0, PACKET_REGION_MAX_COUNT);
     let mut seen = BTreeSet::new();
     errors.within(field, |errors| {
         for (i, region) in regions.enumerate().take(PACKET_REGION_MAX_COUNT) {

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::kind::Kind;
-use crate::base::limits::{SNI_NAME_MAX_COUNT, SNI_ROUTE_MAX_COUNT};
+use crate::base::limits::{SNI_NAME_MAX_COUNT, SNI_ROUTE_MAX_COUNT, TIMEOUT_MAX_MS};
 use crate::base::resource::Reference;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::monitor::exclusive;
@@ -21,39 +20,38 @@ const PREFIX_MAX_BYTES: usize = 256;
 
 /// SNI routing for `tls_passthrough`: selects a pool from the TLS `ClientHello` (RFC 8446 §4.1.2). With Encrypted
 /// Client Hello (ECH), the outer name is used.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsPassthrough {
-    /// Routes from server names to pools (up to 1,000 routes and 10,000 names in total). Exact names take precedence
-    /// over wildcards, and longer wildcards over shorter ones. Among routes for the same name, the first match wins.
+    /// Routes from server names to pools. Together they can have up to 10,000 names. Exact names take precedence over
+    /// wildcards, and longer wildcards over shorter ones. Among routes for the same name, the first match wins.
+    #[field(count = 0..=SNI_ROUTE_MAX_COUNT)]
     pub routes: Vec<SniRoute>,
     /// How to handle connections that match no route or send no server name.
     pub unmatched: UnmatchedName,
-    /// Timeout for receiving the `ClientHello`, in milliseconds (100 ms to 1 day).
+    /// Timeout for receiving the `ClientHello`, in milliseconds.
+    #[field(default = 5_000, range = 100..=TIMEOUT_MAX_MS)]
     pub hello_timeout_ms: u64,
-    /// Routes for connections that do not start with a TLS handshake, such as SSH (up to 16). The first matching route
-    /// wins. A connection that matches none is reset.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Routes for connections that do not start with a TLS handshake, such as SSH. The first matching route wins. A
+    /// connection that matches none is reset.
+    #[field(count = 0..=NON_TLS_ROUTE_MAX_COUNT, since = OPERATIONS)]
     pub non_tls_routes: Vec<NonTlsRoute>,
     /// Name of the pool for clients that send nothing within `hello_timeout_ms`, because they wait for the server to
     /// speak first. If omitted, they are reset.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(since = OPERATIONS)]
     pub silent_pool: Option<String>,
 }
 
 /// The first bytes of a protocol other than TLS, and the pool that serves it. Without a prefix, the route matches
 /// everything that is not TLS.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NonTlsRoute {
-    /// String that the client's data must start with, such as `SSH-2.0` (1 to 256 bytes).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// String that the client's data must start with, such as `SSH-2.0`.
+    #[field(length = 1..=PREFIX_MAX_BYTES)]
     pub prefix: Option<String>,
     /// Bytes that the client's data must start with, in hexadecimal (1 to 256 bytes). Not allowed with `prefix`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix_hex: Option<String>,
     /// Name of the pool that receives matching connections.
     pub pool: String,
@@ -71,9 +69,6 @@ impl NonTlsRoute {
 
     fn validate(&self, errors: &mut FieldErrors, is_last: bool) {
         exclusive(errors, &[("prefix", &self.prefix), ("prefix_hex", &self.prefix_hex)]);
-        if let Some(text) = &self.prefix {
-            errors.length("prefix", text.len(), 1, PREFIX_MAX_BYTES);
-        }
         match self.prefix_hex.as_deref().map(from_hex) {
             Some(Ok(bytes)) => errors.length("prefix_hex", bytes.len(), 1, PREFIX_MAX_BYTES),
             Some(Err(why)) => errors.push("prefix_hex", "invalid_hex", why.message()),
@@ -93,25 +88,23 @@ impl NonTlsRoute {
 }
 
 /// Server names and the pool that serves them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SniRoute {
     /// Server names to match (SNI, RFC 6066 §3). The wildcard `*.example.com` matches every name that ends in
     /// `.example.com`.
     pub server_names: Vec<String>,
-    /// Application protocols to match (ALPN, RFC 7301), such as `h2` (up to 16). The client must offer at least one of
-    /// them. If empty, the route matches regardless of ALPN.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// ALPN protocols (RFC 7301) to match, such as `h2`. The client must offer at least one of them. If
+    /// empty, the route matches regardless of ALPN.
+    #[field(omit_default, count = 0..=ALPN_MAX_COUNT)]
     pub alpn_protocols: Vec<String>,
     /// Name of the pool that receives matching connections.
     pub pool: String,
 }
 
 /// How to handle connections that match no route.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UnmatchedName {
     /// Sends them to the virtual server's pool.
     #[default]
@@ -120,27 +113,12 @@ pub enum UnmatchedName {
     Refuse,
 }
 
-impl Default for TlsPassthrough {
-    fn default() -> Self {
-        Self {
-            routes: Vec::new(),
-            unmatched: UnmatchedName::default(),
-            hello_timeout_ms: 5_000,
-            non_tls_routes: Vec::new(),
-            silent_pool: None,
-        }
-    }
-}
-
 impl TlsPassthrough {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.timeout_ms("hello_timeout_ms", self.hello_timeout_ms, 100);
-        errors.count("routes", self.routes.len(), 0, SNI_ROUTE_MAX_COUNT);
-        let count = self.non_tls_routes.len();
-        errors.count("non_tls_routes", count, 0, NON_TLS_ROUTE_MAX_COUNT);
         errors.within("non_tls_routes", |errors| {
             for (i, route) in self.non_tls_routes.iter().enumerate() {
-                errors.within(i, |errors| route.validate(errors, i + 1 == count));
+                let is_last = i + 1 == self.non_tls_routes.len();
+                errors.within(i, |errors| route.validate(errors, is_last));
             }
         });
         let mut seen = BTreeSet::new();
@@ -176,7 +154,6 @@ impl SniRoute {
         validate_server_names(errors, &self.server_names, |name| {
             seen.insert((name, self.alpn_protocols.clone()))
         });
-        errors.count("alpn_protocols", self.alpn_protocols.len(), 0, ALPN_MAX_COUNT);
         errors.within("alpn_protocols", |errors| {
             for (i, protocol) in self.alpn_protocols.iter().enumerate() {
                 let fits = (1..=255).contains(&protocol.len());

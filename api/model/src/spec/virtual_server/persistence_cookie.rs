@@ -1,31 +1,27 @@
 //! Options for the cookie that `cookie` persistence sets.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::tls::is_server_name;
 
 /// Options for the cookie of `cookie` persistence, whether the virtual server or a rule enables it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PersistenceCookie {
     /// Whether to remove the cookie from requests, so that members never see it.
     pub strip: bool,
     /// `Domain` attribute, such as `example.com`, which makes browsers send the cookie to subdomains as well. If
     /// omitted, the cookie applies only to the host that set it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
     /// What to do when the cookie must be set on a response that a shared cache, such as a CDN, may store.
     pub cacheable_responses: CacheableResponses,
 }
 
 /// How the persistence cookie is kept out of shared caches, which would send one client's cookie to everyone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CacheableResponses {
     /// Sets the cookie, and marks that response `Cache-Control: private`.

@@ -12,6 +12,7 @@ use crate::base::limits::{
     ADDRESS_MAX_COUNT, PORT_MAX_COUNT, PORT_RANGE_MAX_COUNT, RANGE_PORT_MAX_COUNT,
 };
 use crate::base::message::Message;
+use crate::base::settings::Settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
 use crate::message;
@@ -22,6 +23,8 @@ pub struct PortRange {
     first: u16,
     last: u16,
 }
+
+impl Settings for PortRange {}
 
 impl PortRange {
     /// The ports from `first` to `last`.
@@ -283,7 +286,6 @@ impl VirtualServerSpec {
                 }
             }
         });
-        errors.count("port_ranges", self.port_ranges.len(), 0, PORT_RANGE_MAX_COUNT);
         let ranges = &self.port_ranges[..self.port_ranges.len().min(PORT_RANGE_MAX_COUNT)];
         let port_count: usize = ranges.iter().map(|range| range.port_count()).sum();
         let port_max_count = self.range_port_max_count();

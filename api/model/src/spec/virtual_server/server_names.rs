@@ -1,8 +1,7 @@
 //! Allow and deny lists of TLS server names and HTTP hosts, for the kernel modes.
 
-use serde::{Deserialize, Serialize};
-
 use super::passthrough::is_server_name;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
@@ -12,26 +11,24 @@ const LABEL_MAX_COUNT: usize = 8;
 
 /// Filters TCP connections by the server name (SNI) in their TLS handshake, or the `Host` of their first HTTP/1 request.
 /// Refused connections are reset.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerNames {
-    /// The only names that are accepted (up to 1,024). `*.example.com` matches all subdomains, but not `example.com`. If
-    /// empty, all names outside `deny` are accepted.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The only names that are accepted. `*.example.com` matches all subdomains, but not `example.com`. If empty, all
+    /// names outside `deny` are accepted.
+    #[field(omit_default, count = 0..=NAME_MAX_COUNT)]
     pub allow: Vec<String>,
-    /// Names that are refused, even if `allow` matches them (up to 1,024).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Names that are refused, even if `allow` matches them.
+    #[field(omit_default, count = 0..=NAME_MAX_COUNT)]
     pub deny: Vec<String>,
     /// What happens to a connection that shows no name, such as TLS to an IP address, or another protocol.
     pub on_missing: MissingServerName,
 }
 
 /// What happens to a connection without a server name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MissingServerName {
     /// It is reset.
     #[default]
@@ -48,7 +45,6 @@ impl ServerNames {
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         for (field, names) in [("allow", &self.allow), ("deny", &self.deny)] {
-            errors.count(field, names.len(), 0, NAME_MAX_COUNT);
             errors.within(field, |errors| {
                 for (index, name) in names.iter().enumerate().take(NAME_MAX_COUNT) {
                     let is_name = is_server_name(name) || name.parse::<std::net::Ipv4Addr>().is_ok();

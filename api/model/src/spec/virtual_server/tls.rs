@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::encoding::pem::Content;
 use crate::message;
@@ -18,43 +17,43 @@ const ALPN_PROTOCOL_MAX_COUNT: usize = 8;
 const BY_NAME_MAX_COUNT: usize = 64;
 
 /// TLS termination settings. Changes apply to new connections only.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ServerTls {
     /// Minimum TLS version.
+    #[field(default = TlsVersion::Tls12)]
     pub min_version: TlsVersion,
     /// Maximum TLS version.
+    #[field(default = TlsVersion::Tls13)]
     pub max_version: TlsVersion,
     /// Cipher suites by IANA name, in order of preference. The first one that the client also offers is used. Each
     /// enabled TLS version needs at least one. If empty, all supported suites are enabled and the client's order
     /// applies.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub cipher_suites: Vec<CipherSuite>,
     /// Key exchange groups by IANA name. The client's order of preference applies. Each enabled TLS version needs at
     /// least one. If empty, `x25519`, `secp256r1`, `secp384r1` and `X25519MLKEM768` are enabled.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub key_exchange_groups: Vec<KeyExchangeGroup>,
     /// How to handle clients that request a server name (SNI) with no matching certificate.
+    #[field(default = UnknownName::Default)]
     pub unknown_name: UnknownName,
     /// Client certificate authentication (mutual TLS, mTLS). If omitted, no client certificate is requested.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub client_auth: Option<ClientAuth>,
     /// ALPN protocols (RFC 7301) for protocol `tls`, such as `postgresql`, in order of preference (up to 8). The
     /// handshake fails if a client offers only other protocols. If empty, ALPN is not negotiated.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(omit_default)]
     pub alpn_protocols: Vec<String>,
-    /// Separate TLS settings for specific server names (up to 64 entries). They are selected by SNI: exact names take
-    /// precedence over wildcards, and longer wildcards over shorter ones.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// Separate TLS settings for specific server names. They are selected by SNI: exact names take precedence over
+    /// wildcards, and longer wildcards over shorter ones.
+    #[field(omit_default, count = 0..=BY_NAME_MAX_COUNT)]
     pub by_name: Vec<NamedTls>,
 }
 
 /// TLS settings for specific server names. With `https`, a request gets 421 if its host has different TLS settings than
 /// those that its connection was established with.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct NamedTls {
     /// Server names that use these settings. The wildcard `*.example.com` matches every name that ends in
     /// `.example.com`. Each name can be listed only once.
@@ -62,14 +61,13 @@ pub struct NamedTls {
     /// Complete TLS settings for these names. Omitted fields take their defaults; nothing is inherited from the outer
     /// settings. `unknown_name` and `by_name` are not allowed here, and with protocol `tls`, `client_auth` must be the
     /// same for all names.
-    #[cfg_attr(feature = "openapi", schema(no_recursion))]
+    #[schema(no_recursion)]
     pub tls: ServerTls,
 }
 
 /// How to handle clients that request a server name (SNI) with no matching certificate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UnknownName {
     /// Serves the first certificate, as for clients that send no name.
     #[default]
@@ -79,9 +77,8 @@ pub enum UnknownName {
 }
 
 /// Whether clients must present a certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
+#[settings]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuthMode {
     /// A certificate is optional, but must be valid if presented.
     Optional,
@@ -90,13 +87,13 @@ pub enum ClientAuthMode {
     /// A certificate is optional, and one from any CA is accepted. A certificate that fails verification gives the client
     /// no identity: members receive `X-Client-Verify: FAILED`, and the certificate in `X-Client-Unverified-Cert` (DER,
     /// base64-encoded).
+    #[variant(since = OPERATIONS)]
     OptionalUnverified,
 }
 
 /// Client certificate authentication (mutual TLS, mTLS).
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields)]
+#[settings]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ClientAuth {
     /// Whether a client certificate is required or optional.
     pub mode: ClientAuthMode,
@@ -104,33 +101,13 @@ pub struct ClientAuth {
     pub ca_pem: String,
     /// Certificate revocation lists (CRLs, RFC 5280) of those CAs, in PEM format (up to 256 KiB). A certificate that no
     /// CRL covers is accepted. If a CRL has expired, all certificates that it covers are rejected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crl_pem: Option<String>,
     /// Whether to pass the client's identity to members in request headers. `X-Client-Verify` is `SUCCESS`, `NONE` or
     /// `FAILED`. If the certificate was verified, members also receive `X-Client-Subject`, `X-Client-Issuer`,
     /// `X-Client-Serial`, `X-Client-SAN`, `X-Client-Fingerprint` and `X-Client-Not-After`. Headers with these names
     /// sent by clients are always removed, and policies see the verified values.
-    #[serde(default = "identity_headers")]
+    #[field(default = true)]
     pub identity_headers: bool,
-}
-
-fn identity_headers() -> bool {
-    true
-}
-
-impl Default for ServerTls {
-    fn default() -> Self {
-        Self {
-            min_version: TlsVersion::Tls12,
-            max_version: TlsVersion::Tls13,
-            cipher_suites: Vec::new(),
-            key_exchange_groups: Vec::new(),
-            unknown_name: UnknownName::Default,
-            client_auth: None,
-            alpn_protocols: Vec::new(),
-            by_name: Vec::new(),
-        }
-    }
 }
 
 impl ServerTls {
@@ -147,7 +124,6 @@ impl ServerTls {
 
     pub(super) fn validate(&self, errors: &mut FieldErrors, protocol: Protocol) {
         self.validate_own(errors, protocol);
-        errors.count("by_name", self.by_name.len(), 0, BY_NAME_MAX_COUNT);
         let mut seen = BTreeSet::new();
         errors.within("by_name", |errors| {
             for (i, named) in self.by_name.iter().enumerate() {

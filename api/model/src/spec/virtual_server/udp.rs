@@ -1,34 +1,34 @@
 //! Settings of virtual servers that pass datagrams on.
 
-use serde::{Deserialize, Serialize};
-
+use crate::base::limits::TIMEOUT_MAX_MS;
 use crate::base::message::Message;
+use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// Settings for the `udp` protocol. Datagrams from one client port to one address form a session, which is served by
 /// one member. A session counts as a connection for all connection limits.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UdpSettings {
-    /// Idle timeout for a session after the member has responded, in milliseconds (100 ms to 1 day). Traffic in either
-    /// direction resets it.
+    /// Idle timeout for a session after the member has responded, in milliseconds. Traffic in either direction resets
+    /// it.
+    #[field(default = DEFAULT_IDLE_TIMEOUT_MS, range = 100..=TIMEOUT_MAX_MS)]
     pub idle_timeout_ms: u64,
-    /// Idle timeout for a session before the member has responded, in milliseconds (100 ms to 1 day). If omitted, it is
-    /// `idle_timeout_ms` capped at 5 seconds, because UDP source addresses can be spoofed.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Idle timeout for a session before the member has responded, in milliseconds. If omitted, it is `idle_timeout_ms`
+    /// capped at 5 seconds, because UDP source addresses can be spoofed.
+    #[field(range = 100..=TIMEOUT_MAX_MS, since = PROTOCOL_SETTINGS)]
     pub first_answer_timeout_ms: Option<u64>,
-    /// Number of response datagrams expected for each client datagram (0 to 1,000,000). Once they have been forwarded,
-    /// the session ends and the next datagram is load balanced again. Use 1 for DNS. Use 0 for one-way protocols such
-    /// as syslog: each datagram is balanced separately and responses are dropped. The kernel modes allow only 0. If
-    /// omitted, sessions end only by idle timeout.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Number of response datagrams expected for each client datagram. Once they have been forwarded, the session ends
+    /// and the next datagram is load balanced again. Use 1 for DNS. Use 0 for one-way protocols such as syslog: each
+    /// datagram is balanced separately and responses are dropped. The kernel modes allow only 0. If omitted, sessions
+    /// end only by idle timeout.
+    #[field(range = 0..=1_000_000)]
     pub responses: Option<u32>,
     /// Whether a packet goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC connection
     /// keeps its member when the client's address changes. Members need a `quic_server_id`. Sessions that name no
     /// available member are balanced as usual.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[field(since = OPERATIONS)]
     pub quic_lb: bool,
 }
 
@@ -36,17 +36,6 @@ pub struct UdpSettings {
 /// who sends in others' names must not hold a port of the node for as long as a client that is there.
 const UNANSWERED_MAX_MS: u64 = 5_000;
 const DEFAULT_IDLE_TIMEOUT_MS: u64 = 30_000;
-
-impl Default for UdpSettings {
-    fn default() -> Self {
-        Self {
-            idle_timeout_ms: DEFAULT_IDLE_TIMEOUT_MS,
-            first_answer_timeout_ms: None,
-            responses: None,
-            quic_lb: false,
-        }
-    }
-}
 
 impl UdpSettings {
     /// Longest silence of a session, in ms.
@@ -79,12 +68,7 @@ impl UdpSettings {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.timeout_ms("idle_timeout_ms", self.idle_timeout_ms, 100);
-        if let Some(timeout_ms) = self.first_answer_timeout_ms {
-            errors.timeout_ms("first_answer_timeout_ms", timeout_ms, 100);
-        }
-        if let Some(responses) = self.responses {
-            errors.range("responses", responses, 0, 1_000_000);
+        if self.responses.is_some() {
             errors.require(!self.quic_lb, "responses", "not_allowed", || {
                 message!(
                     "virtual_server.responses_with_quic_lb",

@@ -9,14 +9,13 @@ use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// Most protocols of a virtual server.
-const UPGRADE_MAX_COUNT: usize = 8;
+pub(super) const UPGRADE_MAX_COUNT: usize = 8;
 
 pub(super) fn default_upgrades() -> Vec<String> {
     vec!["websocket".to_owned()]
 }
 
 pub(super) fn validate(errors: &mut FieldErrors, upgrades: &[String]) {
-    errors.count("upgrades", upgrades.len(), 0, UPGRADE_MAX_COUNT);
     let mut seen = BTreeSet::new();
     errors.within("upgrades", |errors| {
         for (i, upgrade) in upgrades.iter().enumerate() {

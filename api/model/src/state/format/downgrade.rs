@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{ADDED, Added};
+use super::{ADDED, Added, declared};
+use crate::base::kind::Kind;
 use crate::base::log_format::{IDENTITIES, OPERATIONS};
 use crate::state::State;
 
@@ -50,6 +51,11 @@ impl State {
             match added.pointer {
                 "/spec" => resources.clear(),
                 _ => resources.iter_mut().for_each(|resource| remove(resource, added)),
+            }
+        }
+        for kind in Kind::ALL {
+            for resource in resources(&mut document, kind.field()).into_iter().flatten() {
+                declared::remove_newer(*kind, resource, format);
             }
         }
         if format < OPERATIONS {

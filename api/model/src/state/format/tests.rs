@@ -58,6 +58,7 @@ fn this_version_reads_all_that_it_lists() {
     };
     let refusals = CommandBody::RecordRefusals { refusals: Vec::new() };
     let since = ADDED.iter().map(|added| added.since).chain([moved.since(), refusals.since()]);
+    let since = since.chain(added_fields().into_iter().map(|added| added.since));
     assert_eq!(since.max().unwrap_or_default(), FORMAT);
 }
 
@@ -135,8 +136,9 @@ fn an_old_process_gets_everything_but_the_settings_that_it_does_not_know() {
     let config =
         testing::config([put(Kind::Pool, "p", &pool), put(Kind::TrafficGroup, "g", &group)]);
     let mut state = State { config, ..State::default() };
-    let added = ADDED.iter().find(|added| added.pointer == "/spec/addresses").unwrap();
-    assert_eq!(added.pointer_in(&addresses), "/spec/addresses/0/network");
+    let removed =
+        declared::remove_newer(Kind::TrafficGroup, &mut json!({ "spec": group }), PACKETS);
+    assert_eq!(removed, [("/spec/addresses/0/network".to_owned(), OPERATIONS)]);
     assert_eq!(state.for_format(OPERATIONS).unwrap(), json!(state));
     for format in 0..OPERATIONS {
         let reduced = state.for_format(format).unwrap();
@@ -156,4 +158,23 @@ fn an_old_process_gets_everything_but_the_settings_that_it_does_not_know() {
     let offline = serde_json::from_value(json!({ "admin_state": "forced_offline" })).unwrap();
     state.config.overlay_member("p", "a", offline);
     assert_ne!(revision(&state), before);
+}
+
+#[test]
+fn a_newer_variant_is_removed_with_its_field_and_each_setting_is_reported_once() {
+    let remove = |kind, spec: Value| {
+        let mut resource = json!({ "spec": spec });
+        let removed = declared::remove_newer(kind, &mut resource, PACKETS);
+        (removed.into_iter().map(|it| it.0).collect::<Vec<_>>().join(" "), resource["spec"].take())
+    };
+    let members = json!([{ "weight": 1 }, { "opt_out": ["tls"] }, { "opt_out": ["tls"] }]);
+    let pool = json!({ "algorithm": "adaptive", "members": members, "protocol": "http2" });
+    let kept = json!({ "members": [{ "weight": 1 }, {}, {}], "protocol": "http2" });
+    assert_eq!(
+        remove(Kind::Pool, pool),
+        ("/spec/algorithm /spec/members/1/opt_out".to_owned(), kept)
+    );
+    let server = json!({ "mode": "nat", "persistence": { "type": "variable", "name": "a" } });
+    let kept = json!({ "mode": "nat" });
+    assert_eq!(remove(Kind::VirtualServer, server), ("/spec/persistence".to_owned(), kept));
 }

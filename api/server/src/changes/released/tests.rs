@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ballast_model::Kind;
-use ballast_model::format::{ADDED, PACKETS};
+use ballast_model::format::{ADDED, PACKETS, added_fields};
 use serde_json::{Map, json};
 
 use super::*;
@@ -57,8 +57,8 @@ fn present() -> Map<String, Value> {
 }
 
 #[test]
-fn every_setting_since_the_last_release_has_a_line_in_added() {
-    let (present, mut missing) = (present(), Vec::new());
+fn every_setting_since_the_last_release_has_a_log_format() {
+    let (present, fields, mut missing) = (present(), added_fields(), Vec::new());
     for kind in Kind::ALL {
         let reference = schema_of("Resource", *kind);
         let name = reference["$ref"].as_str().unwrap().rsplit('/').next().unwrap();
@@ -68,9 +68,10 @@ fn every_setting_since_the_last_release_has_a_line_in_added() {
             found
         };
         let is_listed = |setting: &str| {
-            let mut added = ADDED.iter().filter(|it| it.kind == *kind && it.since > PACKETS);
-            added.any(|it| {
-                let rest = setting.strip_prefix(it.pointer);
+            let added = ADDED.iter().map(|it| (it.kind, it.since, it.pointer));
+            let added = added.chain(fields.iter().map(|it| (it.kind, it.since, &*it.pointer)));
+            added.filter(|it| it.0 == *kind && it.1 > PACKETS).any(|(.., pointer)| {
+                let rest = setting.strip_prefix(pointer);
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '=']))
             })
         };
@@ -80,7 +81,7 @@ fn every_setting_since_the_last_release_has_a_line_in_added() {
             now.difference(&released).filter(|it| !is_listed(it)).map(|it| format!("{name}{it}")),
         );
     }
-    assert_eq!(missing, [""; 0], "add them to ADDED in api/model/src/state/format/added.rs");
+    assert_eq!(missing, [""; 0], "declare them with `since`, and the newest log format");
 }
 
 /// Fields that requests may omit now, and that every response still has.

@@ -1,7 +1,9 @@
 use super::*;
+use crate::base::settings::Settings;
 
 fn faults(settings: &ConsistentHash) -> Vec<String> {
     let mut errors = FieldErrors::default();
+    settings.check_limits(&mut errors);
     settings.validate(&mut errors);
     errors.into_vec().into_iter().map(|error| format!("{} {}", error.pointer, error.code)).collect()
 }

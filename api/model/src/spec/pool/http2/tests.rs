@@ -1,8 +1,10 @@
 use super::*;
+use crate::base::settings::Settings;
+use crate::base::validate::FieldErrors;
 
 fn pointers(settings: &PoolHttp2) -> Vec<String> {
     let mut errors = FieldErrors::default();
-    settings.validate(&mut errors);
+    settings.check_limits(&mut errors);
     errors.into_vec().into_iter().map(|fault| fault.pointer).collect()
 }
 

@@ -1,15 +1,17 @@
 use serde_json::json;
 
 use super::*;
+use crate::base::settings::Settings;
 use crate::spec::virtual_server::HttpSettings;
 
-fn parse(value: impl Serialize) -> AccessLogSettings {
+fn parse(value: impl serde::Serialize) -> AccessLogSettings {
     let http: HttpSettings = serde_json::from_value(json!({ "access_log": value })).unwrap();
     http.access_log
 }
 
 fn faults(settings: &AccessLogSettings) -> Vec<String> {
     let mut errors = FieldErrors::default();
+    settings.check_limits(&mut errors);
     settings.validate(&mut errors);
     errors.into_vec().into_iter().map(|error| error.pointer).collect()
 }

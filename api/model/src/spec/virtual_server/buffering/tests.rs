@@ -1,10 +1,12 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::base::settings::Settings;
 
 fn faults(document: &Value) -> Vec<String> {
     let settings: Buffering = serde_json::from_value(document.clone()).unwrap();
     let mut errors = FieldErrors::default();
+    settings.check_limits(&mut errors);
     settings.validate(&mut errors);
     errors.into_vec().into_iter().map(|error| error.pointer).collect()
 }

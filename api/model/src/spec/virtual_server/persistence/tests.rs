@@ -2,12 +2,15 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::base::resource::Spec;
+use crate::base::settings::Settings;
 use crate::base::validate::FieldErrors;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
 fn faults(persistence: Value) -> Vec<String> {
     let mut errors = FieldErrors::default();
-    serde_json::from_value::<Persistence>(persistence).unwrap().validate(&mut errors);
+    let persistence = serde_json::from_value::<Persistence>(persistence).unwrap();
+    persistence.check_limits(&mut errors);
+    persistence.validate(&mut errors);
     errors.into_vec().into_iter().map(|error| format!("{} {}", error.pointer, error.code)).collect()
 }
 

@@ -1,7 +1,9 @@
 use super::*;
+use crate::base::settings::Settings;
 
 fn pointers(tls: &ServerTls) -> Vec<String> {
     let mut errors = FieldErrors::default();
+    tls.check_limits(&mut errors);
     tls.validate(&mut errors, Protocol::Tls);
     errors.into_vec().into_iter().map(|fault| fault.pointer).collect()
 }
@@ -92,6 +94,7 @@ fn certificates_of_clients_are_for_all_names_alike_where_all_lead_to_the_same_po
     let tls: ServerTls = serde_json::from_str(text).unwrap();
     assert_eq!(pointers(&tls), ["/by_name/0/tls/client_auth"]);
     let mut errors = FieldErrors::default();
+    tls.check_limits(&mut errors);
     tls.validate(&mut errors, Protocol::Https);
     assert!(errors.is_empty());
 }

@@ -12,7 +12,6 @@ use super::resources;
 use crate::base::kind::Kind;
 use crate::base::resource::Spec;
 use crate::config::Config;
-use crate::state::format::added::is_new_monitor_type;
 
 /// Reduces the monitors in `state`, which is the document of `config`.
 pub(super) fn reduce(config: &Config, state: &mut Value) {
@@ -35,6 +34,10 @@ pub(super) fn reduce(config: &Config, state: &mut Value) {
             names.retain(|name| !reduced.contains(name));
         }
     }
+}
+
+fn is_new_monitor_type(kind: &Value) -> bool {
+    !matches!(kind.as_str(), Some("agent" | "grpc" | "http" | "tcp" | "tls" | "udp"))
 }
 
 fn http_pools(config: &Config) -> BTreeSet<String> {

@@ -61,7 +61,7 @@ fn listener_errors_are_replaced_if_they_could_name_a_hidden_resource() {
 }
 
 #[test]
-fn a_domain_below_another_teams_wildcard_is_refused() {
+fn a_domain_that_overlaps_another_teams_or_takes_a_whole_zone_is_refused() {
     let (scope, config) = teams();
     let name = |name: &str, team: &str, domain: &str| {
         let spec =
@@ -73,9 +73,17 @@ fn a_domain_below_another_teams_wildcard_is_refused() {
         put(Kind::DnsZone, "g", "db", &zone),
         put(Kind::GlobalSite, "a", "db", &json!({})),
         name("all", "db", "*.app.g.test"),
+        name("one", "db", "main.sql.g.test"),
     ];
     let before = config.edited(&shared, 2, 2).unwrap();
-    for (domain, is_allowed) in [("login.app.g.test", false), ("myapp.g.test", true)] {
+    for (domain, is_allowed) in [
+        ("login.app.g.test", false),
+        ("myapp.g.test", true),
+        ("*.sql.g.test", false),
+        ("*.mysql.g.test", true),
+        ("*.g.test", false),
+        ("g.test", false),
+    ] {
         let edits = [name("own", "web", domain)];
         let after = before.edited(&edits, 3, 3).unwrap();
         assert_eq!(domains::check(&scope, &before, &edits, &after).is_ok(), is_allowed);

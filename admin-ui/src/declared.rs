@@ -49,6 +49,8 @@ pub(crate) struct ServerView {
     pub(crate) port_ranges: Vec<PortRange>,
     pub(crate) pool: String,
     #[serde(default)]
+    pub(crate) sites_only: bool,
+    #[serde(default)]
     pub(crate) policies: Vec<String>,
     #[serde(default)]
     pub(crate) certificates: Vec<String>,
@@ -63,8 +65,6 @@ pub(crate) struct HttpView {
     /// Set if every request is redirected to HTTPS.
     pub(crate) force_https: Option<serde_json::Value>,
     pub(crate) http3: bool,
-    /// The settings of the filters, by name.
-    pub(crate) filters: serde_json::Value,
 }
 
 impl ServerView {
@@ -79,6 +79,7 @@ impl ServerView {
             ports: vec![listen.port()],
             port_ranges: Vec::new(),
             pool: pool.to_owned(),
+            sites_only: false,
             policies: Vec::new(),
             certificates: Vec::new(),
             http: HttpView::default(),

@@ -54,13 +54,18 @@ impl Index {
         self.items.get(&reference(kind, name))
     }
 
-    /// The host names that a resource serves. A virtual server also has those of its policies and certificates, and
-    /// those in its description.
+    /// The host names that a resource serves. A virtual server also has those of its sites, policies and
+    /// certificates, and those in its description.
     pub(crate) fn host_names(&self, kind: Kind, name: &str) -> BTreeSet<String> {
         let Some(item) = self.find(kind, name) else { return BTreeSet::new() };
         let mut names: BTreeSet<_> = item.host_names.iter().cloned().collect();
         if kind == Kind::VirtualServer {
-            let used = item.uses.iter().filter_map(|used| self.items.get(used));
+            let sites = self.users.get(&reference(kind, name)).into_iter().flatten();
+            let used = item
+                .uses
+                .iter()
+                .chain(sites.filter(|it| it.kind == Kind::Site))
+                .filter_map(|used| self.items.get(used));
             names.extend(used.flat_map(|used| used.host_names.iter().cloned()));
             names.extend(hosts::described(&item.description));
         }
@@ -72,7 +77,7 @@ impl Index {
         self.users.get(&reference(kind, name)).into_iter().flatten().cloned().collect()
     }
 
-    /// The virtual servers that depend on a resource, directly or through a policy or a pool.
+    /// The virtual servers that depend on a resource, directly or through a policy, a pool or a site.
     pub(crate) fn serves(&self, kind: Kind, name: &str) -> Vec<Served> {
         let mut found = BTreeSet::new();
         let mut seen = BTreeSet::new();
@@ -82,6 +87,15 @@ impl Index {
                 if user.kind == Kind::VirtualServer {
                     let (virtual_server, through) = (user.name.clone(), through.clone());
                     found.insert(Served { virtual_server, through });
+                } else if user.kind == Kind::Site && resource.kind != Kind::VirtualServer {
+                    let uses =
+                        self.find(user.kind, &user.name).into_iter().flat_map(|site| &site.uses);
+                    let through = through.clone().or_else(|| Some(user.clone()));
+                    let hosts = uses.filter(|it| it.kind == Kind::VirtualServer);
+                    found.extend(hosts.map(|it| Served {
+                        virtual_server: it.name.clone(),
+                        through: through.clone(),
+                    }));
                 } else if seen.insert(user.clone()) {
                     // Report the first resource on the path, because that is the one an operator looks for.
                     open.push((user.clone(), through.clone().or_else(|| Some(user.clone()))));

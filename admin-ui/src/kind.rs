@@ -20,7 +20,7 @@ pub(crate) const TRAFFIC: &[Kind] = &[
     Kind::CredentialSet,
 ];
 /// The kinds under "Access".
-pub(crate) const ACCESS: &[Kind] = &[Kind::User, Kind::Token, Kind::IdentityProvider];
+pub(crate) const ACCESS: &[Kind] = &[Kind::User, Kind::Team, Kind::Token, Kind::IdentityProvider];
 
 /// The singular name for use in a sentence, the plural name for headings, a description of the purpose, and the symbol.
 #[expect(clippy::too_many_lines, reason = "a table")]
@@ -149,6 +149,18 @@ fn describe(kind: Kind) -> (&'static str, &'static str, &'static str, Symbol) {
                 "A script is Lua code that inspects, modifies or responds to connections and HTTP requests."
             ),
             Symbol::Path("M5 4.5 1.5 8 5 11.5M11 4.5 14.5 8 11 11.5M9 3 7 13"),
+        ),
+        Kind::Site => (
+            "site",
+            tr!("Sites"),
+            tr!("A site is a set of domains with its own certificate, protection and routes."),
+            Symbol::Language,
+        ),
+        Kind::Team => (
+            "team",
+            tr!("Teams"),
+            tr!("A team is given domains, ports, shared virtual servers and quotas."),
+            Symbol::Users,
         ),
         Kind::Token => (
             "token",

@@ -186,7 +186,15 @@ fn ways(
             ways.extend(of_policy);
         }
     }
-    ways.extend(to_pools(Kind::VirtualServer, server, None));
+    let sites =
+        index.used_by(Kind::VirtualServer, server).into_iter().filter(|it| it.kind == Kind::Site);
+    let direct = sites.flat_map(|site| to_pools(Kind::Site, &site.name, None));
+    let mut seen = BTreeSet::new();
+    ways.extend(
+        direct
+            .chain(to_pools(Kind::VirtualServer, server, None))
+            .filter(|it| seen.insert(it.pool.name.clone())),
+    );
     (ways, without)
 }
 

@@ -7,25 +7,23 @@ pub(crate) mod sharing;
 
 use std::net::IpAddr;
 
-use ballast_model::{Kind, Protocol};
+use ballast_model::{Kind, Protocol, Resource};
 use serde_json::{Value, json};
 
 use crate::certificate::chain;
-use crate::declared::{Declared, ServerView};
+use crate::declared::ServerView;
 use crate::index::Index;
 use crate::pasted::{self, Pasted};
 use sharing::Shared;
 
 /// The default port for plain HTTP.
 pub(crate) const HTTP_PORT: u16 = 80;
-/// The longest list of domains in the description of a new virtual server.
-const DESCRIBED_MAX_BYTES: usize = 4_096;
 
 /// The input of the form.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Site {
     pub(crate) name: String,
-    /// Empty if the site serves any host.
+    /// Without domains, the form creates a virtual server with a default pool instead of a site resource.
     pub(crate) domains: Vec<String>,
     pub(crate) protocol: Protocol,
     pub(crate) address: String,
@@ -68,7 +66,9 @@ struct Documents<'a> {
 }
 
 impl Documents<'_> {
-    fn push(&mut self, kind: Kind, document: Value) {
+    fn push(&mut self, kind: Kind, name: &str, spec: Value) {
+        let mut document = json!({ "name": name, "labels": self.labels });
+        document["spec"] = spec;
         match &mut self.declaration[kind.field()] {
             Value::Array(list) => list.push(document),
             none => *none = Value::Array(vec![document]),
@@ -78,9 +78,7 @@ impl Documents<'_> {
     /// Adds a new resource, and returns the unused name that it gets.
     fn create(&mut self, kind: Kind, wanted: &str, spec: Value) -> String {
         let name = free_name(self.index, kind, wanted);
-        let mut document = json!({ "name": name, "labels": self.labels });
-        document["spec"] = spec;
-        self.push(kind, document);
+        self.push(kind, &name, spec);
         name
     }
 }
@@ -115,47 +113,65 @@ pub(crate) enum Part {
 }
 
 impl Site {
-    /// Everything that the site needs: a new virtual server, or the changes to a `shared` one. New resources get
-    /// unused names.
-    pub(crate) fn declaration(&self, index: &Index, shared: Option<&Shared>) -> Value {
-        let labels = shared.map_or_else(|| json!({}), Shared::labels);
-        let mut documents = Documents { declaration: json!({}), index, labels };
+    pub(crate) fn has_domains(&self) -> bool {
+        !self.domains.is_empty()
+    }
+
+    /// Everything that the site needs. It changes nothing that exists, and new resources get unused names.
+    pub(crate) fn declaration(&self, index: &Index, shared: &Shared) -> Value {
+        let mut documents =
+            Documents { declaration: json!({}), index, labels: json!(shared.labels) };
         let pool = self.pool.clone().unwrap_or_else(|| self.create_pool(&mut documents));
-        let certificate = self.protocol.ends_tls().then(|| self.certificate_name(&mut documents));
-        if let Some(shared) = shared {
-            let (server, policy) = shared.with_site(self, index, &pool, certificate.as_deref());
-            documents.push(Kind::VirtualServer, server);
-            documents.push(Kind::Policy, policy);
+        if self.has_domains() {
+            self.create_site(&mut documents, shared, &pool);
         } else {
-            let mut spec = json!({
-                "protocol": self.protocol,
-                "addresses": [self.address.trim()],
-                "ports": [typed_number(&self.port)],
-                "pool": pool,
-            });
-            if let Some(certificate) = certificate {
-                spec["certificates"] = json!([certificate]);
-            }
-            // The first site gets all requests. A host rule would keep policies that are added later from running.
-            let mut described = self.domains.clone();
-            while described.iter().map(|it| it.len() + 2).sum::<usize>() > DESCRIBED_MAX_BYTES {
-                described.pop();
-            }
-            let server =
-                json!({ "name": self.name, "description": described.join(", "), "spec": spec });
-            documents.push(Kind::VirtualServer, server);
-        }
-        if self.is_redirected {
-            let spec = json!({
-                "protocol": "http",
-                "addresses": [self.address.trim()],
-                "ports": [HTTP_PORT],
-                "pool": pool,
-                "http": { "force_https": { "port": typed_number(&self.port) } },
-            });
-            documents.create(Kind::VirtualServer, &format!("{}-http", self.name), spec);
+            self.create_servers(&mut documents, &pool);
         }
         documents.declaration
+    }
+
+    fn listener(&self, protocol: Protocol, port: &Value) -> Value {
+        json!({ "protocol": protocol, "addresses": [self.address.trim()], "ports": [port] })
+    }
+
+    /// Creates the site resource, and the virtual servers that do not exist yet.
+    fn create_site(&self, documents: &mut Documents<'_>, shared: &Shared, pool: &str) {
+        let own = (&shared.server, self.protocol, typed_number(&self.port));
+        let plain = self.is_redirected.then(|| (&shared.plain, Protocol::Http, json!(HTTP_PORT)));
+        let server = |(existing, protocol, port): (&Option<Resource<ServerView>>, _, Value)| {
+            existing.as_ref().map(|it| it.name.clone()).unwrap_or_else(|| {
+                let mut spec = self.listener(protocol, &port);
+                spec["sites_only"] = json!(true);
+                let name = match port.as_u64() {
+                    Some(80 | 443) | None => protocol.as_str().to_owned(),
+                    Some(port) => format!("{}-{port}", protocol.as_str()),
+                };
+                documents.create(Kind::VirtualServer, &name, spec)
+            })
+        };
+        let servers: Vec<_> = std::iter::once(own).chain(plain).map(server).collect();
+        let mut spec = json!({ "domains": self.domains, "virtual_servers": servers, "pool": pool });
+        if self.protocol.ends_tls() {
+            self.add_certificate(documents, &mut spec);
+        }
+        documents.push(Kind::Site, &self.name, spec);
+    }
+
+    /// Creates a virtual server that sends all requests to the pool, and the redirect to it.
+    fn create_servers(&self, documents: &mut Documents<'_>, pool: &str) {
+        let port = typed_number(&self.port);
+        let mut spec = self.listener(self.protocol, &port);
+        spec["pool"] = json!(pool);
+        if self.protocol.ends_tls() {
+            self.add_certificate(documents, &mut spec);
+        }
+        documents.push(Kind::VirtualServer, &self.name, spec);
+        if self.is_redirected {
+            let mut spec = self.listener(Protocol::Http, &json!(HTTP_PORT));
+            (spec["pool"], spec["http"]) =
+                (json!(pool), json!({ "force_https": { "port": port } }));
+            documents.create(Kind::VirtualServer, &format!("{}-http", self.name), spec);
+        }
     }
 
     fn create_pool(&self, documents: &mut Documents<'_>) -> String {
@@ -188,28 +204,36 @@ impl Site {
         check
     }
 
-    /// Creates the certificate unless it exists, and returns its name.
-    fn certificate_name(&self, documents: &mut Documents<'_>) -> String {
-        let acme = |account: &str| json!({ "acme": { "account": account, "names": self.domains } });
-        let spec = match &self.certificate {
-            Source::Existing(name) => return name.clone(),
-            Source::Pem(pem) => json!({ "chain_pem": chain::in_order(pem) }),
-            Source::Acme(account) => acme(account),
+    /// Adds the certificate to the `spec` of a site or virtual server, and creates what it needs.
+    fn add_certificate(&self, documents: &mut Documents<'_>, spec: &mut Value) {
+        match &self.certificate {
+            Source::Existing(name) => spec["certificates"] = json!([name]),
+            Source::Pem(pem) => {
+                let chain = json!({ "chain_pem": chain::in_order(pem) });
+                spec["certificates"] =
+                    json!([documents.create(Kind::Certificate, &self.name, chain)]);
+            }
+            Source::Acme(account) => spec["acme"] = json!({ "account": account }),
             Source::AcmeWithNewAccount { directory_url, email, terms_agreed } => {
-                let spec = json!({
+                let account = json!({
                     "directory_url": directory_url.trim(),
                     "contacts": email.split_whitespace().collect::<Vec<_>>(),
                     "terms_of_service_agreed": terms_agreed,
                 });
-                acme(&documents.create(Kind::AcmeAccount, "acme", spec))
+                spec["acme"] =
+                    json!({ "account": documents.create(Kind::AcmeAccount, "acme", account) });
             }
-        };
-        documents.create(Kind::Certificate, &self.name, spec)
+        }
+    }
+
+    /// The kind of the resource that gets the site's name.
+    pub(crate) fn kind(&self) -> Kind {
+        if self.has_domains() { Kind::Site } else { Kind::VirtualServer }
     }
 
     /// The sections of the form with missing or invalid input.
     pub(crate) fn missing(&self, index: &Index) -> Vec<Part> {
-        let is_taken = index.find(Kind::VirtualServer, &self.name).is_some();
+        let is_taken = index.find(self.kind(), &self.name).is_some();
         let source = Some(&self.certificate).filter(|_| self.protocol.ends_tls());
         let faults = [
             (self.name.is_empty() || is_taken, Part::Name),
@@ -245,32 +269,31 @@ fn unused_name(wanted: &str, is_used: impl Fn(&str) -> bool) -> String {
     names.find(|name| !is_used(name)).unwrap_or_default()
 }
 
-/// The section of the form that an error in the configuration document belongs to.
-pub(crate) fn part_of(pointer: &str) -> Part {
-    let mut path = pointer.split('/').skip(1);
-    match (path.next(), path.next(), path.next(), path.next()) {
+/// The section of the form that an error in `declaration` belongs to.
+pub(crate) fn part_of(declaration: &Value, pointer: &str) -> Part {
+    let listener = &declaration["sites"][0]["spec"]["virtual_servers"][0];
+    let creates_listener =
+        listener.is_null() || *listener == declaration["virtual_servers"][0]["name"];
+    match pointer.split('/').skip(1).collect::<Vec<_>>()[..] {
+        ["acme_accounts", _, _, "contacts", ..] => Part::Email,
+        ["acme_accounts", ..] => Part::Directory,
+        ["sites", _, _, "virtual_servers", "1"] => Part::Redirect,
+        ["virtual_servers", number, ..] if number != "0" || !creates_listener => Part::Redirect,
         // New resources are named after the site.
-        (Some("pools" | "monitors" | "certificates"), _, Some("name"), _) => Part::Name,
-        (Some("policies"), ..) if pointer.ends_with("/name") => Part::Name,
-        (Some("policies"), ..) if pointer.ends_with("/pool") => Part::Members,
-        (Some("policies"), ..) => Part::Domains,
-        (Some("certificates"), ..) if pointer.contains("/acme/names") => Part::Domains,
-        (Some("acme_accounts"), _, _, Some("contacts")) => Part::Email,
-        (Some("acme_accounts"), ..) => Part::Directory,
-        (_, Some("0"), Some("description"), _) => Part::Domains,
-        (Some("pools"), ..) => Part::Members,
-        (Some("monitors"), ..) => Part::Check,
-        (Some("certificates"), ..) => Part::Certificate,
-        (_, Some("0"), Some("name"), _) => Part::Name,
-        (_, Some("0"), _, Some("certificates")) => Part::Certificate,
-        (_, Some("0"), _, Some("pool")) => Part::Members,
-        (_, Some("0"), ..) => Part::Address,
-        _ => Part::Redirect,
+        [_, _, "name" | "labels", ..] => Part::Name,
+        ["pools", ..] | [_, _, _, "pool"] => Part::Members,
+        ["monitors", ..] => Part::Check,
+        ["certificates", ..] | [_, _, _, "certificates" | "acme", ..] => Part::Certificate,
+        ["sites", _, _, "domains", ..] | ["sites", _, "spec"] => Part::Domains,
+        _ => Part::Address,
     }
 }
 
-/// The server that an error in the configuration document points to.
-pub(crate) fn server_at(declaration: &Value, pointer: &str) -> Option<String> {
+/// The server or domain that an error in `declaration` points to.
+pub(crate) fn subject_at(declaration: &Value, pointer: &str) -> Option<String> {
+    if pointer.starts_with("/sites/0/spec/domains/") {
+        return declaration.pointer(pointer)?.as_str().map(hosts::shown);
+    }
     let pool = "/pools/0";
     pasted::server_at(declaration.pointer(pool)?, pointer.strip_prefix(pool)?)
 }
@@ -279,15 +302,6 @@ pub(crate) fn server_at(declaration: &Value, pointer: &str) -> Option<String> {
 pub(crate) fn redirect_port(spec: &ServerView) -> Option<u16> {
     let port = spec.http.force_https.as_ref()?["port"].as_u64().unwrap_or(443);
     u16::try_from(port).ok()
-}
-
-/// Whether HTTP can be redirected to HTTPS at `address`, which requires that no other virtual server has port 80 there.
-pub(crate) fn can_redirect(declared: &Declared, address: &str) -> bool {
-    let Ok(address) = address.trim().parse::<IpAddr>() else { return false };
-    let has_port = |spec: &ServerView| {
-        spec.enabled && spec.addresses.contains(&address) && spec.ports.contains(&HTTP_PORT)
-    };
-    !declared.virtual_servers.iter().any(|server| has_port(&server.spec))
 }
 
 #[cfg(test)]

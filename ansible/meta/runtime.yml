@@ -37,6 +37,8 @@ action_groups:
     - resource_info
     - script
     - simulation_info
+    - site
+    - team
     - token
     - traffic_group
     - user

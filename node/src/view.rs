@@ -225,6 +225,8 @@ impl NodeView for View {
             unavailable_roots: self.file_roots.unavailable(),
             pool_outages: traffic.map(Traffic::pool_outages).unwrap_or_default(),
             virtual_servers: traffic.map(|t| t.plane.virtual_server_statuses()).unwrap_or_default(),
+            listener_max_count: traffic.map(|t| t.plane.listener_max_count()),
+            sites: traffic.map(|t| t.plane.site_statuses()).unwrap_or_default(),
             raft,
             // Filled in by the features.
             adaptive_pools: Vec::new(),

@@ -26,7 +26,7 @@ groups:
       - alert: BallastClientsTurnedAway
         expr: |-
           sum by (job, cluster, virtual_server, reason) (
-            rate(ballast_virtual_server_failures_total{reason=~"auth_unavailable|circuit_open|concurrency_limit|connection_limit|internal|no_member|overload|pool_tls_unusable|queue_full|queue_timeout|request_loop|shed|jwt_keys_missing"}[5m])
+            rate(ballast_virtual_server_failures_total{reason=~"auth_unavailable|circuit_open|concurrency_limit|connection_limit|internal|no_member|overload|pool_tls_unusable|queue_full|queue_timeout|request_loop|rewrite_loop|shed|site_failed|jwt_keys_missing"}[5m])
           ) > 0.1 or sum by (job, cluster, virtual_server, reason) (
             rate(ballast_packet_dropped_total{reason=~"no_member|no_port|no_room|no_route"}[5m])
           ) > 0.1

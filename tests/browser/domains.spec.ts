@@ -81,7 +81,7 @@ test("the first ACME account is created with the site, and a failed order is rep
   await expect(page.getByText(/^Change \d+ undone/)).toBeVisible();
   const { spec } = await api.get("virtual-servers/shop");
   expect([spec.policies, spec.certificates]).toEqual([["paths"], ["shop"]]);
-  for (const gone of ["acme-accounts/acme", "certificates/untrusted", "policies/shop-sites", "pools/untrusted"]) {
+  for (const gone of ["acme-accounts/acme", "certificates/site.untrusted", "sites/untrusted", "pools/untrusted"]) {
     await expect(api.get(gone)).rejects.toThrow("404");
   }
 });
@@ -99,7 +99,7 @@ test("a second HTTPS site on the same port gets an ACME certificate in at most 8
   await expect(page.getByText("Virtual server shop already uses this port")).toBeVisible();
   await operator.write(text(page, "Domains"), "Blog.example.test, https://bücher.example.test/");
   await expect(page.getByText("The site will be added to virtual server shop")).toBeVisible();
-  await expect(page.getByText("These policies will not apply to the new site: paths.")).toBeVisible();
+  await expect(page.getByText("policies and filters do not apply to the site.")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "new-site-shared");
   await operator.press(create(page));
@@ -112,7 +112,7 @@ test("a second HTTPS site on the same port gets an ACME certificate in at most 8
   expect(await get("blog.example.test", "/api", pebble.rootPem)).toBe("blog");
   expect(await get("xn--bcher-kva.example.test", "/", pebble.rootPem)).toBe("blog");
   await expectShopUnchanged();
-  const created = ["virtual-servers/shop", "policies/shop-sites", "pools/blog", "monitors/blog"];
+  const created = ["sites/blog", "pools/blog", "monitors/blog"];
   const revisions = await Promise.all(created.map(async (it) => (await api.get(it)).revision));
   expect(new Set(revisions).size, "it is one change").toBe(1);
 });
@@ -125,14 +125,14 @@ test("a domain that is taken, and a port that only redirects, are explained", as
   await page.getByLabel("Redirect HTTP to HTTPS").uncheck();
   await text(page, "Port").fill(String(port));
   await create(page).click();
-  await expect(page.getByText("blog.example.test is already routed by rule shop-sites/blog")).toBeVisible();
+  await expect(page.getByText("blog.example.test: is already served by site blog")).toBeVisible();
   await text(page, "Domains").fill("shop.example.test");
   await expect(page.getByText("That traffic will move to the new site")).toBeVisible();
   await expect(api.get("pools/again")).rejects.toThrow("404");
 });
 
 test("a wildcard site with a DER certificate leaves the existing sites alone", async ({ page }) => {
-  const [key, chain] = certificate(folder, "*.example.test");
+  const [key, chain] = certificate(folder, "*.apps.example.test");
   const [der, pfx] = ["wildcard.der", "wildcard.pfx"].map((name) => path.join(folder, name));
   execFileSync("openssl", ["x509", "-in", chain, "-outform", "DER", "-out", der]);
   execFileSync("openssl", ["pkcs12", "-export", "-in", chain, "-inkey", key, "-passout", "pass:test", "-out", pfx]);
@@ -140,6 +140,8 @@ test("a wildcard site with a DER certificate leaves the existing sites alone", a
   await choice(page, "Protocol").selectOption("HTTPS");
   await page.getByLabel("Redirect HTTP to HTTPS").uncheck();
   await fill(page, "rest", "*.example.test", port);
+  await expect(page.getByText("Site shop already serves shop.example.test.")).toBeVisible();
+  await text(page, "Domains").fill("*.apps.example.test");
   await choice(page, "Certificate").selectOption("Upload or paste");
   await choice(page, "Pool").selectOption("shop-api");
   const files = page.getByLabel("Certificate and key: Choose files…");
@@ -149,13 +151,13 @@ test("a wildcard site with a DER certificate leaves the existing sites alone", a
   await expect(text(page, "Certificate and key")).toHaveValue(/BEGIN CERTIFICATE/);
   await create(page).click();
   await expect(page.getByRole("heading", { name: "Site rest created" })).toBeVisible();
-  expect(await get("other.example.test", "/", fs.readFileSync(chain, "utf8"))).toBe("shop-api");
+  expect(await get("other.apps.example.test", "/", fs.readFileSync(chain, "utf8"))).toBe("shop-api");
   expect(await get("blog.example.test", "/", pebble.rootPem)).toBe("blog");
   await expectShopUnchanged();
-  expect((await api.get("virtual-servers/shop")).spec.policies).toEqual(["shop-sites", "paths"]);
+  expect((await api.get("virtual-servers/shop")).spec.policies).toEqual(["paths"]);
 });
 
-test("a second HTTP site warns before it bypasses a guard, and never overwrites a concurrent edit", async ({ page }) => {
+test("a second HTTP site warns that a guard does not cover it, and leaves the virtual server as it is", async ({ page }) => {
   const httpPort = await freePort();
   const guard = { name: "admin", when: { path: { prefix: "/admin" } }, action: { respond: { status: 403 } } };
   await put("policies", "guards", { rules: [guard] });
@@ -164,21 +166,11 @@ test("a second HTTP site warns before it bypasses a guard, and never overwrites 
   await signIn(page, `${appliance.url}/new-site`);
   await choice(page, "Address").selectOption("127.0.0.1 (used by intranet)");
   await fill(page, "wiki", "wiki.corp.test", httpPort);
-  await choice(page, "Pool").selectOption("shop");
-  await expect(page.getByRole("status").filter({ hasText: "Impact of this change" })).toContainText("does not protect");
-
-  // Someone edits the virtual server after the form has read it.
-  await page.route("**/api/v1/plan*", async (route) => {
-    await put("virtual-servers", "intranet", { ...spec, connection_limit: 77 });
-    await route.continue();
-  });
-  await create(page).click();
-  await expect(page.getByText("Someone else just changed virtual server intranet").first()).toBeVisible();
-  await page.unrouteAll({ behavior: "wait" });
-  await choice(page, "Pool").selectOption("New");
+  await expect(page.getByRole("status").filter({ hasText: "Impact of this change" })).toContainText("does not apply to its sites");
+  const { revision } = await api.get("virtual-servers/intranet");
   await create(page).click();
   await expect(page.getByRole("group", { name: "Body preview" })).toHaveText("blog");
-  expect((await api.get("virtual-servers/intranet")).spec).toMatchObject({ connection_limit: 77, pool: "shop" });
+  expect((await api.get("virtual-servers/intranet")).revision).toBe(revision);
   expect((await fetch(`http://127.0.0.1:${httpPort}/admin`)).status).toBe(403);
 });
 
@@ -189,7 +181,7 @@ test("the certificate list shows domains, issuer, expiry and state, worst first"
   await signIn(page, `${appliance.url}/certificates`);
   await expect(row(page, "wanted")).toContainText(/Order failed.*wanted\.example\.org/s);
   await expect(row(page, "unused")).toContainText(/Expiring soon.*soon\.example\.org.*\(4 days left\)/s);
-  await expect(row(page, "blog")).toContainText(/Valid.*blog\.example\.test.*Pebble.*Automatic.*shop/s);
+  await expect(row(page, "site.blog")).toContainText(/Valid.*blog\.example\.test.*Pebble.*Automatic.*blog/s);
   await expect(page.getByRole("rowheader").nth(0)).toHaveText("wanted");
   await expect(page.getByRole("rowheader").nth(1)).toHaveText("unused");
   await expectAccessible(page);
@@ -201,7 +193,7 @@ test("search finds domains and tasks", async ({ page }) => {
     await put("virtual-servers", `off-${i}`, { enabled: false, protocol: "http", addresses: ["127.0.0.1"], ports: [plainPort], pool: "shop" });
   }
   await signIn(page, `${appliance.url}/virtual-servers`);
-  for (const domain of ["blog.example.test", "shop.example.test", "any.example.test"]) {
+  for (const domain of ["blog.example.test", "shop.example.test", "any.apps.example.test"]) {
     await page.getByRole("searchbox").fill("off-");
     await expect(page.getByRole("rowheader")).toHaveCount(7);
     await page.getByRole("searchbox").fill(domain);
@@ -211,16 +203,11 @@ test("search finds domains and tasks", async ({ page }) => {
   const search = choice(page, "Search everything");
   const results = page.getByRole("listbox", { name: "Search results" }).getByRole("option");
   await search.fill("blog.example.test");
-  await expect(results).toHaveText([
-    /^blog\.example\.test.*site$/,
-    /^blog.*certificate/i,
-    /^blog.*pool/i,
-    /^shop.*virtual server/i,
-    /^shop-sites.*blog\.example\.test/,
-    /^rest\*\.example/,
-    /^shop-api\*\.example.*pool/i,
-    /^\*\.example\.test.*site$/,
-  ]);
+  await expect(results).toHaveCount(5);
+  await expect(results.first()).toHaveText(/^blog\.example\.test.*site$/);
+  for (const hasText of [/^blogblog.*site$/i, /^site\.blog.*certificate$/i, /^blog.*pool$/i, /^shop.*virtual server$/i]) {
+    await expect(results.filter({ hasText })).toHaveCount(1);
+  }
   await search.fill("backup");
   await expect(results.first()).toContainText("Settings");
   await page.keyboard.press("Enter");

@@ -56,11 +56,11 @@ test("a new site on the same port does not inherit the cache", async ({ page }) 
   await page.getByLabel("Address", { exact: true }).selectOption("127.0.0.1 (used by shop)");
   await page.getByLabel("Port", { exact: true }).fill(String(port));
   await page.getByRole("textbox", { name: "Servers" }).fill(`uwsgi_pass 127.0.0.1:${origin.port};`);
-  await expect(page.locator("main")).toContainText("These filters will be disabled for the new site: cache.");
+  await expect(page.locator("main")).toContainText("policies and filters do not apply to the site.");
   await shot(page, "new-site-filters");
   await page.getByRole("button", { name: "Create site" }).click();
   await expect(page.getByText("Site blog created").first()).toBeVisible();
-  expect((await api.get("policies/shop-sites")).spec.rules[0].filters).toEqual({ disable: ["cache"] });
+  expect((await api.get("sites/blog")).spec.filters).toBeUndefined();
   expect((await api.get("pools/blog")).spec.protocol).toBe("uwsgi");
 });
 

@@ -156,7 +156,7 @@ test("a user who requires 2FA sets it up at the first sign-in", async ({ page })
   await enter(page);
   await page.getByLabel("Code", { exact: true }).fill(codes[0]);
   await page.getByRole("button", { name: "Sign in" }).click();
-  await page.getByRole("link", { name: "My account" }).click();
+  await page.getByTitle("Signed in").click();
   await expect(page.getByText("Recovery codes left: 9")).toBeVisible();
 });
 

@@ -1,6 +1,7 @@
 // The Sites page: each site's own state, deleting a site, and certificate chains.
 //
-// The tests run in order, on one appliance. `blog` is the default site of the HTTPS port; `shop` and `books` share it.
+// The tests run in order, on one appliance. `blog` is the default site of the HTTPS port; the site resources `shop` and
+// `books` share it.
 
 import { execFileSync } from "node:child_process";
 import fs from "node:fs";
@@ -131,6 +132,12 @@ test("each site has its own state, and is found by its Unicode name or a URL", a
   await expect(results.first()).toContainText(/^bücher\.test.*site$/);
   await page.keyboard.press("Enter");
   await expect(page.locator(".row-name")).toHaveText(["books"]);
+  await page.getByRole("button", { name: "books", exact: true }).click();
+  await expect(page).toHaveURL(/\/sites\/books$/);
+  await expect(page.getByRole("status").filter({ hasText: "all requests fail" })).toBeVisible();
+  await expect(page.getByRole("region", { name: "Live requests" })).toBeVisible();
+  await expectAccessible(page);
+  await shot(page, "site");
 });
 
 test("the list and the dialog fit a phone, in Chinese and in the dark theme", async ({ page }) => {
@@ -173,25 +180,27 @@ test("deleting a virtual server lists the domains that go offline", async ({ pag
   await expect(page.getByRole("region", { name: "State" })).toContainText("Degraded");
   await expect(page.locator("#main")).toBeFocused();
   expect(await page.evaluate(() => window.scrollY)).toBe(0);
+  await expect(list(page, "Sites")).toHaveText([/books/, /shop/]);
+  await shot(page, "virtual-server-sites");
   await page.getByRole("button", { name: "Delete" }).click();
   await expect(list(page, "These domains will go offline")).toHaveText(["blog.test", "shop.test", /^bücher\.test/]);
   await expectAccessible(page);
   await shot(page, "virtual-server-delete");
 });
 
-test("a site is deleted in one change that can be undone, and no other site serves its domain", async ({ page }) => {
+test("a site is deleted in one change that can be undone, and the site that gets its requests is named", async ({ page }) => {
   await signIn(page, `${appliance.url}/sites`);
   const count = await clicks(page, async () => {
     await page.getByRole("button", { name: "Delete site shop" }).click();
-    await expect(list(page, "Will be deleted")).toHaveText(["Certificate shop", "Monitor shop", "Pool shop"]);
-    await expect(page.getByRole("dialog")).toContainText("Otherwise, site blog will serve");
+    await expect(list(page, "Will be deleted")).toHaveText(["Certificate shop", "Monitor shop", "Pool shop", "Site shop"]);
+    await expect(page.getByRole("dialog")).toContainText("Visitors of these domains will see site blog");
     await expectAccessible(page);
     await shot(page, "sites-delete");
     await confirm(page);
   });
   expect(count).toBeLessThanOrEqual(2);
   await expect(site(page, "shop")).toBeHidden();
-  expect(await get("shop.test", false)).toMatch(/^404/);
+  expect(await get("shop.test", false)).toBe("200 blog");
   expect(await get("blog.test")).toBe("200 blog");
   await expect(api.get("certificates/shop")).rejects.toThrow("404");
   await page.getByRole("button", { name: "Undo" }).click();
@@ -199,13 +208,11 @@ test("a site is deleted in one change that can be undone, and no other site serv
   await expect.poll(() => get("shop.test").catch(String)).toBe("200 shop");
 });
 
-test("what another site uses is kept, and handing a domain over is announced", async ({ page }) => {
+test("what another site uses is kept", async ({ page }) => {
   await api.put("pools/spare", { name: "spare", spec: { monitors: ["books"], members: [{ address: "127.0.0.1", port: blog.port }] } });
   await signIn(page, `${appliance.url}/sites`);
   await page.getByRole("button", { name: "Delete site books" }).click();
   await expect(list(page, "Kept, because they are shared")).toHaveText(["Monitor books"]);
-  await page.getByLabel("Respond with 404").uncheck();
-  await expect(page.getByText("Visitors of these domains will see site blog")).toBeVisible();
   await confirm(page);
   expect(await get(BOOKS, false)).toBe("200 blog");
   await api.get("monitors/books");
@@ -217,12 +224,14 @@ test("the default site goes without its neighbors, and the last site takes the v
   await expect(list(page, "Will be deleted")).toHaveText(["Certificate blog", "Pool blog"]);
   await confirm(page);
   await expect(page.locator(".row-name")).toHaveText(["shop"]);
-  expect(await get("blog.test", false)).toMatch(/^404/);
+  await expect(get("blog.test", false), "no certificate is left for it").rejects.toThrow("alert");
   expect(await get("shop.test")).toBe("200 shop");
 
   // The name and the domain can be used again.
   await page.getByRole("link", { name: "New site" }).click();
-  await begin(page, "blog", "blog.test");
+  await text(page, "Name").fill("blog");
+  await text(page, "Domains").fill("blog.test");
+  await expect(page.getByText("Virtual server blog-http already redirects HTTP to HTTPS")).toBeVisible();
   await text(page, "Certificate and key").fill(read("blog.crt", "intermediate.crt", "blog.key"));
   await text(page, "Servers").fill(`127.0.0.1:${blog.port}`);
   await create(page).click();
@@ -281,6 +290,65 @@ test("when port 80 only redirects, a new site defaults to HTTPS", async ({ page 
   await expect(text(page, "Port")).toHaveValue("443");
   await page.unrouteAll({ behavior: "wait" });
 });
+
+test("a host rule is deleted without handing its domain over, and the others become sites", async ({ page }) => {
+  const plainPort = await freePort();
+  const rules = ["docs", "news", "old"].map((name) => ({ name, when: { host: [`${name}.test`] }, action: { pool: "spare" } }));
+  await api.put("policies/by-host", { spec: { rules } });
+  const spec = { protocol: "http", addresses: ["127.0.0.1"], ports: [plainPort], pool: "idle", policies: ["by-host"] };
+  await api.put("virtual-servers/portal", { spec });
+  await signIn(page, `${appliance.url}/sites`);
+  await page.getByRole("button", { name: "Delete site old" }).click();
+  await expect(page.getByRole("dialog")).toContainText("Otherwise, site portal will serve");
+  await confirm(page);
+  expect(await statusOf(plainPort, "old.test")).toBe(404);
+
+  await page.goto(`${appliance.url}/virtual-servers/portal`);
+  await page.getByRole("button", { name: "Convert to sites…" }).click();
+  await expect(page.getByText("No request gets another result.")).toBeVisible();
+  await page.getByRole("button", { name: "Review changes…" }).click();
+  await shot(page, "convert-to-sites");
+  await page.getByRole("dialog").getByRole("button", { name: /^Apply/ }).click();
+  await expect(list(page, "Sites")).toHaveText([/docs/, /news/, /old/]);
+  expect([await statusOf(plainPort, "docs.test"), await statusOf(plainPort, "old.test")]).toEqual([200, 404]);
+});
+
+test("a team publishes a site on the port that it was given, within its domains", async ({ page }) => {
+  const plainPort = await freePort();
+  await api.put("virtual-servers/front", { spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [plainPort], sites_only: true } });
+  await api.put("teams/web", { spec: { label: "team=web", domains: ["*.web.test"], virtual_servers: ["front"] } });
+  await signIn(page, `${appliance.url}/new-site`, "sam");
+  await expect(text(page, "Port")).toHaveValue(String(plainPort));
+  await text(page, "Name").fill("wiki");
+  await text(page, "Domains").fill("wiki.db.test");
+  await text(page, "Servers").fill(`127.0.0.1:${blog.port}`);
+  await expect(page.getByText("wiki.db.test: is not one of the domains of team web")).toBeVisible();
+  await shot(page, "new-site-team");
+  await text(page, "Domains").fill("wiki.web.test");
+  await create(page).click();
+  await expect(page.getByRole("region", { name: "Site wiki created" })).toContainText("Online");
+  await expect(page.getByRole("group", { name: "Body preview" })).toHaveText("blog");
+  expect((await api.get("sites/wiki")).labels).toEqual({ team: "web" });
+
+  await page.getByRole("link", { name: "View all sites" }).click();
+  await page.getByRole("button", { name: "Edit site wiki" }).click();
+  await page.getByRole("dialog").getByLabel("Enabled", { exact: true }).uncheck();
+  await expect(page.getByRole("dialog").getByRole("group", { name: "Add filter" })).toBeVisible();
+  await shot(page, "site-edit");
+  await page.getByRole("dialog").getByRole("button", { name: "Save" }).click();
+  await expect(site(page, "wiki")).toContainText("Disabled");
+  await page.getByRole("button", { name: "Delete site wiki" }).click();
+  await expect(list(page, "Will be deleted")).toHaveText(["Monitor wiki", "Pool wiki", "Site wiki"]);
+  await confirm(page);
+  expect(await statusOf(plainPort, "wiki.web.test")).toBe(404);
+});
+
+function statusOf(port: number, host: string): Promise<number | undefined> {
+  return new Promise((resolve, reject) => {
+    const options = { host: "127.0.0.1", port, headers: { host }, agent: false };
+    http.get(options, (response) => resolve(response.resume().statusCode)).once("error", reject);
+  });
+}
 
 /** Issues `name.crt` with `name.key`: a leaf for `host`, or else a CA. Without an `issuer` it is self-signed. */
 function issue(name: string, issuer?: string, host?: string): void {

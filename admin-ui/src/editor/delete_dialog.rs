@@ -162,6 +162,12 @@ fn loss(kind: Kind) -> &'static str {
             "Calls to it will fail, and its stopped workloads are revoked. Stop its running workloads first."
         ),
         Kind::Node => tr!("The node will leave the cluster."),
+        Kind::Site => tr!(
+            "Its domains will go offline, unless a wildcard site or the virtual server's own pool serves them."
+        ),
+        Kind::Team => tr!(
+            "Its accounts lose their shared virtual servers and quotas, and other teams can take its domains."
+        ),
         Kind::Token => tr!("API clients that use this token will lose access."),
         Kind::TrafficGroup => tr!(
             "Its floating addresses will be removed from the network, and clients that use them will be disconnected."

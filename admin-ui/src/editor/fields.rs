@@ -12,7 +12,7 @@ use super::claims::claims;
 use super::code::code;
 use super::inputs::{choice, moment, optional_toggle, select, text, toggle};
 use super::lists::{names, rows, several};
-use super::rule_form::{FILTERS, server_filters};
+use super::rule_form::{FILTERS, filter_group, server_filters};
 use super::rule_table::rule_table;
 use super::state::FormState;
 use crate::components::{Fault, fresh_id};
@@ -56,9 +56,16 @@ pub(super) fn fields(state: FormState, objects: &[(&'static [Field], Signal<Stri
     });
     let is_whole = objects.iter().any(|(_, at)| at.with_untracked(String::is_empty));
     let filters = (is_whole && state.kind == Kind::VirtualServer).then(|| server_filters(state));
+    // A site and each of its routes have filters.
+    let of_site =
+        objects.iter().filter(|_| state.kind == Kind::Site).filter_map(|&(fields, parent)| {
+            let field = fields.iter().find(|field| field.name == FILTERS)?;
+            Some(filter_group(Place { state, at: below(parent, field), field, is_bare: false }))
+        });
     view! {
         <div class="fields">{front}</div>
         {filters.flatten()}
+        {of_site.collect_view()}
         {others}
     }
     .into_any()

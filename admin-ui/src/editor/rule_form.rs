@@ -83,10 +83,11 @@ pub(super) fn server_filters(state: FormState) -> Option<AnyView> {
         state.document.with(|it| http.applies(&it["spec"]))
             || state.read(at, |it| it.and_then(Value::as_object).is_some_and(|it| !it.is_empty()))
     });
-    let draw = move || {
-        group(place, view! { <span>{field.label.chosen()}</span> }.into_any(), filters(place))
-    };
-    Some(view! { <Show when=move || is_shown.get()>{draw()}</Show> }.into_any())
+    Some(view! { <Show when=move || is_shown.get()>{filter_group(place)}</Show> }.into_any())
+}
+
+pub(super) fn filter_group(place: Place) -> AnyView {
+    group(place, view! { <span>{place.field.label.chosen()}</span> }.into_any(), filters(place))
 }
 
 /// The filters that are configured, and a button for each of the others.
@@ -95,8 +96,13 @@ fn filters(Place { state, at, .. }: Place) -> AnyView {
     let one = |field: &'static Field| {
         setting(Place { state, at: below(at, field), field, is_bare: false })
     };
-    // Only rules can disable filters.
-    let is_allowed = |field: &&Field| state.kind == Kind::Policy || field.name != "disable";
+    // Only rules and routes can disable filters, and a route cannot have those that protect.
+    let is_route = at.with_untracked(|at| at.starts_with("/spec/routes/"));
+    let is_allowed = |field: &&Field| match field.name.as_str() {
+        "disable" => state.kind == Kind::Policy || is_route,
+        "basic_auth" | "api_key" | "forward_auth" | "waf" | "challenge" => !is_route,
+        _ => true,
+    };
     let (settings, buttons): (Vec<_>, Vec<_>) =
         state.forms.fields("Filters").iter().filter(is_allowed).map(one).unzip();
     view! {

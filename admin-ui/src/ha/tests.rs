@@ -37,6 +37,8 @@ fn part(group: &str, state: GroupState, priority: u8) -> GroupStatus {
 
 fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
     let status = parts.map(|groups| NodeStatus {
+        sites: Vec::new(),
+        listener_max_count: None,
         dns: Vec::new(),
         jwt_providers: Vec::new(),
         certificates: Vec::new(),

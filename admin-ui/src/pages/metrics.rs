@@ -49,6 +49,7 @@ pub(crate) fn Metrics() -> impl IntoView {
 pub(super) fn subject_of(kind: Kind, name: &str) -> Option<Subject> {
     match kind {
         Kind::Pool => Some(Subject::Pool(name.to_owned())),
+        Kind::Site => Some(Subject::VirtualServer(ballast_model::spec::site::key(name))),
         Kind::VirtualServer => Some(Subject::VirtualServer(name.to_owned())),
         _ => None,
     }
@@ -90,7 +91,7 @@ fn head(of: &Subject) -> AnyView {
         }
         Subject::Pool(name) => (kind::title(Kind::Pool, name), Some(resource(Kind::Pool, name))),
         Subject::VirtualServer(name) => {
-            let kind = Kind::VirtualServer;
+            let (kind, name) = ballast_model::spec::site::resolve(name);
             (kind::title(kind, name), Some(resource(kind, name)))
         }
     };

@@ -7,7 +7,7 @@ mod created;
 mod parts;
 mod sharing;
 
-use ballast_model::{FieldError, Kind, Problem, Protocol, Resource};
+use ballast_model::{FieldError, Kind, Problem, Protocol};
 use gloo_timers::callback::Timeout;
 use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
@@ -18,7 +18,6 @@ use serde_json::Value;
 use super::name_page;
 use crate::certificate::upload;
 use crate::components::{Button, Concerns, Failure, Icon, Look, Symbol, focus_first_fault};
-use crate::declared::ServerView;
 use crate::editor::Editor;
 use crate::i18n::{self, say, tr};
 use crate::impact::Impact;
@@ -28,17 +27,19 @@ use crate::pasted::{Pasted, half_width};
 use crate::session::{Session, may_be_done};
 use crate::site::hosts::{self, Hosts};
 use crate::site::listing::{self, Listed};
-use crate::site::sharing::{receiver, server_for};
-use crate::site::{self, Check, HTTP_PORT, Part, Site, Source, part_of, server_at};
+use crate::site::sharing::Shared;
+use crate::site::{Check, Part, Site, Source, part_of, subject_at};
 use crate::subscribe::subscribe;
 use crate::writing::Writer;
 use certificate::CertificatePart;
 use created::{CreatedSite, CreatedSiteView};
 use parts::{AddressPart, ServersPart};
-use sharing::{Prepared, Refusal};
 
 /// Debounce delay between the last keystroke and the dry run, in ms.
 const DEBOUNCE_MS: u32 = 500;
+
+/// Plan warnings that the user must have seen before the site is created.
+const RISKS: [&str; 2] = ["sites_skip_protection", "site_takes_host"];
 
 /// Special values of select fields. They start with a space, so they can't collide with a resource name.
 const NEW: &str = " new";
@@ -225,17 +226,12 @@ struct Checks {
     is_tried: RwSignal<bool>,
     problem: RwSignal<Option<Problem>>,
     busy: RwSignal<bool>,
-    /// The virtual server that already handles plain HTTP on the address, which rules out a redirect.
-    http_server: Memo<Option<String>>,
-    /// The virtual server that already listens on the site's address and port.
-    shared: Memo<Option<Resource<ServerView>>>,
+    shared: Memo<Shared>,
     hosts: RwSignal<Hosts>,
     /// The existing sites.
     sites: Memo<Vec<Listed>>,
     /// The domains that the user agreed to take from another site.
     taken_over: RwSignal<Vec<String>>,
-    /// Why the site can't be added to that virtual server.
-    conflict: RwSignal<Option<(Part, String)>>,
     writer: Writer,
     session: Session,
     live: Live,
@@ -246,21 +242,14 @@ impl Checks {
         let live = Live::here();
         let typed = Memo::new(move |_| form.site());
         let shared = Memo::new(move |_| {
-            live.declared.with(|it| typed.with(|site| server_for(it.as_ref()?, site).cloned()))
-        });
-        let http_server = Memo::new(move |_| {
-            let (address, is_shared) = (form.chosen_address(), shared.with(Option::is_some));
-            live.declared.with(|declared| {
-                // A second site must not take HTTP clients away from a wildcard listener either.
-                let declared = declared
-                    .as_ref()
-                    .filter(|it| is_shared || !site::can_redirect(it, &address))?;
-                receiver(declared, &address, HTTP_PORT).map(str::to_owned)
-            })
+            let declared = live.declared.read();
+            let shared =
+                declared.as_ref().map(|it| Shared::new(it, &typed.read(), &live.scope.read()));
+            shared.unwrap_or_default()
         });
         let site = Memo::new(move |_| {
             let site = typed.get();
-            Site { is_redirected: site.is_redirected && http_server.with(Option::is_none), ..site }
+            Site { is_redirected: site.is_redirected && shared.read().can_redirect(&site), ..site }
         });
         let hosts = hosts::watch();
         let sites = Memo::new(move |_| {
@@ -270,10 +259,6 @@ impl Checks {
         let missing = Memo::new(move |_| {
             let site = site.read();
             let mut missing = site.missing(&live.index.read());
-            // A site on a shared port creates no virtual server, so only another site can have its name.
-            if shared.with(Option::is_some) && !site.domains.is_empty() && !site.name.is_empty() {
-                missing.retain(|part| *part != Part::Name);
-            }
             missing
                 .extend(sites.read().iter().any(|it| it.name == site.name).then_some(Part::Name));
             missing.extend(pem_fault(&site).map(|_| Part::Certificate));
@@ -287,12 +272,10 @@ impl Checks {
             is_tried: RwSignal::new(false),
             problem: RwSignal::new(None),
             busy: RwSignal::new(false),
-            http_server,
             shared,
             hosts,
             sites,
             taken_over: RwSignal::new(Vec::new()),
-            conflict: RwSignal::new(None),
             writer: Writer::here(),
             session: Session::here(),
             live,
@@ -307,7 +290,6 @@ impl Checks {
         Effect::new(move |_| {
             subscribe(self.site);
             subscribe(self.shared);
-            self.conflict.set(None);
             pause.set_value(None);
             if self.missing.with(|missing| !missing.is_empty()) {
                 // Clear the last plan, which was for different input.
@@ -315,29 +297,21 @@ impl Checks {
             }
             let ask = move || {
                 let Some(site) = self.site.try_get_untracked() else { return };
-                let hosts = self.hosts.get_untracked();
+                let declaration = untrack(|| self.declaration());
                 spawn_local(async move {
-                    let planned = match self.prepare(&site, Some(hosts)).await {
-                        Ok(it) => Ok((self.writer.plan_all(&it.declaration).await, it.declaration)),
-                        Err(refusal) => Err(refusal),
-                    };
+                    let planned = self.writer.plan_all(&declaration).await;
                     // The input may have changed during the request.
-                    if self.site.try_get_untracked() != Some(site) {
-                        return;
-                    }
-                    match planned {
-                        Ok((planned, declaration)) => self.take(declaration, planned),
-                        Err(Refusal::Conflict(part, why)) => {
-                            self.take(Value::Null, Ok(Impact::default()));
-                            self.conflict.set(Some((part, why)));
-                        }
-                        // Reported if it happens again when the site is created.
-                        Err(Refusal::Failed(_)) => {}
+                    if self.site.try_get_untracked() == Some(site) {
+                        self.take(declaration, planned);
                     }
                 });
             };
             pause.set_value(Some(Timeout::new(DEBOUNCE_MS, ask)));
         });
+    }
+
+    fn declaration(self) -> Value {
+        self.site.read().declaration(&self.live.index.read(), &self.shared.read())
     }
 
     fn take(self, declaration: Value, planned: Result<Impact, Problem>) {
@@ -359,22 +333,21 @@ impl Checks {
             if is_due && self.missing.with(|missing| missing.contains(&part)) {
                 return Some(self.text_of(part));
             }
-            if let Some((_, why)) = self.conflict.get().filter(|(at, _)| *at == part) {
+            if let Some(why) = self.conflict().filter(|_| part == Part::Address) {
                 return Some(why);
             }
+            if part == Part::Takeover && is_due && !self.is_takeover_confirmed() {
+                return Some(self.text_of(part));
+            }
             self.told.with(|(declaration, errors)| {
-                let here = errors.iter().filter(|error| part_of(&error.pointer) == part);
+                let here =
+                    errors.iter().filter(|error| part_of(declaration, &error.pointer) == part);
                 let mut messages: Vec<_> = here
                     .map(|error| {
-                        let message = i18n::fault(error);
-                        let message = upload::explained(error).unwrap_or_else(|| match part {
-                            Part::Domains if error.pointer.contains("/acme/") => {
-                                say!("The certificate's domain {message}", message)
-                            }
-                            _ => message,
-                        });
-                        match server_at(declaration, &error.pointer) {
-                            Some(server) => format!("{server}: {message}"),
+                        let message =
+                            upload::explained(error).unwrap_or_else(|| i18n::fault(error));
+                        match subject_at(declaration, &error.pointer) {
+                            Some(subject) => format!("{subject}: {message}"),
                             None => message,
                         }
                     })
@@ -428,7 +401,7 @@ impl Checks {
                 tr!("An automatic certificate needs at least one domain")
             }
             Part::Terms => tr!("You must accept the terms to order a certificate"),
-            Part::Takeover => takeover_text(),
+            Part::Takeover => tr!("Confirm the move, or remove these domains"),
             Part::Check | Part::Directory | Part::Email | Part::Redirect => {
                 tr!("is not valid")
             }
@@ -442,26 +415,27 @@ impl Checks {
         }
         self.is_tried.set(true);
         self.problem.set(None);
-        if self.missing.with_untracked(|missing| !missing.is_empty()) {
+        let is_ready = untrack(|| {
+            self.missing.with(Vec::is_empty)
+                && self.conflict().is_none()
+                && self.is_takeover_confirmed()
+        });
+        if !is_ready {
             return focus_first_fault();
         }
-        let site = self.site.get_untracked();
-        let is_confirmed = untrack(|| self.is_takeover_confirmed());
+        let (site, declaration) = untrack(|| (self.site.get(), self.declaration()));
+        self.told.set((declaration.clone(), Vec::new()));
         self.busy.set(true);
         spawn_local(async move {
-            let created = self.write(form, &site, is_confirmed).await;
+            let created = self.write(form, &site, &declaration).await;
             self.busy.try_set(false);
             match created {
                 Ok(()) => {}
-                Err(Refusal::Conflict(part, why)) => {
-                    self.conflict.try_set(Some((part, why)));
-                    focus_first_fault();
+                Err(problem) if problem.status == 401 => self.session.expired(),
+                Err(problem) if problem.errors.is_empty() => {
+                    _ = self.problem.try_set(Some(problem))
                 }
-                Err(Refusal::Failed(problem)) if problem.status == 401 => self.session.expired(),
-                Err(Refusal::Failed(problem)) if problem.errors.is_empty() => {
-                    self.problem.try_set(Some(*problem));
-                }
-                Err(Refusal::Failed(problem)) => {
+                Err(problem) => {
                     self.told.try_update(|(_, errors)| *errors = problem.errors);
                     focus_first_fault();
                 }
@@ -469,40 +443,25 @@ impl Checks {
         });
     }
 
-    /// Creates the site. It stops instead if that endangers existing sites in a way that has not been shown yet.
-    async fn write(self, form: SiteForm, site: &Site, is_confirmed: bool) -> Result<(), Refusal> {
-        let Prepared { declaration, updated } = self.prepare(site, None).await?;
-        self.told.try_set((declaration.clone(), Vec::new()));
-        if !is_confirmed {
-            return Err(Refusal::Conflict(Part::Takeover, takeover_text().to_owned()));
-        }
-        if !updated.is_empty() {
-            let impact = self.writer.plan_all(&declaration).await?;
-            let is_risky =
-                impact.is_grave() || impact.concerns.iter().any(|it| it.code == "guard_bypassed");
-            let is_shown = |shown: &Impact| {
-                impact
-                    .concerns
-                    .iter()
-                    .all(|it| shown.concerns.iter().any(|old| old.code == it.code))
-            };
-            if is_risky && self.impact.try_with_untracked(is_shown) != Some(true) {
-                self.impact.try_set(impact);
-                return Ok(());
-            }
+    /// Creates the site. It stops instead if that has a risk that has not been shown yet.
+    async fn write(self, form: SiteForm, site: &Site, declaration: &Value) -> Result<(), Problem> {
+        let impact = self.writer.plan_all(declaration).await?;
+        let is_shown = |shown: &Impact| {
+            let mut risks = impact.concerns.iter().filter(|it| RISKS.contains(&it.code.as_str()));
+            risks.all(|it| shown.concerns.iter().any(|old| old.code == it.code))
+        };
+        if self.impact.try_with_untracked(is_shown) != Some(true) {
+            self.impact.try_set(impact);
+            return Ok(());
         }
         let name = &site.name;
         let title = say!("Site {name} created", name);
-        let index = self.writer.create_all(&declaration, &updated, title).await?;
-        if form.made.try_set(Some(CreatedSite::new(site, &declaration, index))).is_none() {
+        let index = self.writer.create_all(declaration, title).await?;
+        if form.made.try_set(Some(CreatedSite::new(site, declaration, index))).is_none() {
             form.clear();
         }
         Ok(())
     }
-}
-
-fn takeover_text() -> &'static str {
-    tr!("Confirm the move, or remove these domains")
 }
 
 /// What is wrong with the uploaded certificate, if the site uses one.

@@ -7,7 +7,7 @@ mod shared_table;
 mod tabs;
 mod waf_rule_set;
 
-use ballast_model::diagnostic::Subject;
+use ballast_model::diagnostic::{Severity, Subject};
 use ballast_model::{Diagnostic, Kind, Problem};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -93,6 +93,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         Kind::Monitor => Some(entries::checked_members(name.clone())),
         Kind::WafRuleSet => Some(waf_rule_set::card(name.clone(), document_in(read))),
         Kind::Script => Some(script::cards(name.clone(), document_in(read))),
+        Kind::Site => Some(super::virtual_server::site_cards(&name, document_in(read))),
         _ => None,
     };
     let own = (kind == Kind::Certificate).then(|| certificate_of(&name, read));
@@ -110,6 +111,9 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
             | Kind::TrafficGroup
     )
     .then(|| problems_of(kind, name.clone()));
+    let site = name.clone();
+    let is_of_site = move |it: &Diagnostic| crate::site::hosts::sites_of(it).any(|it| it == site);
+    let problems = problems.or_else(|| (kind == Kind::Site).then(|| problems_where(is_of_site)));
     let rules = (kind == Kind::Policy).then(|| view! { <PolicyRules name=name.clone() /> });
     view! {
         <BackToAll kind />
@@ -150,8 +154,9 @@ pub(super) fn problems_where(
         })
     });
     let notice = |diagnostic: Diagnostic| {
+        let is_critical = diagnostic.severity == Severity::Critical;
         view! {
-            <div class="notice warning" role="status">
+            <div class=if is_critical { "notice bad" } else { "notice warning" } role="status">
                 <Icon symbol=Symbol::Warning />
                 <p><Said diagnostic /></p>
             </div>

@@ -97,7 +97,16 @@ pub(crate) fn Security() -> impl IntoView {
         ["virtual_server", "search"].map(|it| RwSignal::new(query.get(it).unwrap_or_default()));
     let (session, toasts, version) = (Session::here(), Toasts::here(), RwSignal::new(0));
     let page = Page { session, live, toasts, server, search, version };
-    let names = Memo::new(move |_| live.index.with(|index| index.names(Kind::VirtualServer)));
+    let names = Memo::new(move |_| {
+        let (index, scope) = (live.index.read(), live.scope.read());
+        let own = |kind| {
+            let mut names = index.names(kind);
+            names.retain(|name| index.find(kind, name).is_some_and(|it| scope.owns(&it.labels)));
+            names.into_iter()
+        };
+        let sites = own(Kind::Site).map(|it| ballast_model::spec::site::key(&it));
+        own(Kind::VirtualServer).chain(sites).collect::<Vec<_>>()
+    });
     let select = move || {
         let all = (String::new(), say!("All virtual servers" @ "security"));
         let choices: Vec<_> =

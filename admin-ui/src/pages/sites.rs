@@ -16,7 +16,6 @@ use crate::components::{Button, Column, Empty, List, Loading, Look, RowActions, 
 use crate::editor::Editor;
 use crate::facts::listed;
 use crate::i18n::{say, tr};
-use crate::index::reference;
 use crate::kind;
 use crate::list::{Cell, Row};
 use crate::live::Live;
@@ -41,6 +40,7 @@ pub(crate) fn Sites() -> impl IntoView {
     });
     let is_empty = Memo::new(move |_| sites.with(|sites| sites.as_ref().map(Named::is_empty)));
     let deleting = RwSignal::new(None::<Listed>);
+    let editor = Editor::here();
     let content = move || match is_empty.get() {
         None => view! { <Loading /> }.into_any(),
         Some(true) => {
@@ -55,6 +55,9 @@ pub(crate) fn Sites() -> impl IntoView {
         <header class="page-head">
             <h1>{title}</h1>
             <div class="button-row">
+                <Show when=move || editor.may_write(Kind::Site)>
+                    <Button text=tr!("New site with all settings…") press=move || editor.create(Kind::Site) />
+                </Show>
                 <NewSiteLink />
             </div>
         </header>
@@ -63,26 +66,18 @@ pub(crate) fn Sites() -> impl IntoView {
     }
 }
 
-/// The policy distinguishes sites with the same name.
+/// The policy or virtual server distinguishes sites with the same name.
 fn named(mut sites: Vec<Listed>) -> Named {
-    sites.sort_by_key(|site| site.policy.is_some());
+    sites.sort_by_key(|site| (!site.is_resource, site.policy.is_some()));
     let mut named = Named::new();
     for site in sites {
-        let name = match site.policy.as_ref().filter(|_| named.contains_key(&site.name)) {
-            Some(policy) => format!("{policy}/{}", site.name),
-            None => site.name.clone(),
+        let name = match named.contains_key(&site.name) {
+            true => format!("{}/{}", site.home().name, site.name),
+            false => site.name.clone(),
         };
         named.insert(name, site);
     }
     named
-}
-
-/// The resource that defines a site.
-fn home(site: &Listed) -> ResourceRef {
-    match &site.policy {
-        Some(policy) => reference(Kind::Policy, policy),
-        None => reference(Kind::VirtualServer, &site.name),
-    }
 }
 
 #[component]
@@ -111,18 +106,19 @@ fn SiteList(
     let find = move |name: &str| sites.with_untracked(|sites| sites.as_ref()?.get(name).cloned());
     let navigate = StoredValue::new_local(use_navigate());
     let open = Callback::new(move |name: String| {
-        if let Some(ResourceRef { kind, name }) = find(&name).as_ref().map(home) {
+        if let Some(ResourceRef { kind, name }) = find(&name).as_ref().map(Listed::home) {
             navigate.with_value(|navigate| navigate(&kind::path(kind, &name), Default::default()));
         }
     });
     let buttons = move |name: &str| {
         let Some(site) = find(name) else { return ().into_any() };
-        let (home, key) = (home(&site), StoredValue::new(name.to_owned()));
+        let (home, key) = (site.home(), StoredValue::new(name.to_owned()));
         let is_rule = site.policy.is_some();
+        let (kind, own_name) = (home.kind, StoredValue::new(site.name));
         let may_change = Memo::new(move |_| editor.may_change(home.kind, &home.name));
         let edit = move || match is_rule {
             true => open.run(key.get_value()),
-            false => editor.edit(Kind::VirtualServer, &key.get_value()),
+            false => editor.edit(kind, &own_name.get_value()),
         };
         let buttons = move || {
             let name = key.get_value();
@@ -174,8 +170,12 @@ fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms
         expires.map_or_else(|| Cell::Number(f64::MAX, "–".to_owned()), |at| expiry(at, now_ms)),
         link(Kind::VirtualServer, &site.servers),
     ];
-    let note = if site.policy.is_none() { tr!("Default site") } else { "" };
-    let home = home(site);
+    let note = match &site.policy {
+        Some(_) => tr!("Host rule"),
+        None if site.is_resource => "",
+        None => tr!("Default site"),
+    };
+    let home = site.home();
     Row::new(name, kind::path(home.kind, &home.name), note, cells)
         .also_found_by(&domains.join("\n"))
 }

@@ -3,6 +3,7 @@
 
 mod cache;
 mod connections;
+mod conversion;
 mod packet_tester;
 mod packets;
 mod request_path;
@@ -16,6 +17,7 @@ mod verdict;
 use std::collections::BTreeMap;
 
 use ballast_client::{Client, ClientError, Method, Request};
+use ballast_model::spec::site;
 use ballast_model::{Kind, Problem, Resource};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -51,6 +53,7 @@ pub(crate) fn VirtualServer() -> impl IntoView {
 /// The state shared by all sections of the page. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Site {
+    /// The name of the virtual server, or the key of a site resource.
     name: StoredValue<String>,
     session: Session,
     live: Live,
@@ -113,7 +116,16 @@ impl Site {
 
     /// Whether it proxies HTTP requests, as opposed to plain connections.
     fn is_http(self) -> bool {
-        self.server.with(|server| server.as_ref().is_some_and(|it| it.spec.protocol.is_http()))
+        self.name.with_value(|name| site::of_key(name).is_some())
+            || self
+                .server
+                .with(|server| server.as_ref().is_some_and(|it| it.spec.protocol.is_http()))
+    }
+
+    /// Whether the user's team only has sites on it. Its traffic is then that of all teams.
+    fn is_of_other_teams(self) -> bool {
+        let (server, scope) = (self.server.read(), self.live.scope.read());
+        server.as_ref().is_some_and(|it| it.spec.sites_only && !scope.owns(&it.labels))
     }
 
     /// Whether the nodes forward its packets in the kernel, in which case there are no requests to show.
@@ -250,14 +262,35 @@ fn found(site: Site) -> AnyView {
         }
         .into_any(),
     };
+    let is_shared_with_user = Memo::new(move |_| site.is_of_other_teams());
     let uses = view! { <Uses kind=Kind::VirtualServer name /> };
     view! {
         {verdict::draw(site)}
         {request_path::draw(site)}
-        {of_requests}
+        {move || (!is_shared_with_user.get()).then(of_requests)}
+        {conversion::draw(site)}
         <section class="card" aria-label=tr!("Summary")>
             <dl class="facts-list">{pair(tr!("Uses"), uses.into_any())}</dl>
         </section>
+    }
+    .into_any()
+}
+
+/// The same traffic cards for a site resource, whose `document` is null until it is loaded.
+pub(super) fn site_cards(name: &str, document: Memo<Value>) -> AnyView {
+    let site = Site::new(&site::key(name));
+    Effect::new(move |_| {
+        let spec = &document.read()["spec"];
+        let mut all = spec["routes"].as_array().into_iter().flatten().chain([spec]);
+        site.has_cache.set(all.any(|it| it["filters"]["cache"].is_object()));
+    });
+    let is_there = Memo::new(move |_| !document.with(Value::is_null));
+    view! {
+        <Show when=move || is_there.get()>
+            <div class="columns">{responses::draw(site)} {tester::draw(site)}</div>
+            {cache::draw(site)}
+            {requests::draw(site)}
+        </Show>
     }
     .into_any()
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ballast_model::diagnostic::Severity;
 use ballast_model::status::ClusterStatus;
 use ballast_model::{Diagnostic, Kind, Resource};
 use leptos::prelude::*;
@@ -12,6 +13,7 @@ use crate::components::{Column, Empty, List, Loading, Symbol};
 use crate::declared::ServerView;
 use crate::format;
 use crate::i18n::{self, tr};
+use crate::index::Index;
 use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::Live;
@@ -19,6 +21,7 @@ use crate::problem_groups::problem_groups;
 use crate::rates::{Meter, Subject};
 use crate::site::hosts::{is_host_specific, shown_all};
 use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
+use crate::virtual_server::problems::servers_of_sites;
 
 /// The page.
 #[component]
@@ -94,7 +97,10 @@ fn ServerList(brief: bool, domains: Domains) -> impl IntoView {
                 live.meter.with(|meter| {
                     let told = Told {
                         reports: Reports::new(status.as_ref()),
-                        unserved: status.as_ref().map(unserved).unwrap_or_default(),
+                        unserved: status
+                            .as_ref()
+                            .map(|it| with_failing_sites(it, &live.index.read()))
+                            .unwrap_or_default(),
                         down: status.iter().flat_map(wholly_unserved).collect(),
                         meter,
                     };
@@ -121,6 +127,17 @@ struct Told<'a> {
     /// Those of `unserved` with an outage that is not limited to certain sites.
     down: BTreeSet<String>,
     meter: &'a Meter,
+}
+
+/// The virtual servers that fail for all clients or for those of a site, each with the reason.
+fn with_failing_sites(status: &ClusterStatus, index: &Index) -> BTreeMap<String, Diagnostic> {
+    let mut all = unserved(status);
+    for problem in status.diagnostics.iter().filter(|it| it.severity == Severity::Critical) {
+        for server in servers_of_sites(index, problem) {
+            all.entry(server.to_owned()).or_insert_with(|| problem.clone());
+        }
+    }
+    all
 }
 
 fn wholly_unserved(status: &ClusterStatus) -> impl Iterator<Item = String> {

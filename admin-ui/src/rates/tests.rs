@@ -8,6 +8,8 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
         name: (*name).to_owned(),
         role: NodeRole::Traffic,
         status: Some(NodeStatus {
+            sites: Vec::new(),
+            listener_max_count: None,
             dns: Vec::new(),
             jwt_providers: Vec::new(),
             certificates: Vec::new(),

@@ -1,4 +1,4 @@
-//! The host names that policies route and certificates cover, and the domains that users type.
+//! The host names that sites serve, policies route and certificates cover, and the domains that users type.
 
 mod unicode;
 #[cfg(feature = "app")]
@@ -6,20 +6,22 @@ mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::{Diagnostic, Resource};
+use ballast_model::{Diagnostic, Kind, Resource};
 use serde_json::Value;
 
-use super::listing::{Route, is_tombstone, routes};
+use super::listing::{Listed, Route, is_tombstone, routes};
 use crate::certificate::{self, state::Validity};
 use crate::declared::ServerView;
 
 pub(crate) use unicode::shown;
 #[cfg(feature = "app")]
-pub(crate) use watch::{load, watch};
+pub(crate) use watch::watch;
 
-/// The host names in all policies and certificates.
+/// The host names in all sites, policies and certificates.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Hosts {
+    /// The site resources, with only their own certificates.
+    pub(crate) sites: Vec<Listed>,
     /// By policy name.
     pub(crate) policies: BTreeMap<String, Vec<RuleHost>>,
     /// By certificate name.
@@ -57,10 +59,11 @@ fn served_domains(document: &Value) -> Vec<String> {
 }
 
 impl Hosts {
-    /// Indexes the documents of policies and certificates.
-    pub(crate) fn new(policies: &[Value], certificates: &[Value]) -> Self {
+    /// Indexes the documents of sites, policies and certificates.
+    pub(crate) fn new(sites: &[Value], policies: &[Value], certificates: &[Value]) -> Self {
         let name = |document: &Value| document["name"].as_str().unwrap_or_default().to_owned();
         Self {
+            sites: sites.iter().map(Listed::of_resource).collect(),
             policies: policies.iter().map(|it| (name(it), rule_hosts(it))).collect(),
             certificates: certificates.iter().map(|it| (name(it), served_domains(it))).collect(),
             routes: policies.iter().map(|it| (name(it), routes(it))).collect(),
@@ -69,24 +72,21 @@ impl Hosts {
         }
     }
 
-    /// Every host name that a virtual server is known to serve: those in its rules, certificates and description.
+    /// Every host name that a virtual server is known to serve: those in its sites, rules, certificates and description.
     pub(crate) fn of_server(&self, server: &Resource<ServerView>) -> BTreeSet<String> {
         let routed = server.spec.policies.iter().filter_map(|it| self.policies.get(it)).flatten();
         let covered = server.spec.certificates.iter().filter_map(|it| self.certificates.get(it));
         routed
             .map(|it| it.host.clone())
             .chain(covered.flatten().cloned())
+            .chain(
+                self.sites
+                    .iter()
+                    .filter(|it| it.servers.contains(&server.name))
+                    .flat_map(|it| it.domains.clone()),
+            )
             .chain(described(&server.description))
             .collect()
-    }
-
-    /// The rule of a virtual server that already routes `domain`, as `policy/rule`.
-    pub(crate) fn routing_rule(&self, server: &ServerView, domain: &str) -> Option<String> {
-        server.policies.iter().find_map(|policy| {
-            let mut hosts = self.policies.get(policy)?.iter();
-            let found = hosts.find(|it| it.is_final && it.host == domain)?;
-            Some(format!("{policy}/{}", found.rule))
-        })
     }
 }
 
@@ -119,9 +119,18 @@ pub(super) fn of_condition(condition: &Value) -> Vec<String> {
     found
 }
 
-/// Whether a problem affects only the host names that it lists, and not the virtual server's other sites.
+/// The names of the site resources that a problem concerns.
+pub(crate) fn sites_of(problem: &Diagnostic) -> impl Iterator<Item = &str> {
+    let own = problem.resource.as_ref().filter(|it| it.kind == Kind::Site.singular());
+    let listed = problem.parameters.get("sites").filter(|_| problem.code == "site_unserved");
+    let listed = listed.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+    listed.chain(own.map(|it| it.name.as_str()))
+}
+
+/// Whether a problem affects only the sites or host names that it lists, and not the virtual server's other sites.
 pub(crate) fn is_host_specific(problem: &Diagnostic) -> bool {
     problem.parameters.get("hosts").and_then(Value::as_array).is_some_and(|hosts| !hosts.is_empty())
+        || sites_of(problem).next().is_some()
 }
 
 /// Domains as a comma-separated list for people to read.

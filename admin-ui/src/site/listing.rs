@@ -1,14 +1,16 @@
-//! The sites that the configuration serves. A site is not a resource: it is a rule that sends host names to a pool, or
-//! a virtual server's default pool, which gets all other requests.
+//! The sites that the configuration serves: site resources, rules that send host names to a pool, and the default pools
+//! of virtual servers, which get all other requests.
 
 use std::collections::BTreeMap;
 
-use ballast_model::{Kind, Protocol, Resource};
+use ballast_model::spec::site::{certificate_name, covers};
+use ballast_model::{Kind, Protocol, Resource, ResourceRef};
 use serde_json::{Value, json};
 
 use super::hosts::{self, Hosts, is_subdomain};
 use crate::certificate::uncovered;
 use crate::declared::{Declared, ServerView};
+use crate::index::reference;
 
 /// The end of the name of a rule that responds in place of a deleted site.
 const TOMBSTONE_SUFFIX: &str = "-deleted";
@@ -28,24 +30,60 @@ pub(crate) struct Route {
 /// A site.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Listed {
-    /// The name of its rule, or of its virtual server.
+    /// The name of its resource, rule or virtual server.
     pub(crate) name: String,
-    /// The policy that has its rule; none for the default site of a virtual server.
+    pub(crate) is_resource: bool,
+    pub(crate) is_disabled: bool,
+    /// The policy that has its rule, if it is one.
     pub(crate) policy: Option<String>,
-    /// Several if they share the policy.
     pub(crate) servers: Vec<String>,
     pub(crate) domains: Vec<String>,
     pub(crate) pools: Vec<String>,
     /// The certificates that its clients get.
     pub(crate) certificates: Vec<String>,
-    /// The domains that no certificate of an HTTPS virtual server covers.
+    /// The domains that no certificate of an HTTPS virtual server covers. For a resource, the status reports them.
     pub(crate) uncovered: Vec<String>,
 }
 
 impl Listed {
+    pub(super) fn of_resource(document: &Value) -> Self {
+        let (name, spec) = (document["name"].as_str().unwrap_or_default(), &document["spec"]);
+        let list = |field: &str| {
+            let items = spec[field].as_array().into_iter().flatten();
+            items.filter_map(Value::as_str).map(str::to_owned)
+        };
+        let ordered = spec["acme"].is_object().then(|| certificate_name(name));
+        let mut pools = Vec::from_iter(spec["pool"].as_str().map(str::to_owned));
+        add(&mut pools, references(&spec["routes"], Kind::Pool));
+        Self {
+            name: name.to_owned(),
+            is_resource: true,
+            is_disabled: spec["enabled"] == false,
+            servers: list("virtual_servers").collect(),
+            domains: list("domains").collect(),
+            pools,
+            certificates: list("certificates").chain(ordered).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether it is the default pool of a virtual server.
+    pub(crate) fn is_default(&self) -> bool {
+        !self.is_resource && self.policy.is_none()
+    }
+
+    /// The resource that defines it.
+    pub(crate) fn home(&self) -> ResourceRef {
+        match &self.policy {
+            Some(policy) => reference(Kind::Policy, policy),
+            None if self.is_resource => reference(Kind::Site, &self.name),
+            None => reference(Kind::VirtualServer, &self.name),
+        }
+    }
+
     /// Whether both are the same site, perhaps at different times.
     pub(crate) fn is(&self, other: &Self) -> bool {
-        self.name == other.name && self.policy == other.policy
+        self.name == other.name && self.home() == other.home()
     }
 }
 
@@ -59,9 +97,24 @@ impl Route {
     }
 }
 
-/// All sites, in the order of their virtual servers and rules.
+/// All sites: the resources, and then the others in the order of their virtual servers and rules.
 pub(crate) fn sites(declared: &Declared, hosts: &Hosts) -> Vec<Listed> {
-    let (mut all, mut places) = (Vec::<Listed>::new(), BTreeMap::new());
+    let (mut all, mut places) = (hosts.sites.clone(), BTreeMap::new());
+    let servers: BTreeMap<_, _> =
+        declared.virtual_servers.iter().map(|it| (&it.name, &it.spec)).collect();
+    for site in &mut all {
+        let own = site.certificates.clone();
+        let is_covered = |domain: &&String| {
+            own.iter().any(|it| covers_any(hosts, it, std::slice::from_ref(domain)))
+        };
+        for domain in site.domains.iter().filter(|it| !is_covered(it)) {
+            let servers = site.servers.iter().filter_map(|name| servers.get(name));
+            add(
+                &mut site.certificates,
+                servers.filter_map(|it| presented(it, hosts, domain)).cloned(),
+            );
+        }
+    }
     for site in declared.virtual_servers.iter().flat_map(|server| of_server(server, hosts)) {
         let place = *places.entry((site.policy.clone(), site.name.clone())).or_insert(all.len());
         match all.get_mut(place) {
@@ -76,15 +129,18 @@ pub(crate) fn sites(declared: &Declared, hosts: &Hosts) -> Vec<Listed> {
     all
 }
 
-/// The sites of one virtual server; the default site is last.
-pub(crate) fn of_server(server: &Resource<ServerView>, hosts: &Hosts) -> Vec<Listed> {
+/// The sites of one virtual server that are not resources; the default site is last.
+fn of_server(server: &Resource<ServerView>, hosts: &Hosts) -> Vec<Listed> {
     let spec = &server.spec;
     if spec.http.force_https.is_some()
         || !(spec.protocol.is_http() || spec.protocol == Protocol::Tcp)
     {
         return Vec::new();
     }
-    let site = |name: &str, policy: Option<&String>, domains: Vec<String>, pools| {
+    let resources = hosts.sites.iter().filter(|it| it.servers.contains(&server.name));
+    let taken: Vec<_> = resources.flat_map(|it| &it.domains).collect();
+    let site = |name: &str, policy: Option<&String>, mut domains: Vec<String>, pools| {
+        domains.retain(|domain| !taken.iter().any(|it| covers(it, domain)));
         let mut site = Listed {
             name: name.to_owned(),
             policy: policy.cloned(),
@@ -112,6 +168,7 @@ pub(crate) fn of_server(server: &Resource<ServerView>, hosts: &Hosts) -> Vec<Lis
         }
         earlier.push(route);
     }
+    found.retain(|it| !it.domains.is_empty());
     if pools.is_empty() {
         return found;
     }

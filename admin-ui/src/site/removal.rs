@@ -1,4 +1,4 @@
-//! Deletes a site: its rule or virtual server, and the resources that nothing else uses.
+//! Deletes a site: its resource, rule or virtual server, and the resources that nothing else uses.
 //!
 //! Invariant: every other site keeps its pools and certificates, and a domain that another site would then serve is
 //! either answered with 404 or listed in [`Removal::heirs`].
@@ -6,12 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use ballast_model::api::IndexedResource;
+use ballast_model::config::is_derived;
+use ballast_model::spec::site::{certificate_name, covers, specificity};
 use ballast_model::{Kind, Resource, ResourceRef};
 use serde_json::{Value, json};
 
 use super::hosts::{self, Hosts};
 use super::listing::{self, Listed, add, covers_any, presented, references, routes_of, tombstone};
-use super::sharing::{edit_list, name_of, receiver};
+use super::sharing::receiver;
 use super::{free_name, redirect_port};
 use crate::declared::{Declared, ServerView};
 use crate::index::{Index, reference};
@@ -53,14 +56,27 @@ pub(crate) struct Removal {
 impl Removal {
     /// None if the site no longer exists. With `responds_404`, a rule keeps other sites from serving its domains.
     pub(crate) fn new(current: &Current<'_>, site: &Listed, responds_404: bool) -> Option<Self> {
-        let hosts = Hosts::new(current.all(Kind::Policy), current.all(Kind::Certificate));
-        let site = listing::sites(current.declared, &hosts).into_iter().find(|it| it.is(site))?;
+        let [sites, policies, certificates] =
+            [Kind::Site, Kind::Policy, Kind::Certificate].map(|kind| current.all(kind));
+        let hosts = Hosts::new(sites, policies, certificates);
+        let mut all = listing::sites(current.declared, &hosts);
+        let site = all.remove(all.iter().position(|it| it.is(site))?);
         let mut removal = Self::default();
+        if site.is_resource {
+            removal.deleted.insert(site.home());
+            let ordered = reference(Kind::Certificate, &certificate_name(&site.name));
+            let is_derived = |it: &IndexedResource| is_derived(it.kind, &it.labels);
+            if current.index.find(ordered.kind, &ordered.name).is_some_and(is_derived) {
+                removal.deleted.insert(ordered);
+            }
+        }
         let servers = current.declared.virtual_servers.iter();
         for server in servers.filter(|it| site.servers.contains(&it.name)) {
-            let mut others = listing::of_server(server, &hosts);
-            others.retain(|other| !other.is(&site));
-            if others.is_empty() {
+            let others: Vec<_> =
+                all.iter().filter(|it| it.servers.contains(&server.name)).cloned().collect();
+            if site.is_resource {
+                removal.detach(current, &hosts, server, &site, &others);
+            } else if others.is_empty() {
                 removal.delete_server(current, &hosts, server);
             } else {
                 removal.leave_server(current, &hosts, server, &site, &others);
@@ -76,6 +92,36 @@ impl Removal {
     fn edit(&mut self, current: &Current<'_>, kind: Kind, name: &str) -> &mut Value {
         let stored = || current.all(kind).iter().find(|it| name_of(it) == name).cloned();
         self.written.entry(reference(kind, name)).or_insert_with(|| stored().unwrap_or_default())
+    }
+
+    /// Takes a site resource off a virtual server, which goes too if it exists only for that site.
+    fn detach(
+        &mut self,
+        current: &Current<'_>,
+        hosts: &Hosts,
+        server: &Resource<ServerView>,
+        site: &Listed,
+        others: &[Listed],
+    ) {
+        let it = reference(Kind::VirtualServer, &server.name);
+        let is_bare = current.index.find(it.kind, &it.name).is_some_and(|it| it.uses.is_empty());
+        let is_private = current.index.used_by(it.kind, &it.name) == [site.home()]
+            && !server.labels.contains_key("shared");
+        if server.spec.sites_only && is_bare && is_private && (current.may_delete)(&it) {
+            return self.delete_server(current, hosts, server);
+        }
+        for domain in &site.domains {
+            let resources = others.iter().filter(|it| it.is_resource);
+            let patterns =
+                resources.flat_map(|it| it.domains.iter().map(move |pattern| (it, pattern)));
+            let wildcard =
+                patterns.filter(|it| covers(it.1, domain)).max_by_key(|it| specificity(it.1));
+            let wildcard = wildcard.map(|(it, _)| it.name.clone());
+            add(
+                &mut self.heirs,
+                wildcard.or_else(|| heir(hosts, &server.spec, site, others, domain)),
+            );
+        }
     }
 
     /// The last site takes its virtual server and the redirect to it along.
@@ -106,7 +152,7 @@ impl Removal {
         for address in &server.spec.addresses {
             let ports = server.spec.ports.iter();
             let found = ports.filter_map(|port| receiver(&rest, &address.to_string(), *port));
-            add(&mut self.receivers, found.map(str::to_owned));
+            add(&mut self.receivers, found.map(|it| it.name.clone()));
         }
         add(&mut self.also_offline, hosts.of_server(server));
     }
@@ -123,11 +169,22 @@ impl Removal {
         let (name, spec) = (&server.name, &server.spec);
         self.remaining.push(name.clone());
         let mut policies = spec.policies.clone();
+        let described: Vec<_> = hosts::described(&server.description).collect();
+        if site.is_default() && !described.is_empty() && described.join(", ") == server.description
+        {
+            self.edit(current, Kind::VirtualServer, &server.name)["description"] = json!("");
+        }
+        let is_last_of_its_kind = site.is_default() && others.iter().all(|it| it.is_resource);
         if site.policy.is_some() {
             add(
                 &mut self.heirs,
                 site.domains.iter().filter_map(|it| heir(hosts, spec, site, others, it)),
             );
+        } else if is_last_of_its_kind {
+            policies.clear();
+            for server in current.redirects_to(server).chain([server]) {
+                leave_to_sites(self.edit(current, Kind::VirtualServer, &server.name));
+            }
         } else {
             self.close_default(current, hosts, server, site, &mut policies);
         }
@@ -148,8 +205,8 @@ impl Removal {
             !needed.contains(it)
                 && (site.certificates.contains(it) || covers_any(hosts, it, &site.domains))
         });
-        // An HTTPS virtual server needs at least one certificate.
-        if !dropped.is_empty() && !certificates.is_empty() {
+        // An HTTPS virtual server needs at least one certificate, unless it serves only site resources.
+        if !dropped.is_empty() && (is_last_of_its_kind || !certificates.is_empty()) {
             self.edit(current, Kind::VirtualServer, name)["spec"]["certificates"] =
                 json!(certificates);
             let names = dropped.iter().filter_map(|it| hosts.certificates.get(*it)).flatten();
@@ -157,7 +214,7 @@ impl Removal {
             add(&mut self.also_offline, names.filter(|it| !is_served(it)).cloned());
         }
         // The default pool is required, even if no request reaches it.
-        let has_default = others.iter().any(|it| it.policy.is_none());
+        let has_default = is_last_of_its_kind || others.iter().any(Listed::is_default);
         let pool = others.iter().flat_map(|it| &it.pools).next();
         if let Some(pool) = pool.filter(|_| !has_default && site.pools.contains(&spec.pool)) {
             for server in current.redirects_to(server).chain([server]) {
@@ -176,10 +233,6 @@ impl Removal {
         site: &Listed,
         policies: &mut Vec<String>,
     ) {
-        let described: Vec<_> = hosts::described(&server.description).collect();
-        if !described.is_empty() && described.join(", ") == server.description {
-            self.edit(current, Kind::VirtualServer, &server.name)["description"] = json!("");
-        }
         let routes_others = |policy: &String| {
             hosts
                 .policies
@@ -309,10 +362,27 @@ fn heir(
 ) -> Option<String> {
     let mut routes = routes_of(spec, hosts)
         .filter(|(policy, route)| site.policy.as_ref() != Some(*policy) || route.rule != site.name);
-    let default = || others.iter().find(|it| it.policy.is_none()).map(|it| it.name.clone());
+    let default = || others.iter().find(|it| it.is_default()).map(|it| it.name.clone());
     match routes.find(|(_, route)| route.matches(domain)) {
         Some((_, route)) if route.is_tombstone => None,
         Some((_, route)) => Some(route.rule.clone()),
         None => default(),
     }
+}
+
+/// Makes a virtual server serve nothing but site resources.
+fn leave_to_sites(server: &mut Value) {
+    let spec = &mut server["spec"];
+    (spec["sites_only"], spec["pool"], spec["policies"]) = (json!(true), json!(""), json!([]));
+    spec.get_mut("http").and_then(Value::as_object_mut).and_then(|http| http.remove("filters"));
+}
+
+fn name_of(document: &Value) -> &str {
+    document["name"].as_str().unwrap_or_default()
+}
+
+fn edit_list(list: &mut Value, edit: impl FnOnce(&mut Vec<Value>)) {
+    let mut items = list.as_array().cloned().unwrap_or_default();
+    edit(&mut items);
+    *list = Value::Array(items);
 }

@@ -1,7 +1,8 @@
 use ballast_model::api::{IndexedResource, ResourceIndex};
-use ballast_model::{Declaration, Resource};
+use ballast_model::{Declaration, Scope};
 
 use super::*;
+use crate::declared::Declared;
 
 fn site() -> Site {
     Site {
@@ -34,7 +35,7 @@ fn index(there: &[(Kind, &str)]) -> Index {
 
 /// The site's configuration, parsed by the model.
 fn declared(site: &Site, index: &Index) -> Declaration {
-    serde_json::from_value(site.declaration(index, None)).unwrap()
+    serde_json::from_value(site.declaration(index, &Shared::default())).unwrap()
 }
 
 #[test]
@@ -90,43 +91,64 @@ fn invalid_input_is_reported_by_form_section() {
 
 #[test]
 fn api_errors_map_to_their_form_section() {
-    for (pointer, part) in [
-        ("/virtual_servers/0/name", Part::Name),
-        ("/pools/0/name", Part::Name),
-        ("/virtual_servers/0/spec/addresses", Part::Address),
-        ("/virtual_servers/0/spec/certificates/0", Part::Certificate),
-        ("/virtual_servers/1/spec/addresses", Part::Redirect),
-        ("/pools/0/spec/members/0/port", Part::Members),
-        ("/certificates/0/spec/acme/names/1", Part::Domains),
-        ("/policies/0/spec/rules/0/when/host/0", Part::Domains),
-        ("/acme_accounts/0/spec/contacts/0", Part::Email),
-        ("/monitors/0/spec/http/path", Part::Check),
-        ("/certificates/0/spec/chain_pem", Part::Certificate),
+    let alone = site().declaration(&index(&[]), &Shared::default());
+    let redirected = Site { is_redirected: true, ..blog(&["blog.a.test"]) };
+    let sharing = beside_shop(&redirected, &Scope::default());
+    for (declaration, pointer, part) in [
+        (&alone, "/virtual_servers/0/name", Part::Name),
+        (&alone, "/pools/0/name", Part::Name),
+        (&alone, "/virtual_servers/0/spec/addresses", Part::Address),
+        (&alone, "/virtual_servers/0/spec/certificates/0", Part::Certificate),
+        (&alone, "/virtual_servers/1/spec/addresses", Part::Redirect),
+        (&alone, "/pools/0/spec/members/0/port", Part::Members),
+        (&alone, "/acme_accounts/0/spec/contacts/0", Part::Email),
+        (&alone, "/monitors/0/spec/http/path", Part::Check),
+        (&alone, "/certificates/0/spec/chain_pem", Part::Certificate),
+        (&sharing, "/virtual_servers/0/spec/addresses", Part::Redirect),
+        (&sharing, "/sites/0/spec/domains/0", Part::Domains),
+        (&sharing, "/sites/0/spec/virtual_servers/0", Part::Address),
+        (&sharing, "/sites/0/spec/acme/account", Part::Certificate),
     ] {
-        assert_eq!(part_of(pointer), part, "{pointer}");
+        assert_eq!(part_of(declaration, pointer), part, "{pointer}");
     }
-    let declaration = site().declaration(&index(&[]), None);
-    let server = |pointer: &str| server_at(&declaration, pointer);
+    let server = |pointer: &str| subject_at(&alone, pointer);
     assert_eq!(server("/pools/0/spec/members/0/port").as_deref(), Some("10.0.0.1"));
     assert_eq!(server("/pools/0/spec/dns_members/0").as_deref(), Some("app.example.com"));
     assert_eq!(server("/virtual_servers/0/spec/addresses/0"), None);
+    assert_eq!(subject_at(&sharing, "/sites/0/spec/domains/0").as_deref(), Some("blog.a.test"));
 }
 
-#[test]
-fn http_redirect_requires_a_free_port_80() {
+/// A configuration with one virtual server, `shop`, which belongs to team web.
+fn with_server(protocol: Protocol, listen: &str) -> Declared {
+    let labels = [("team", "web"), ("shared", "true")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
     let server = Resource {
-        name: "old".to_owned(),
-        labels: Default::default(),
+        name: "shop".to_owned(),
+        labels: labels.into(),
         description: String::new(),
-        spec: ServerView::new(Protocol::Http, "192.0.2.1:80".parse().unwrap(), "web"),
+        spec: ServerView::new(protocol, listen.parse().unwrap(), "web"),
         uid: String::new(),
         revision: 1,
         created_at_ms: 1,
         updated_at_ms: 1,
     };
-    let declared = Declared { virtual_servers: vec![server], ..Declared::default() };
-    assert!(!can_redirect(&declared, "192.0.2.1"));
-    assert!(can_redirect(&declared, "192.0.2.2") && can_redirect(&declared, "0.0.0.0"));
+    Declared { virtual_servers: vec![server], ..Declared::default() }
+}
+
+fn beside_shop(site: &Site, scope: &Scope) -> Value {
+    let shared = Shared::new(&with_server(Protocol::Https, "0.0.0.0:443"), site, scope);
+    site.declaration(&index(&[]), &shared)
+}
+
+#[test]
+fn without_domains_an_http_redirect_requires_a_free_port_80() {
+    let declared = with_server(Protocol::Http, "192.0.2.1:80");
+    let can_redirect = |address: &str, domains| {
+        let site = Site { address: address.to_owned(), ..blog(domains) };
+        Shared::new(&declared, &site, &Scope::default()).can_redirect(&site)
+    };
+    assert!(!can_redirect("192.0.2.1", &[]) && can_redirect("192.0.2.1", &["a.test"]));
+    assert!(can_redirect("192.0.2.2", &[]) && can_redirect("0.0.0.0", &[]));
 }
 
 fn blog(domains: &[&str]) -> Site {
@@ -140,45 +162,35 @@ fn blog(domains: &[&str]) -> Site {
     }
 }
 
-fn shop(policies: &[&str], policy: Option<Value>) -> Shared {
+#[test]
+fn the_first_site_creates_virtual_servers_that_others_can_share() {
+    let made = declared(&Site { is_redirected: true, ..blog(&["blog.a.test"]) }, &index(&[]));
+    let servers =
+        made.virtual_servers.iter().map(|it| (&*it.name, it.spec.ports[0], it.spec.sites_only));
+    assert_eq!(servers.collect::<Vec<_>>(), [("https", 443, true), ("http", 80, true)]);
+    assert_eq!(made.sites[0].spec.virtual_servers, ["https", "http"]);
+}
+
+#[test]
+fn a_second_site_changes_nothing_that_exists() {
+    let made = beside_shop(&blog(&["blog.a.test"]), &Scope::default());
+    assert_eq!(made.as_object().unwrap().len(), ["monitors", "pools", "sites"].len());
     let spec = json!({
-        "protocol": "https", "addresses": ["0.0.0.0"], "ports": [443], "pool": "shop",
-        "certificates": ["shop"], "policies": policies, "connection_limit": 7,
+        "domains": ["blog.a.test"], "virtual_servers": ["shop"], "pool": "blog", "acme": { "account": "ca" },
     });
-    let labels = json!({ "team": "web", "shared": "true" });
-    let server = json!({ "name": "shop", "labels": labels, "revision": 4, "spec": spec });
-    Shared { server, policy, hosts: ["shop.a.test".to_owned()].into() }
-}
-
-#[test]
-fn a_second_site_keeps_the_default_pool_and_certificate() {
-    let made = blog(&["blog.a.test"]).declaration(&index(&[]), Some(&shop(&["paths"], None)));
-    let mut expected = shop(&["shop-sites", "paths"], None).server["spec"].clone();
-    expected["certificates"] = json!(["shop", "blog"]);
-    assert_eq!(made["virtual_servers"][0]["spec"], expected);
-    let rule = json!({ "name": "blog", "when": { "host": ["blog.a.test"] }, "action": { "pool": "blog" } });
-    assert_eq!(made["policies"][0]["spec"]["rules"], json!([rule]));
     assert_eq!(
-        made["certificates"][0]["spec"]["acme"],
-        json!({ "account": "ca", "names": ["blog.a.test"] })
+        made["sites"],
+        json!([{ "name": "blog", "labels": { "team": "web" }, "spec": spec }])
     );
-    assert_eq!(made["pools"][0]["labels"], json!({ "team": "web" }));
-    serde_json::from_value::<Declaration>(made).unwrap();
 }
 
 #[test]
-fn further_sites_share_one_policy_and_wildcards_leave_existing_hosts_alone() {
-    let old =
-        json!({ "name": "blog", "when": { "host": ["old.test"] }, "action": { "pool": "old" } });
-    let policy = json!({ "name": "shop-sites", "revision": 5, "spec": { "rules": [old] } });
-    let shared = shop(&["guards", "shop-sites"], Some(policy));
-    let made = blog(&["*.a.test"]).declaration(&index(&[]), Some(&shared));
-    assert_eq!(made["virtual_servers"][0]["spec"]["policies"], json!(["guards", "shop-sites"]));
-    let when = json!({ "all": [{ "host": ["*.a.test"] }, { "not": { "host": ["shop.a.test"] } }] });
-    let new = json!({ "name": "blog-2", "when": when, "action": { "pool": "blog" } });
-    assert_eq!(made["policies"][0]["spec"]["rules"], json!([new, old]));
-    let revisions: Vec<_> = shared.revisions().into_iter().map(|(_, revision)| revision).collect();
-    assert_eq!(revisions, [Some(5), Some(4)]);
+fn a_scoped_account_keeps_its_site_on_the_virtual_server_of_another_team() {
+    let made =
+        beside_shop(&blog(&["blog.a.test"]), &serde_json::from_value(json!(["team=db"])).unwrap());
+    for kind in ["sites", "pools", "monitors"] {
+        assert_eq!(made[kind][0]["labels"], json!({ "team": "db" }));
+    }
 }
 
 #[test]
@@ -193,10 +205,7 @@ fn an_acme_certificate_needs_domains_and_an_account() {
     assert_eq!(with_account(false).missing(&index), [Part::Terms]);
     let made = declared(&with_account(true), &index);
     assert_eq!(made.acme_accounts[0].spec.contacts, ["ops@a.test"]);
-    assert_eq!(
-        made.certificates[0].spec.acme.as_ref().unwrap().account,
-        made.acme_accounts[0].name
-    );
+    assert_eq!(made.sites[0].spec.acme.as_ref().unwrap().account, made.acme_accounts[0].name);
 }
 
 #[test]
@@ -210,20 +219,10 @@ fn https_servers_turn_on_tls_to_members() {
 fn the_default_check_sends_the_domain_and_fails_only_on_server_errors() {
     let check = |path: &str| {
         let site = Site { check: Check::Http(path.to_owned()), ..blog(&["*.a.test", "a.test"]) };
-        site.declaration(&index(&[]), None)["monitors"][0]["spec"]["http"].clone()
+        site.declaration(&index(&[]), &Shared::default())["monitors"][0]["spec"]["http"].clone()
     };
     assert_eq!(check("/"), json!({ "path": "/", "host": "a.test", "expect_status": ["200-499"] }));
     assert_eq!(check("/health")["expect_status"], json!(["200-399", "401", "403"]));
-}
-
-#[test]
-fn a_second_site_gets_the_authentication_but_not_the_files_of_the_first() {
-    let mut shared = shop(&[], None);
-    let filters = json!({ "static_files": { "root": "/srv/shop" }, "basic_auth": {} });
-    shared.server["spec"]["http"] = json!({ "filters": filters });
-    let made = blog(&["blog.a.test"]).declaration(&index(&[]), Some(&shared));
-    let rule = &made["policies"][0]["spec"]["rules"][0];
-    assert_eq!(rule["filters"], json!({ "disable": ["static_files"] }));
 }
 
 #[test]
@@ -236,7 +235,7 @@ fn the_pasted_directive_sets_the_protocol() {
     ] {
         let members = Pasted::read(text, None);
         assert_eq!(members.count(), 1, "{text}");
-        let made = Site { members, ..site() }.declaration(&index(&[]), None);
+        let made = Site { members, ..site() }.declaration(&index(&[]), &Shared::default());
         assert_eq!(made["pools"][0]["spec"]["protocol"], protocol, "{text}");
     }
 }

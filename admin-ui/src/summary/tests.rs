@@ -39,6 +39,8 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
         name: (*name).to_owned(),
         role: NodeRole::Traffic,
         status: Some(NodeStatus {
+            sites: Vec::new(),
+            listener_max_count: None,
             dns: Vec::new(),
             jwt_providers: Vec::new(),
             certificates: Vec::new(),

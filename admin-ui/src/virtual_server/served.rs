@@ -117,8 +117,10 @@ pub(crate) fn filter(virtual_server: &str, typed: &FilterInput) -> Result<TailFi
         return Err(faults);
     };
     let owned = |by| text(by).map(str::to_owned);
+    let site = ballast_model::spec::site::of_key(virtual_server);
     Ok(TailFilter {
-        virtual_server: Some(virtual_server.to_owned()),
+        virtual_server: site.is_none().then(|| virtual_server.to_owned()),
+        site: site.map(str::to_owned),
         pool: None,
         member: owned(By::Member),
         status,

@@ -23,22 +23,20 @@ impl Writer {
         plan.map(|plan| Impact::new(&plan)).map_err(|error| explain(&error))
     }
 
-    /// Creates all resources in `declaration`, or fails if any already exists. `title` is the success message. The only
-    /// existing resources that it may change are those in `updated`, and only while they still have the given
-    /// revisions. Returns the index of the change.
+    /// Creates all resources in `declaration`, or fails if any already exists. `title` is the success message.
+    /// Returns the index of the change.
     pub(crate) async fn create_all(
         self,
         declaration: &Value,
-        updated: &[(ResourceRef, Option<u64>)],
         title: String,
     ) -> Result<u64, Problem> {
         let client = self.session.client();
-        let mut tried = try_create(&client, declaration, updated).await;
+        let mut tried = try_create(&client, declaration).await;
         for _ in 1..TRY_MAX_COUNT {
             if !matches!(&tried, Err(problem) if problem.code == "configuration_changed") {
                 break;
             }
-            tried = try_create(&client, declaration, updated).await;
+            tried = try_create(&client, declaration).await;
         }
         self.live.refresh();
         let made = tried?;
@@ -99,25 +97,10 @@ fn pruning(if_index: Option<u64>) -> ApplyOptions {
     options
 }
 
-async fn try_create(
-    client: &Client,
-    declaration: &Value,
-    updated: &[(ResourceRef, Option<u64>)],
-) -> Result<Written<ApplyReport>, Problem> {
+async fn try_create(client: &Client, declaration: &Value) -> Result<Written<ApplyReport>, Problem> {
     let plan = client.plan(declaration, &PlanOptions::default()).await;
     let plan = plan.map_err(|error| explain(&error))?;
-    // Checked after the plan: `if_index` then guards against every later change.
-    for (resource, revision) in updated {
-        let current = client.get_value(resource.kind, &resource.name).await;
-        if current.map_err(|error| explain(&error))?["revision"].as_u64() != *revision {
-            let name = kind::title(resource.kind, &resource.name);
-            let title = say!("Someone else just changed {name}. Try again.", name);
-            return Err(Problem::new(412, "changed_since", &title, title.as_str()));
-        }
-    }
-    let mut others =
-        plan.items.iter().filter(|item| updated.iter().all(|(it, _)| *it != item.resource));
-    if let Some(there) = others.find(|item| item.action != PlanAction::Create) {
+    if let Some(there) = plan.items.iter().find(|item| item.action != PlanAction::Create) {
         let name = kind::title(there.resource.kind, &there.resource.name);
         let title = say!("{name} already exists", name);
         return Err(Problem::new(409, "already_exists", &title, title.as_str()));

@@ -21,7 +21,7 @@ extends_documentation_fragment:
   - ballast.lb.connection
 options:
   virtual_server:
-    description: The virtual server whose cache is purged.
+    description: The virtual server whose cache is purged, or V(site:NAME) for a site.
     type: str
     required: true
   urls:
@@ -93,12 +93,14 @@ PURGE_MAX_S = 10
 
 def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     """Purges, or in check mode only checks that the virtual server exists."""
-    name = module.params["virtual_server"]
+    kind, name = "virtual-servers", module.params["virtual_server"]
+    if name.startswith("site:"):
+        kind, name = "sites", name.partition(":")[2]
     if module.check_mode:
-        api.get("virtual-servers", name)
+        api.get(kind, name)
         return {"changed": True}
     body = {field: module.params[option] for option, field in FIELDS.items() if module.params[option]}
-    report = api.send("POST", ("virtual-servers", name, "cache", "purge"), body=body, wait_s=PURGE_MAX_S).json()
+    report = api.send("POST", (kind, name, "cache", "purge"), body=body, wait_s=PURGE_MAX_S).json()
     return {"changed": report["purged_count"] > 0, "purged_count": report["purged_count"], "nodes": report["nodes"]}
 
 

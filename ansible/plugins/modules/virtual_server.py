@@ -63,8 +63,9 @@ options:
   certificates:
     description:
       - >-
-        Names of the certificates to serve, required for C(https) and C(tls) (1 to 10,000). The certificate is
-        selected by server name (SNI, RFC 6066 §3); the first is used if the client sends no name or an unknown one.
+        Names of the certificates to serve, required for C(https) and C(tls) unless C(sites_only) is set (up to
+        10,000). The certificate is selected by server name (SNI, RFC 6066 §3); the first is used if the client sends
+        no name or an unknown one.
     type: list
     elements: str
   connection_limit:
@@ -1980,6 +1981,20 @@ options:
                 A SecLang target (1 to 2,048 bytes), such as C(ARGS:text) or C(REQUEST_COOKIES:/^_ga/). If omitted,
                 the rules do not run at all.
             type: str
+  site_policies:
+    description:
+      - >-
+        Names of the policies that run first for the requests of every site, in order (up to 16). Sites cannot disable
+        their protection. The virtual server's own C(policies) and filters apply only to requests that match no site.
+    type: list
+    elements: str
+  sites_only:
+    description:
+      - >-
+        Whether the virtual server only serves sites. It then has no C(pool), C(policies) or filters of its own, and
+        needs no certificate. Requests that match no site get C(http.no_route_status).
+      - The default is C(false).
+    type: bool
   source_limits:
     description:
       - Connection limits per client IP address or subnet.

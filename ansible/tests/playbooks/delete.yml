@@ -4,6 +4,10 @@
   hosts: localhost
   gather_facts: false
   tasks:
+    - name: Delete a site
+      ballast.lb.site: {name: blog, state: absent}
+    - name: Delete a team
+      ballast.lb.team: {name: web, state: absent}
     - name: Delete virtual servers
       ballast.lb.virtual_server:
         name: "{{ item }}"

@@ -12,6 +12,7 @@ mod certificate;
 mod cluster;
 mod completion;
 mod connections;
+mod convert;
 mod delete;
 mod events;
 mod explain;
@@ -101,6 +102,7 @@ enum Command {
     Backup(backup::Backup),
     #[command(subcommand)]
     Bgp(bgp::Bgp),
+    Convert(convert::Convert),
     #[command(subcommand)]
     Cache(cache::Cache),
     #[command(subcommand)]
@@ -223,6 +225,7 @@ impl Cli {
             Command::Apply(command) => command.run(&context).await,
             Command::Audit(command) => command.run(&context).await,
             Command::Backup(command) => command.run(&context).await,
+            Command::Convert(command) => command.run(&context).await,
             Command::Cache(command) => command.run(&context).await,
             Command::Security(command) => command.run(&context).await,
             Command::Waf(command) => command.run(&context).await,

@@ -53,6 +53,8 @@ impl NodeView for View {
     fn status(&self) -> NodeStatus {
         let store = self.0.get().unwrap();
         NodeStatus {
+            sites: Vec::new(),
+            listener_max_count: None,
             dns: Vec::new(),
             jwt_providers: Vec::new(),
             certificates: Vec::new(),

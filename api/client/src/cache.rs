@@ -1,7 +1,7 @@
-//! The HTTP cache of virtual servers.
+//! The HTTP cache of virtual servers and sites. In place of a virtual server's name, `site:NAME` names a site.
 
-use ballast_model::Kind;
 use ballast_model::cache::{CacheReport, PurgeReport, PurgeRequest};
+use ballast_model::spec::site;
 use http::Method;
 
 use crate::error::ClientError;
@@ -13,7 +13,8 @@ impl Client {
     /// # Errors
     /// There is no such virtual server (`not_found`), or the call fails.
     pub async fn cache_stats(&self, virtual_server: &str) -> Result<CacheReport, ClientError> {
-        let path = [Kind::VirtualServer.plural(), virtual_server, "cache"];
+        let (kind, name) = site::resolve(virtual_server);
+        let path = [kind.plural(), name, "cache"];
         self.send(&Request::api(Method::GET, path)).await?.json()
     }
 
@@ -27,7 +28,8 @@ impl Client {
         virtual_server: &str,
         request: &PurgeRequest,
     ) -> Result<PurgeReport, ClientError> {
-        let path = [Kind::VirtualServer.plural(), virtual_server, "cache", "purge"];
+        let (kind, name) = site::resolve(virtual_server);
+        let path = [kind.plural(), name, "cache", "purge"];
         self.send(&Request::api(Method::POST, path).json(request)?).await?.json()
     }
 }

@@ -32,6 +32,7 @@ mod backup;
 mod cache;
 mod certificates;
 mod cluster;
+mod conversion;
 mod declaration;
 mod error;
 #[cfg(not(target_arch = "wasm32"))]

@@ -86,6 +86,7 @@ fn query(filter: &TailFilter, node: Option<&str>) -> Request {
         ("member", filter.member.clone()),
         ("status", filter.status.map(|status| status.to_string())),
         ("reason", filter.reason.clone()),
+        ("site", filter.site.clone()),
         ("path_prefix", filter.path_prefix.clone()),
         ("client", filter.client.map(|client| client.to_string())),
         ("node", node.map(str::to_owned)),

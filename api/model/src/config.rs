@@ -28,15 +28,19 @@ mod modes;
 pub(crate) mod reading;
 pub(crate) mod rejection;
 mod routing;
+mod sites;
 mod table;
+mod teams;
 mod traffic_groups;
 mod unix_sockets;
 
 pub use crate::base::kind::Kind;
 pub use crate::base::resource::Reference;
 pub(crate) use edits::Rules;
+pub use sites::{Frontend, derived_from, is_derived};
 use table::Stamp;
 pub use table::Table;
+pub use teams::TeamUsage;
 
 /// Generates the types that hold a resource of any kind, or of every kind.
 macro_rules! config {
@@ -213,6 +217,9 @@ macro_rules! config {
             /// Carries over what a declaration leaves out and what only the server sets, from what is stored under
             /// its name.
             pub fn inherit(&mut self, config: &Config) {
+                if config.is_awaited_by_site(self) {
+                    return;
+                }
                 match self {
                     $( Self::$Variant(draft) => match config.$field.get(&draft.name) {
                         Some(existing) => draft.spec.inherit(&existing.spec),
@@ -307,6 +314,11 @@ macro_rules! config {
                         visit(Kind::$Variant, &resource.name, reference);
                     }
                 } )*
+                for site in self.sites.iter().filter(|it| it.spec.acme.is_some()) {
+                    let name = spec::site::certificate_name(&site.name);
+                    let reference = Reference::new("/spec/acme", Kind::Certificate, &name);
+                    visit(Kind::Site, &site.name, reference);
+                }
             }
         }
     };

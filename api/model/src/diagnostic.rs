@@ -33,6 +33,7 @@ mod routing;
 #[cfg(any(test, feature = "testing"))]
 pub mod samples;
 mod serving;
+mod site;
 mod transition;
 
 pub use adaptive::AdaptiveProblem;
@@ -48,6 +49,7 @@ pub use mesh::MeshProblem;
 pub use packets::PacketProblem;
 pub use routing::RoutingProblem;
 pub use serving::{Clients, ServingProblem, Shortage, Withheld};
+pub use site::SiteProblem;
 pub use transition::{Heard, TransitionReason, transition_summary};
 
 /// Longest text of others that is repeated in a sentence, in characters.

@@ -121,6 +121,8 @@ pub use spec::pool::{AdminState, Algorithm, MemberSpec};
 pub use spec::scope::{LabelSelector, Scope};
 pub use spec::script::{OnScriptError, ScriptLimits};
 pub use spec::security::{AutoBan, SecuritySettings, WafExclusion};
+pub use spec::site::{Maintenance, Protection, SiteAcme};
+pub use spec::team::Quotas;
 pub use spec::tls::TlsVersion;
 pub use spec::tls::suite::{CipherSuite, KeyExchangeGroup};
 pub use spec::traffic_group::{

@@ -19,6 +19,7 @@ use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 mod auth;
 mod cache;
 mod combinations;
+mod conversion;
 mod declaration;
 mod exposure;
 mod identity;
@@ -34,11 +35,14 @@ mod routing;
 mod rules;
 mod scripts;
 mod sign_in;
+mod sites;
 mod variables;
 mod warning;
 
+pub use conversion::{SiteConversion, convert_to_sites};
 pub use declaration::Declaration;
 pub use rules::{unreachable_across_policies, unreachable_in_policy};
+pub use sites::site_warnings;
 pub use warning::Warning;
 
 /// The code of the warning that a restore changes the 2FA requirement, which is not a resource and so has no item.
@@ -230,7 +234,9 @@ fn undeclared<'a>(
         .iter()
         .filter(|kind| kind.is_declarable())
         .flat_map(|kind| config.resources(*kind))
-        .filter(move |resource| in_scope(resource.labels()))
+        .filter(move |it| {
+            in_scope(it.labels()) && !crate::config::is_derived(it.kind(), it.labels())
+        })
         .map(|r| ResourceRef { kind: r.kind(), name: r.name().to_owned() })
         .filter(|resource| !declared.contains(resource))
         .map(|resource| PlanItem { action: PlanAction::Delete, resource, fields: Vec::new() })

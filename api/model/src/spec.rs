@@ -23,6 +23,8 @@ pub mod pool;
 pub mod scope;
 pub mod script;
 pub mod security;
+pub mod site;
+pub mod team;
 pub mod tls;
 pub mod token;
 pub mod traffic_group;

@@ -360,9 +360,20 @@ impl State {
     }
 
     fn replace_config(&mut self, next: Config, edits: &[Edit]) -> Vec<ResourceRef> {
+        let certificates = edits.iter().filter(|edit| edit.kind == Kind::Certificate);
+        let certificates: BTreeSet<_> = certificates.map(|edit| edit.name.as_str()).collect();
         let mut changed: Vec<_> = edits
             .iter()
-            .map(Edit::resource)
+            .flat_map(|edit| {
+                let of_site = (edit.kind == Kind::Site).then(|| ResourceRef {
+                    kind: Kind::Certificate,
+                    name: crate::spec::site::certificate_name(&edit.name),
+                });
+                // A restore puts both, and the certificate must be listed only once.
+                let is_edited = |it: &ResourceRef| certificates.contains(it.name.as_str());
+                [Some(edit.resource()), of_site.filter(|it| !is_edited(it))]
+            })
+            .flatten()
             .filter(|r| {
                 next.resource(r.kind, &r.name).map(|r| r.revision())
                     != self.config.resource(r.kind, &r.name).map(|r| r.revision())

@@ -4,8 +4,32 @@
 use crate::base::resource::Sealed;
 use crate::config::Config;
 use crate::config::edits::Edit;
+use crate::config::rejection::Rejection;
 use crate::log::command::{Command, CommandBody, Origin, Outcome};
+use crate::plan::Declaration;
 use crate::state::State;
+
+/// Applies a declaration to `config` as entry `index`.
+///
+/// # Errors
+/// It is rejected.
+///
+/// # Panics
+/// It is not a declaration.
+pub fn applied(
+    config: &Config,
+    declaration: &serde_json::Value,
+    index: u64,
+) -> Result<Config, Rejection> {
+    let declaration: Declaration =
+        crate::encoding::json::from_value(declaration).expect("a declaration");
+    let edits = declaration.into_drafts().into_iter().map(|(_, mut draft)| {
+        draft.tidy();
+        let uid = format!("{}-{}", draft.kind().singular(), draft.name());
+        Edit::put(draft, uid)
+    });
+    config.edited(&edits.collect::<Vec<_>>(), index, 0)
+}
 
 /// The configuration of a cluster that these edits made.
 ///

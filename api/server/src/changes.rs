@@ -1,5 +1,6 @@
 //! The path of every write: prepare, check, warn, propose and wait.
 
+pub(crate) mod capacity;
 pub(crate) mod contention;
 pub(crate) mod outlook;
 pub mod prepare;

@@ -10,6 +10,7 @@ pub(crate) mod listeners;
 mod mesh;
 pub(crate) mod observed;
 mod requests;
+mod teams;
 mod unconfirmed;
 mod warnings;
 mod zones;
@@ -21,15 +22,15 @@ use std::sync::Arc;
 use ballast_model::validate::unknown_reference;
 use ballast_model::{
     AnyDraft, AnyResource, CommandBody, Config, Edit, EditAction, FieldErrors, Kind, Message,
-    Precondition, ResourceRef, Scope, Snapshot, Spec, State, message,
+    Precondition, Reference, ResourceRef, Scope, Snapshot, Spec, State, message,
 };
 
 use crate::base::failure::{Answer, Failure};
 
 pub(crate) use errors::without_others;
 pub(crate) use escalation::check_no_escalation;
-pub use observed::sees;
 pub(crate) use observed::{limit_diagnostics, limit_event, limit_metrics};
+pub use observed::{owns_frontend, sees};
 pub use requests::limit_matches;
 pub(crate) use requests::{limit_explanation, limit_packet, limit_record};
 pub(crate) use unconfirmed::owns_change;
@@ -71,10 +72,17 @@ pub(crate) fn seen_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Conf
     if scope.is_unlimited() {
         return Cow::Borrowed(config);
     }
-    Cow::Owned(config.filtered(|kind, labels| match kind {
+    let mut seen = config.filtered(|kind, labels| match kind {
         Kind::Node => true,
         _ => kind.is_declarable() && scope.sees(labels),
-    }))
+    });
+    for team in teams::of_scope(scope, config) {
+        seen.teams = seen.teams.with(Arc::clone(team));
+        let shared =
+            team.spec.virtual_servers.iter().filter_map(|it| config.virtual_servers.get(it));
+        seen.virtual_servers = shared.cloned().fold(seen.virtual_servers, |all, it| all.with(it));
+    }
+    Cow::Owned(seen)
 }
 
 /// The part of a configuration that an account may change.
@@ -99,6 +107,7 @@ pub(crate) fn is_for_teams(kind: Kind) -> bool {
             | Kind::Pool
             | Kind::Region
             | Kind::Script
+            | Kind::Site
             | Kind::VirtualServer
             | Kind::WafRuleSet
     )
@@ -127,6 +136,7 @@ pub(crate) fn check_command(
         check(scope, &before.config, body, after)?;
         if let Some(after) = after {
             listeners::check(scope, before, body.edits(), after)?;
+            teams::check(scope, &before.config, body.edits(), after)?;
             domains::check(scope, &before.config, body.edits(), after)?;
             zones::check(scope, &before.config, body.edits(), after)?;
             unconfirmed::check_room(before, body)?;
@@ -168,7 +178,7 @@ pub(crate) fn check(
     let mut errors = FieldErrors::default();
     for edit in edits {
         let was = before.resource(edit.kind, &edit.name);
-        check_before(scope, edit, was.as_ref())?;
+        check_before(scope, before, edit, was.as_ref())?;
         let is = after.and_then(|after| Some((after, after.resource(edit.kind, &edit.name)?)));
         if let Some((after, is)) = is {
             errors.of(edit.resource(), |errors| {
@@ -196,16 +206,22 @@ pub(crate) fn check_secrets(scope: &Scope, config: &Config, draft: &AnyDraft) ->
             AnyDraft::JwtProvider(draft) => has_secret(&draft.spec),
             AnyDraft::Monitor(draft) => has_secret(&draft.spec),
             AnyDraft::Script(draft) => has_secret(&draft.spec),
+            AnyDraft::Site(draft) => has_secret(&draft.spec),
             _ => false,
         };
     if !is_guess {
         return Ok(());
     }
     let was = config.resource(draft.kind(), draft.name());
-    check_before(scope, &Edit::put(draft.clone(), ""), was.as_ref())
+    check_before(scope, config, &Edit::put(draft.clone(), ""), was.as_ref())
 }
 
-fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer<()> {
+fn check_before(
+    scope: &Scope,
+    config: &Config,
+    edit: &Edit,
+    was: Option<&AnyResource>,
+) -> Answer<()> {
     if !edit.kind.is_declarable() {
         return Err(refused(message!(
             "scope.accounts_and_nodes",
@@ -237,11 +253,19 @@ fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer
             "scoped accounts cannot change ACME accounts"
         )));
     }
+    if edit.kind == Kind::Team {
+        return Err(refused(message!(
+            "scope.teams",
+            "scoped accounts cannot change teams; ask an administrator for more domains, ports or quota"
+        )));
+    }
     if !is_for_teams(edit.kind) {
         return Err(cluster_wide());
     }
-    let Some(was) = was.filter(|was| !scope.owns(was.labels())) else { return Ok(()) };
-    if scope.sees(was.labels()) {
+    if was.is_none_or(|was| scope.owns(was.labels())) {
+        return Ok(());
+    }
+    if sees(scope, config, edit.kind, &edit.name) {
         return Err(refused(message!(
             "scope.shared",
             "{resource} is shared and is read-only for your account",
@@ -271,13 +295,21 @@ fn check_after(
         mesh::check_new_name(scope, after, is.name(), errors);
     }
     let named = |resource: &AnyResource| resource.to_draft().references();
-    let before: BTreeSet<_> =
-        was.map(named).unwrap_or_default().into_iter().map(|it| it.target).collect();
+    // That a site is on a virtual server gives it no other right to it.
+    let is_attachment = |it: &Reference| it.pointer.starts_with("/spec/virtual_servers/");
+    let before = was.map(named).unwrap_or_default().into_iter();
+    let before: BTreeSet<_> = before.map(|it| (is_attachment(&it), it.target)).collect();
     for reference in named(is) {
         let ResourceRef { kind, name } = &reference.target;
         let target = after.resource(*kind, name);
         let is_seen = match kind {
             Kind::Node => true,
+            Kind::VirtualServer
+                if is_attachment(&reference)
+                    && teams::may_attach(scope, after, is.labels(), name) =>
+            {
+                true
+            }
             // `cache_purge` changes the virtual server that it names.
             Kind::VirtualServer => target.is_some_and(|it| scope.owns(it.labels())),
             // The service's workloads become the pool's members.
@@ -286,7 +318,7 @@ fn check_after(
             }
             _ => target.is_some_and(|it| scope.sees(it.labels())),
         };
-        if !is_seen && !before.contains(&reference.target) {
+        if !is_seen && !before.contains(&(is_attachment(&reference), reference.target.clone())) {
             // Use the same error as for a resource that does not exist.
             errors.at(&reference.pointer, "unknown_reference", || unknown_reference(*kind, name));
         }
@@ -313,6 +345,7 @@ pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
     }
     listeners::pin(before, edits);
     zones::pin(before, edits);
+    teams::pin(scope, before, edits);
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ mod replication;
 pub(crate) mod rule_hits;
 pub(crate) mod scoped;
 mod server_errors;
+mod sites;
 pub(crate) mod store;
 mod tokens;
 pub(crate) mod unconfirmed;
@@ -53,7 +54,7 @@ const ENTRIES_BEHIND_MAX_COUNT: u64 = 100;
 
 /// `GET /status`.
 pub(crate) async fn cluster(call: &Call) -> Answer {
-    let mut status = gather(&call.app).await;
+    let mut status = gather_for(&call.app, call.scope()).await;
     scoped::limit_status(call, &call.app.snapshot().state.config, &mut status);
     unconfirmed::add_own_problems(call, &mut status);
     failure::json(StatusCode::OK, &status)
@@ -102,6 +103,11 @@ fn not_ready(why: Message) -> Failure {
 }
 
 pub(crate) async fn gather(app: &App) -> ClusterStatus {
+    gather_for(app, &ballast_model::Scope::UNLIMITED).await
+}
+
+/// The list of problems is complete for a scoped account, so that those of other teams cannot crowd out its own.
+async fn gather_for(app: &App, scope: &ballast_model::Scope) -> ClusterStatus {
     let snapshot = app.snapshot();
     // Read together, so that `leader` and `writable` agree: an election may begin while a silent node is awaited.
     let (raft, leader) = (app.store.status(), leader_name(app));
@@ -113,7 +119,8 @@ pub(crate) async fn gather(app: &App) -> ClusterStatus {
     );
     let causes = of_features.iter().flat_map(|it| it.causes.clone());
     let mut diagnostics: Vec<_> = without_certificate.into_iter().chain(causes).collect();
-    diagnostics.extend(problems(&snapshot.state.config, &raft, &nodes, &of_features));
+    let list = if scope.is_unlimited() { problems } else { all_problems };
+    diagnostics.extend(list(&snapshot.state.config, &raft, &nodes, &of_features));
     diagnostics.extend(clocks.problem().map(Diagnostic::from));
     diagnostics.extend(store::dropped(&snapshot.state));
     diagnostics.extend(unconfirmed::problems(app, &snapshot));
@@ -145,10 +152,23 @@ pub(crate) fn problems(
     nodes: &[NodeReport],
     of_features: &[Problems],
 ) -> Vec<Diagnostic> {
+    let mut problems = all_problems(config, raft, nodes, of_features);
+    shorten(&mut problems);
+    problems
+}
+
+fn all_problems(
+    config: &Config,
+    raft: &RaftStatus,
+    nodes: &[NodeReport],
+    of_features: &[Problems],
+) -> Vec<Diagnostic> {
     let mut problems = unserved::problems(config, nodes);
     let [unforwarded, other_packets] = packets::problems(config, nodes);
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));
+    let [site_outages, site_faults] = sites::problems(config, nodes);
+    problems.extend(site_outages);
     problems.extend(file_roots::problems(config, nodes));
     problems.extend(of_features.iter().flat_map(|it| it.outages.clone()));
     problems.extend(memory::problems(nodes));
@@ -170,12 +190,17 @@ pub(crate) fn problems(
     problems.extend(dns_problems(nodes));
     problems.extend(certificate_problems(nodes, false));
     problems.extend(ending_lists.into_iter().map(Diagnostic::from));
+    problems.extend(site_faults);
+    problems
+}
+
+/// Replaces the least grave problems by their number, if there are too many to list.
+fn shorten(problems: &mut Vec<Diagnostic>) {
     if problems.len() > PROBLEM_MAX_COUNT {
         let more_count = problems.len() - PROBLEM_MAX_COUNT;
         problems.truncate(PROBLEM_MAX_COUNT);
         problems.push(ClusterProblem::MoreProblems { more_count }.into());
     }
-    problems
 }
 
 /// What is wrong with the replication, then with each node.
@@ -404,6 +429,13 @@ impl Observed {
                 }
                 value
             })),
+            AnyResource::Site(_) => Some(per_node(&|status| {
+                let found = status.sites.binary_search_by(|site| site.name.as_str().cmp(name));
+                json!({ "traffic": found.ok().map(|at| &status.sites[at]) })
+            })),
+            AnyResource::Team(team) => {
+                Some(json!({ "usage": self.2.state.config.usage_of(&team.spec) }))
+            }
             AnyResource::TrafficGroup(_) => Some(per_node(&|status| {
                 let mut groups = status.ha.iter().flat_map(|ha| &ha.groups);
                 json!({ "part": groups.find(|part| part.group == name) })

@@ -58,7 +58,9 @@ impl History {
     ) -> Result<Vec<Edit>, NotKept> {
         let config = &now.state.config;
         let mut edits = Vec::new();
-        for (resource, document) in self.documents_after(index, only)? {
+        let only = only
+            .map(|it| it.iter().cloned().chain(ballast_model::config::derived_from(it)).collect());
+        for (resource, document) in self.documents_after(index, only.as_ref())? {
             if !resource.kind.is_declarable() {
                 continue;
             }
@@ -71,15 +73,19 @@ impl History {
                 None if present.is_none() => continue,
                 None => Edit::delete(resource.kind, resource.name),
                 Some(Document { uid, mut draft }) => {
+                    let is_lost =
+                        draft.sealed().is_some_and(|sealed| now.state.is_seal_lost(sealed));
                     if present.is_some() {
-                        draft.forget_undeclared();
+                        if is_lost || !config.is_awaited_by_site(&draft) {
+                            draft.forget_undeclared();
+                        }
                         draft.refresh_seal(config);
                         let mut complete = draft.clone();
                         complete.inherit(config);
                         if complete.is_in(config) {
                             continue;
                         }
-                    } else if draft.sealed().is_some_and(|sealed| now.state.is_seal_lost(sealed)) {
+                    } else if is_lost {
                         // The old secret cannot be decrypted, so drop it. The cluster obtains a new certificate.
                         draft.forget_undeclared();
                     }

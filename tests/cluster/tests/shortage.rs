@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
-use ballast_model::{Draft, NodeRole, PlanOptions, PoolSpec};
-use ballast_test_support::{Cluster, Lab, NodeOptions, wait_for};
+use ballast_model::{Draft, PlanOptions, PoolSpec};
+use ballast_test_support::{Cluster, Lab, wait_for};
 use serde_json::json;
 use tokio::net::TcpStream;
 
@@ -17,11 +17,7 @@ const FIRST_PORT: usize = 20_000;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn listeners_and_clients_leave_file_descriptors_for_configuration_changes() -> Result<()> {
     let lab = Lab::loopback()?;
-    let options = NodeOptions {
-        wrapper: vec!["prlimit", "--nofile=600:600"],
-        ..NodeOptions::new(NodeRole::Traffic)
-    };
-    let cluster = Cluster::form(&lab, &[("node-1", options)], |_| ()).await?;
+    let mut cluster = Cluster::one_node(&lab).await?;
     let site = |port: usize| {
         json!({ "name": format!("site-{port}"), "spec": {
             "addresses": ["0.0.0.0"], "protocol": "tcp", "ports": [port], "pool": "web" } })
@@ -32,6 +28,10 @@ async fn listeners_and_clients_leave_file_descriptors_for_configuration_changes(
         "virtual_servers": ports.map(site).collect::<Vec<_>>(),
     });
     cluster.client().apply(&sites, &PlanOptions::default(), &WriteOptions::new()).await?;
+    // The API refuses listeners that do not fit, so the limit is lowered afterward.
+    cluster.nodes[0].sigkill()?;
+    cluster.nodes[0].start_through(&["prlimit", "--nofile=600:600"], &[])?;
+    cluster.nodes[0].wait_ready(LIMIT).await?;
     wait_for("the node to say which ports are closed", LIMIT, async || {
         let status = cluster.status().await;
         status.is_ok_and(|status| {

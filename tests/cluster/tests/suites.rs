@@ -35,6 +35,7 @@ mod security;
 mod sharing;
 mod shortage;
 mod sign_in;
+mod sites;
 mod slow_link;
 mod soak;
 mod static_files;

@@ -1,6 +1,7 @@
 //! The result of creating a site: its resources, the health of its servers, and a test request.
 
 use ballast_model::issuance::{IssuanceReport, IssuanceState};
+use ballast_model::spec::site::{certificate_name, key};
 use ballast_model::{Diagnostic, Kind, Protocol, ResourceRef};
 use leptos::prelude::*;
 use leptos_router::components::A;
@@ -32,18 +33,18 @@ const DOWN_MAX_COUNT: usize = 5;
 #[derive(Clone, PartialEq)]
 pub(super) struct CreatedSite {
     name: String,
-    /// The virtual server, which is named differently if the site shares it.
+    /// What gets the test request: the site, or its virtual server.
     server: String,
     pool: String,
-    /// The resources that were created or changed.
+    /// The resources that were created.
     resources: Vec<ResourceRef>,
     /// The certificate that is being ordered.
     ordered: Option<String>,
     protocol: Protocol,
     /// The host to test: the site's first domain, or else the certificate's.
     host: String,
-    /// A domain of its host rule; none for a default site.
-    routed: Option<String>,
+    /// The site resource, or the virtual server of a site without domains.
+    home: ResourceRef,
     /// The index of the change.
     index: u64,
 }
@@ -51,11 +52,11 @@ pub(super) struct CreatedSite {
 impl CreatedSite {
     pub(super) fn new(site: &Site, declaration: &Value, index: u64) -> Self {
         let first = |kind: Kind| declaration[kind.field()][0]["name"].as_str().map(str::to_owned);
-        let server = first(Kind::VirtualServer).unwrap_or_default();
+        let server = if site.has_domains() { key(&site.name) } else { site.name.clone() };
         let pool = site.pool.clone().or_else(|| first(Kind::Pool)).unwrap_or_default();
         let mut resources = vec![reference(Kind::Pool, &pool)];
         for kind in
-            [Kind::Monitor, Kind::Certificate, Kind::AcmeAccount, Kind::Policy, Kind::VirtualServer]
+            [Kind::Monitor, Kind::Certificate, Kind::AcmeAccount, Kind::VirtualServer, Kind::Site]
         {
             let documents = declaration[kind.field()].as_array().into_iter().flatten();
             resources
@@ -74,10 +75,11 @@ impl CreatedSite {
             server,
             pool,
             resources,
-            ordered: first(Kind::Certificate).filter(|_| site.certificate.is_acme()),
+            ordered: (site.protocol.ends_tls() && site.certificate.is_acme())
+                .then(|| certificate_name(&site.name)),
             protocol: site.protocol,
             host: host.unwrap_or_default(),
-            routed: first(Kind::Policy).and_then(|_| site.domains.first().cloned()),
+            home: reference(site.kind(), &site.name),
             index,
         }
     }
@@ -95,20 +97,17 @@ pub(super) fn CreatedSiteView(form: SiteForm, made: CreatedSite) -> impl IntoVie
         }
     });
     let hosts = hosts::watch();
-    let (wanted, index) = ((made.server.clone(), made.routed.clone()), made.index);
+    let (home, index) = (StoredValue::new(made.home.clone()), made.index);
     let site = Memo::new(move |_| {
-        let (declared, (server, routed)) = (live.declared.read(), &wanted);
-        let server = declared.as_ref()?.virtual_servers.iter().find(|it| it.name == *server)?;
-        listing::of_server(server, &hosts.read()).into_iter().find(|site| match routed {
-            Some(domain) => site.policy.is_some() && site.domains.contains(domain),
-            None => site.policy.is_none(),
-        })
+        let sites = listing::sites(live.declared.read().as_ref()?, &hosts.read());
+        sites.into_iter().find(|site| site.home() == *home.read_value())
     });
     // The site is also missing until the console has read the change that created it.
     let is_gone = Memo::new(move |_| {
-        let is_later =
-            live.status.with(|status| status.as_ref().is_some_and(|it| it.index > index));
-        is_later && hosts.with(|hosts| hosts.is_loaded) && site.with(Option::is_none)
+        // If only the index moves on, `declared` notifies nobody.
+        live.status.track();
+        let is_later = live.declared.with(|it| it.as_ref().is_some_and(|it| it.index > index));
+        is_later && home.with_value(|it| live.index.read().find(it.kind, &it.name).is_none())
     });
     let state = Memo::new(move |_| {
         let (declared, status, hosts) = (live.declared.read(), live.status.read(), hosts.read());

@@ -10,6 +10,7 @@ use crate::declared::Declared;
 use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::pages::servers::{PastedServers, appended};
+use crate::site::sharing::suggested;
 use crate::site::{Part, redirect_port};
 
 /// Name, protocol, address and port.
@@ -30,20 +31,30 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
         }
         protocol
     });
-    // If port 80 only redirects, the next site belongs on the port that it redirects to.
+    // An empty form suggests the virtual server that exists for sites, or the port that port 80 redirects to.
     Effect::new(move |is_done: Option<bool>| {
         if is_done == Some(true) {
             return true;
         }
-        let is_loaded = live.declared.with(Option::is_some);
+        let declared = live.declared.read();
+        let Some(declared) = declared.as_ref() else { return false };
         untrack(|| {
-            let port = checks.shared.get().and_then(|server| redirect_port(&server.spec));
-            if let Some(port) = port.filter(|_| form.name.with(String::is_empty)) {
+            let (server, is_empty) = (checks.shared.get().server, form.name.with(String::is_empty));
+            let is_suitable =
+                server.as_ref().is_some_and(|it| it.spec.sites_only && it.spec.protocol.ends_tls());
+            if let Some(server) = suggested(declared).filter(|_| is_empty && !is_suitable) {
+                form.place
+                    .set(server.addresses.first().map(ToString::to_string).unwrap_or_default());
+                form.port.set(server.ports[0].to_string());
+                form.protocol.set(server.protocol.as_str().to_owned());
+            } else if let Some(port) =
+                server.and_then(|it| redirect_port(&it.spec)).filter(|_| is_empty)
+            {
                 form.port.set(port.to_string());
                 form.protocol.set("https".to_owned());
             }
         });
-        is_loaded
+        true
     });
     let places = Memo::new(move |_| live.declared.with(|declared| places(declared.as_ref())));
     let place = move || {
@@ -109,13 +120,14 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
 /// The option to redirect HTTP to HTTPS, or a note if another virtual server already handles port 80.
 #[component]
 fn Redirect(form: SiteForm, checks: Checks) -> impl IntoView {
-    move || match checks.http_server.get() {
-        Some(name) => {
-            let redirects = checks.live.declared.with(|declared| {
-                let mut servers = declared.iter().flat_map(|it| &it.virtual_servers);
-                servers.any(|it| it.name == name && redirect_port(&it.spec).is_some())
-            });
-            let text = match redirects {
+    let other = Memo::new(move |_| {
+        let shared = checks.shared.read();
+        shared.plain.clone().filter(|_| !shared.can_redirect(&checks.site.read()))
+    });
+    move || match other.get() {
+        Some(server) => {
+            let name = &server.name;
+            let text = match redirect_port(&server.spec).is_some() {
                 true => say!(
                     "Virtual server {name} already redirects HTTP to HTTPS on this address.",
                     name

@@ -1,7 +1,8 @@
-//! Which defenses each virtual server has, and its WAF exclusions.
+//! Which defenses each virtual server and site has, and its WAF exclusions.
 
 use std::sync::Arc;
 
+use ballast_model::spec::site;
 use ballast_model::{Kind, Problem, SecuritySettings, WafExclusion};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -24,13 +25,18 @@ pub(super) fn section(page: Page) -> AnyView {
         page.live.index.track();
         async move {
             if let Some(name) = server {
-                return Ok(vec![client.get_value(Kind::VirtualServer, &name).await?]);
+                let (kind, name) = site::resolve(&name);
+                return Ok(vec![client.get_value(kind, name).await?]);
             }
             let mut all: Vec<Value> = client
                 .list_all_as(Kind::VirtualServer, ballast_client::ListQuery::default())
                 .await?;
+            all.extend(client.list_all_as(Kind::Site, ballast_client::ListQuery::default()).await?);
             all.retain(|it| {
-                !defenses(&it["spec"]).is_empty() || it["spec"]["security"].is_object()
+                let spec = &it["spec"];
+                !defenses(spec).is_empty()
+                    || spec["security"].is_object()
+                    || spec["waf_exclusions"].is_array()
             });
             Ok(all)
         }
@@ -47,20 +53,28 @@ fn list(page: Page, servers: Vec<Value>) -> AnyView {
 }
 
 fn defenses(spec: &Value) -> Vec<(Tone, &'static str)> {
-    let filters = &spec["http"]["filters"];
+    let protections = spec["protections"].as_array().into_iter().flatten();
+    let filters: Vec<_> = protections.chain([&spec["filters"], &spec["http"]["filters"]]).collect();
+    let has_waf = |mode: &str| filters.iter().any(|it| it["waf"]["mode"] == mode);
+    let bans = spec["security"]["auto_ban"].is_object() || spec["auto_ban"].is_object();
     let all = [
-        (filters["waf"]["mode"] == "block", Tone::Good, tr!("WAF: block")),
-        (filters["waf"]["mode"] == "detect", Tone::Warning, tr!("WAF: detect only")),
-        (filters["waf"]["mode"] == "off", Tone::Neutral, tr!("WAF: off")),
-        (filters["challenge"].is_object(), Tone::Accent, tr!("Browser challenge")),
-        (spec["security"]["auto_ban"].is_object(), Tone::Accent, tr!("Automatic bans")),
+        (has_waf("block"), Tone::Good, tr!("WAF: block")),
+        (has_waf("detect"), Tone::Warning, tr!("WAF: detect only")),
+        (has_waf("off"), Tone::Neutral, tr!("WAF: off")),
+        (
+            filters.iter().any(|it| it["challenge"].is_object()),
+            Tone::Accent,
+            tr!("Browser challenge"),
+        ),
+        (bans, Tone::Accent, tr!("Automatic bans")),
         (spec["packets"]["server_names"].is_object(), Tone::Accent, tr!("Server name lists")),
     ];
     all.into_iter().filter(|it| it.0).map(|it| (it.1, it.2)).collect()
 }
 
 fn row(page: Page, mut server: Value) -> AnyView {
-    let (name, editor) = (server["name"].as_str().unwrap_or_default().to_owned(), Editor::here());
+    let (name, editor) = (server["name"].as_str().unwrap_or_default(), Editor::here());
+    let name = if is_site(&server) { site::key(name) } else { name.to_owned() };
     let badges = defenses(&server["spec"])
         .into_iter()
         .map(|(tone, text)| view! { " " <Badge tone text /> })
@@ -86,7 +100,7 @@ fn row(page: Page, mut server: Value) -> AnyView {
                 </summary>
                 <ul>{items}</ul>
             </details>
-            <Button text=tr!("Edit") label disabled press=move || editor.edit(Kind::VirtualServer, &name) />
+            <Button text=tr!("Edit") label disabled press=move || { let (kind, name) = site::resolve(&name); editor.edit(kind, name); } />
         </div>
     }
     .into_any()
@@ -94,10 +108,13 @@ fn row(page: Page, mut server: Value) -> AnyView {
 
 fn is_read_only(name: String) -> Signal<bool> {
     let editor = Editor::here();
-    Signal::derive(move || !editor.may_change(Kind::VirtualServer, &name))
+    Signal::derive(move || {
+        let (kind, name) = site::resolve(&name);
+        !editor.may_change(kind, name)
+    })
 }
 
-/// A button that changes a virtual server's `security`, with an undo.
+/// A button that changes the exclusions of a virtual server or `site:NAME`, with an undo.
 pub(super) fn change_button(
     page: Page,
     name: String,
@@ -121,15 +138,28 @@ pub(super) fn change_button(
 }
 
 async fn write(page: Page, writer: Writer, name: &str, change: Change) -> Result<(), Problem> {
-    let server = page.session.client().get_value(Kind::VirtualServer, name).await;
+    let (kind, name) = site::resolve(name);
+    let server = page.session.client().get_value(kind, name).await;
     let mut server = server.map_err(|it| explain(&it))?;
     let mut security = take_settings(&mut server).map_err(|error| unusable(&error))?;
     change(&mut security);
-    server["spec"]["security"] = json!(security);
-    writer.put(Kind::VirtualServer, &server, server["revision"].as_u64()).await.map(drop)
+    match kind {
+        Kind::Site => server["spec"]["waf_exclusions"] = json!(security.waf_exclusions),
+        _ => server["spec"]["security"] = json!(security),
+    }
+    writer.put(kind, &server, server["revision"].as_u64()).await.map(drop)
+}
+
+fn is_site(document: &Value) -> bool {
+    document["spec"]["domains"].is_array()
 }
 
 fn take_settings(server: &mut Value) -> serde_json::Result<SecuritySettings> {
-    ballast_model::json::from_value(&server["spec"]["security"].take())
-        .map(Option::unwrap_or_default)
+    let settings = match is_site(server) {
+        true => {
+            server["spec"].get("waf_exclusions").map(|it| json!({ "waf_exclusions": it })).into()
+        }
+        false => server["spec"]["security"].take(),
+    };
+    ballast_model::json::from_value(&settings).map(Option::unwrap_or_default)
 }

@@ -87,8 +87,8 @@ impl Deletion {
 pub(super) fn DeleteSite(site: Listed, deleting: RwSignal<Option<Listed>>) -> impl IntoView {
     let name = site.name.clone();
     let it = Deletion {
+        responds_404: RwSignal::new(!site.is_resource),
         site: StoredValue::new(site),
-        responds_404: RwSignal::new(true),
         preview: RwSignal::new(None),
         problem: RwSignal::new(None),
         busy: RwSignal::new(false),
@@ -177,13 +177,18 @@ fn content(it: Deletion) -> AnyView {
         true => tr!("The site will go offline.").to_owned(),
         false => say!("These domains will go offline: {domains}", domains),
     };
-    let choice = move || {
-        let heirs = Some(heirs.get()).filter(|heirs| !heirs.is_empty())?;
-        let hint = say!(
-            "Otherwise, site {heirs} will serve the requests that still arrive for them.",
-            heirs
-        );
-        Some(view! {
+    let choice =
+        move || {
+            let heirs = Some(heirs.get()).filter(|heirs| !heirs.is_empty())?;
+            if it.site.with_value(|site| site.is_resource) {
+                let hint = tr!("To respond with 404 for these domains, disable the site instead.");
+                return Some(view! { <p class="hint">{hint}</p> }.into_any());
+            }
+            let hint = say!(
+                "Otherwise, site {heirs} will serve the requests that still arrive for them.",
+                heirs
+            );
+            Some(view! {
             <div class="field">
                 <label class="check">
                     <input
@@ -195,8 +200,8 @@ fn content(it: Deletion) -> AnyView {
                 </label>
                 <p class="hint">{hint}</p>
             </div>
-        })
-    };
+        }.into_any())
+        };
     let details = move || match removal.get() {
         Some(removal) => details(&it.site.read_value(), &removal, it.responds_404.get()),
         None if it.problem.with(Option::is_none) => view! { <Loading /> }.into_any(),
@@ -230,7 +235,7 @@ fn details(site: &Listed, removal: &Removal, responds_404: bool) -> AnyView {
         })
     };
     let servers = removal.remaining.join(", ");
-    let note = (site.policy.is_none() && !servers.is_empty()).then(|| {
+    let note = (site.is_default() && !servers.is_empty()).then(|| {
         let text = say!("Virtual server {servers} remains for its other sites, and will respond with 404 to all other requests.", servers);
         view! { <p>{text}</p> }
     });

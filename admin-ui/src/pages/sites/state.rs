@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use ballast_model::diagnostic::Severity;
 use ballast_model::status::ClusterStatus;
 use ballast_model::{Diagnostic, Kind, Resource};
+use serde_json::Value;
 
 use crate::declared::{Declared, PoolView, ServerView};
 use crate::i18n::{say, sentence, tr};
 use crate::list::{Cell, State};
 use crate::pages::member::down_reason;
-use crate::site::hosts::{Hosts, shown_all};
+use crate::site::hosts::{Hosts, shown_all, sites_of};
 use crate::site::listing::Listed;
 use crate::summary::{Condition, Reports, ServerState, server_state};
 
@@ -27,7 +29,10 @@ pub(crate) struct SiteState {
 pub(crate) struct Observed<'a> {
     servers: BTreeMap<&'a str, &'a Resource<ServerView>>,
     pools: BTreeMap<&'a str, &'a PoolView>,
+    /// By certificate.
     problems: BTreeMap<&'a str, Vec<&'a Diagnostic>>,
+    /// By site resource.
+    site_problems: BTreeMap<&'a str, Vec<&'a Diagnostic>>,
     reports: Reports<'a>,
     hosts: &'a Hosts,
     now_ms: u64,
@@ -58,7 +63,10 @@ impl<'a> Observed<'a> {
         now_ms: u64,
     ) -> Self {
         let mut problems = BTreeMap::<&str, Vec<&Diagnostic>>::new();
+        let mut site_problems = problems.clone();
         for diagnostic in status.iter().flat_map(|status| &status.diagnostics) {
+            sites_of(diagnostic)
+                .for_each(|site| site_problems.entry(site).or_default().push(diagnostic));
             let subject = diagnostic.resource.as_ref();
             if let Some(it) = subject.filter(|it| it.kind == Kind::Certificate.singular()) {
                 problems.entry(&it.name).or_default().push(diagnostic);
@@ -68,6 +76,7 @@ impl<'a> Observed<'a> {
             servers: declared.virtual_servers.iter().map(|it| (it.name.as_str(), it)).collect(),
             pools: declared.pools.iter().map(|it| (it.name.as_str(), &it.spec)).collect(),
             problems,
+            site_problems,
             reports: Reports::new(status),
             hosts,
             now_ms,
@@ -78,8 +87,15 @@ impl<'a> Observed<'a> {
     pub(crate) fn state(&self, site: &Listed) -> SiteState {
         let servers = site.servers.iter().filter_map(|name| self.servers.get(name.as_str()));
         let enabled: Vec<_> = servers.filter(|server| server.spec.enabled).collect();
-        if enabled.is_empty() {
+        // A scoped account may not see the virtual servers of its site.
+        if site.is_disabled || (enabled.is_empty() && !site.is_resource) {
             return SiteState::new(State::Off, tr!("Disabled"), String::new());
+        }
+        let problems = self.site_problems.get(site.name.as_str()).filter(|_| site.is_resource);
+        let problems: Vec<_> =
+            problems.into_iter().flatten().filter_map(|it| of_problem(it)).collect();
+        if let Some(off) = problems.iter().find(|it| it.state == State::Off) {
+            return off.clone();
         }
         let uncovered = (!site.uncovered.is_empty()).then(|| {
             let domains = shown_all(&site.uncovered);
@@ -89,8 +105,12 @@ impl<'a> Observed<'a> {
         let listeners = enabled.into_iter().filter_map(|server| self.of_server(server));
         let pools = site.pools.iter().filter_map(|name| self.of_pool(name, site.pools.len() == 1));
         let certificates = site.certificates.iter().filter_map(|name| self.of_certificate(name));
-        let worst =
-            listeners.chain(pools).chain(certificates).chain(uncovered).min_by_key(SiteState::rank);
+        let worst = listeners
+            .chain(pools)
+            .chain(certificates)
+            .chain(uncovered)
+            .chain(problems)
+            .min_by_key(SiteState::rank);
         worst.unwrap_or_else(|| SiteState::new(State::Good, tr!("Online" @ "site"), String::new()))
     }
 
@@ -157,4 +177,21 @@ impl<'a> Observed<'a> {
             if state == State::Waiting { String::new() } else { why },
         ))
     }
+}
+
+fn of_problem(problem: &Diagnostic) -> Option<SiteState> {
+    let (state, text) = match (problem.code.as_str(), problem.severity) {
+        ("site_in_maintenance", _) => (State::Off, tr!("In maintenance")),
+        ("site_unreachable", _) => (State::Off, tr!("Disabled")),
+        // The state of the certificate says how its order is going.
+        ("site_without_certificate", _)
+            if problem.parameters.get("is_ordered") == Some(&Value::Bool(true)) =>
+        {
+            return None;
+        }
+        ("site_without_certificate", _) => (State::Bad, tr!("Certificate error")),
+        (_, Severity::Critical) => (State::Bad, tr!("Failing" @ "site")),
+        _ => (State::Warning, tr!("Needs attention")),
+    };
+    Some(SiteState::new(state, text, sentence(problem)))
 }

@@ -59,8 +59,11 @@ fn card(site: Site) -> AnyView {
         })
     };
     let may_purge = Memo::new(move |_| {
-        let labels = site.server.with(|server| server.as_ref().map(|it| it.labels.clone()));
-        let is_own = labels.is_some_and(|labels| site.live.scope.with(|scope| scope.owns(&labels)));
+        let (key, index) = (site.name.read_value(), site.live.index.read());
+        let (kind, name) = ballast_model::spec::site::resolve(&key);
+        let is_own = index
+            .find(kind, name)
+            .is_some_and(|it| site.live.scope.with(|scope| scope.owns(&it.labels)));
         is_own && site.session.may(Role::Operator)
     });
     view! {

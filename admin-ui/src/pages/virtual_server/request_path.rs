@@ -20,9 +20,17 @@ use crate::virtual_server::branches::{Branch, Destination, Rule};
 
 /// Maximum number of members shown per pool. If there are more, those that are not up come first.
 const MEMBER_MAX_COUNT: usize = 8;
+/// Maximum number of sites shown.
+const SITE_MAX_COUNT: usize = 8;
 
 /// Renders the Request path card.
 pub(super) fn draw(site: Site) -> AnyView {
+    let sites = Memo::new(move |_| {
+        let mut users =
+            site.live.index.read().used_by(Kind::VirtualServer, &site.name.read_value());
+        users.retain(|it| it.kind == Kind::Site);
+        users
+    });
     let branches = move || {
         let branches = site.branches.get();
         if branches.is_empty() {
@@ -33,9 +41,10 @@ pub(super) fn draw(site: Site) -> AnyView {
                 None => view! { <Loading /> }.into_any(),
             };
         }
-        let has_rules = branches.len() > 1;
+        let has_rules = branches.len() > 1 || !sites.with(Vec::is_empty);
         let lines = branches.into_iter().map(|branch| line(site, branch, has_rules));
-        view! { <ul class="way-branches">{lines.collect_view()}</ul> }.into_any()
+        view! { <ul class="way-branches">{site_branch(sites.get())} {lines.collect_view()}</ul> }
+            .into_any()
     };
     let is_shared = Memo::new(move |_| {
         site.live.index.with(|index| {
@@ -60,6 +69,26 @@ pub(super) fn draw(site: Site) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+/// The sites, which get the requests for their domains before any rule runs.
+fn site_branch(sites: Vec<ResourceRef>) -> Option<AnyView> {
+    let more_count = sites.len().saturating_sub(SITE_MAX_COUNT);
+    let more = (more_count > 0).then(|| {
+        view! { <li><A href="/sites">{say!("and {more_count} more", more_count)}</A></li> }
+    });
+    let link = |resource| view! { <li class="way-member"><ObjectLink resource /></li> };
+    let links: Vec<_> = sites.into_iter().take(SITE_MAX_COUNT).map(link).collect();
+    (!links.is_empty()).then(|| {
+        view! {
+            <li class="way-branch">
+                <ul class="way-rules"><li>{tr!("Requests for a site's domains")}</li></ul>
+                <div class="way-stop">{tr!("Sites")}</div>
+                <ul class="way-members" aria-label=tr!("Sites")>{links} {more}</ul>
+            </li>
+        }
+        .into_any()
+    })
 }
 
 /// The addresses that clients connect to.

@@ -337,7 +337,10 @@ fn step(site: Site, step: ExplainStep) -> AnyView {
         true => ("met", Symbol::Up, tr!("matches")),
         false => ("quiet", Symbol::Remove, tr!("does not match")),
     };
-    let href = kind::path(Kind::Policy, &policy);
+    let href = match ballast_model::spec::site::of_key(&policy) {
+        Some(name) => kind::path(Kind::Site, name),
+        None => kind::path(Kind::Policy, &policy),
+    };
     let text = match translated_rule(site, &policy, &rule, matched) {
         Some(text) => text.into_any(),
         None => view! { <Foreign text=why.unwrap_or_else(|| does.join("; ")) /> }.into_any(),

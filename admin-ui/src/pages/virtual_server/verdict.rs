@@ -75,7 +75,9 @@ pub(super) fn draw(site: Site) -> AnyView {
         let all = site.live.status.with(|status| status.as_ref().map(summary::problems));
         site.live.index.with(|index| about(index, &site.name.read_value(), all.unwrap_or_default()))
     });
-    let errors = Memo::new(move |_| site.past.with(recent_errors).flatten());
+    let errors = Memo::new(move |_| {
+        site.past.with(recent_errors).flatten().filter(|_| !site.is_of_other_teams())
+    });
     let verdict = Memo::new(move |_| {
         problems.with(|problems| errors.with(|it| Verdict::of(site, problems, it.as_ref())))
     });

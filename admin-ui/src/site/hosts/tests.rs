@@ -22,7 +22,7 @@ fn hosts_are_found_in_nested_conditions_but_not_in_negated_ones() {
         { "name": "tag", "when": { "host": ["c.test"] } },
         { "name": "rest" },
     ] } });
-    let hosts = Hosts::new(&[policy], &[]);
+    let hosts = Hosts::new(&[], &[policy], &[]);
     let found: Vec<_> = hosts.policies["p"].iter().map(|it| (&*it.host, it.is_final)).collect();
     assert_eq!(found, [("a.test", true), ("c.test", false)]);
 }

@@ -11,20 +11,20 @@ use crate::live::Live;
 use crate::session::Session;
 use crate::subscribe::subscribe;
 
-/// Reads all policies and certificates.
-pub(crate) async fn load(client: &Client) -> Result<Hosts, ClientError> {
+async fn load(client: &Client) -> Result<Hosts, ClientError> {
+    let sites = client.list_all_as::<Value>(Kind::Site, ListQuery::default()).await?;
     let policies = client.list_all_as::<Value>(Kind::Policy, ListQuery::default()).await?;
     let certificates = client.list_all_as::<Value>(Kind::Certificate, ListQuery::default()).await?;
-    Ok(Hosts::new(&policies, &certificates))
+    Ok(Hosts::new(&sites, &policies, &certificates))
 }
 
-/// The host names, reloaded whenever a policy or certificate changes. Empty until the first response.
+/// The host names, reloaded whenever a site, policy or certificate changes. Empty until the first response.
 pub(crate) fn watch() -> RwSignal<Hosts> {
     let (session, live) = (Session::here(), Live::here());
     let hosts = RwSignal::new(Hosts::default());
     let revisions = Memo::new(move |_| {
         live.index.with(|index| {
-            [Kind::Policy, Kind::Certificate].map(|kind| {
+            [Kind::Site, Kind::Policy, Kind::Certificate].map(|kind| {
                 let revision = |name: &String| index.find(kind, name).map(|it| it.revision);
                 index.names(kind).iter().filter_map(revision).collect::<Vec<_>>()
             })

@@ -24,7 +24,7 @@ fn hosts(rules: Value) -> Hosts {
     ];
     let mut policy = json!({ "name": "sites", "spec": {} });
     policy["spec"]["rules"] = rules;
-    Hosts::new(&[policy], &certificates)
+    Hosts::new(&[], &[policy], &certificates)
 }
 
 fn rule(name: &str, host: &str) -> Value {
@@ -67,4 +67,17 @@ fn redirects_and_deleted_sites_are_not_listed() {
     let sites = of_server(&server(&json!({ "policies": ["sites"] })), &hosts);
     assert_eq!(sites.iter().map(|it| &it.name).collect::<Vec<_>>(), ["api"]);
     assert!(of_server(&server(&json!({ "http": { "force_https": {} } })), &hosts).is_empty());
+}
+
+#[test]
+fn a_site_resource_takes_its_domains_from_host_rules() {
+    let mut hosts = hosts(json!([rule("api", "api.corp.test"), rule("new", "new.test")]));
+    let spec = json!({ "domains": ["*.corp.test", "blog.test"], "virtual_servers": ["blog"], "pool": "corp" });
+    hosts.sites.push(Listed::of_resource(&json!({ "name": "corp", "spec": spec })));
+    let server = server(&json!({ "policies": ["sites"], "certificates": ["blog", "corp"] }));
+    let sites = sites(&Declared { virtual_servers: vec![server], ..Declared::default() }, &hosts);
+    let lines: Vec<_> =
+        sites.iter().map(|it| format!("{} {}", it.name, it.domains.join(","))).collect();
+    assert_eq!(lines, ["corp *.corp.test,blog.test", "new new.test", "blog www.blog.test"]);
+    assert_eq!(sites[0].certificates, ["corp", "blog"]);
 }

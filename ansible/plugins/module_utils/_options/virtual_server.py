@@ -507,6 +507,8 @@ OPTIONS = {
             },
         },
     },
+    "site_policies": {"type": "list", "elements": "str"},
+    "sites_only": {"type": "bool"},
     "source_limits": {
         "type": "dict",
         "options": {

@@ -33,6 +33,12 @@
 - name: Manage virtual servers
   ansible.builtin.import_tasks: ../../../tools/examples/virtual_server.yml
 
+- name: Manage sites
+  ansible.builtin.import_tasks: ../../../tools/examples/site.yml
+
+- name: Manage teams
+  ansible.builtin.import_tasks: ../../../tools/examples/team.yml
+
 - name: Manage the mesh
   ansible.builtin.import_tasks: ../../../tools/examples/mesh.yml
 

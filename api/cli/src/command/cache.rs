@@ -14,7 +14,7 @@ pub(crate) enum Cache {
     /// Remove responses from a virtual server's cache on all nodes; fails if a node does not confirm
     #[command(group(ArgGroup::new("what").required(true).multiple(true)))]
     Purge {
-        /// Virtual server name
+        /// Virtual server name, or site:NAME
         virtual_server: String,
         /// URL with its query, or a path for all hosts; can be repeated
         #[arg(long, group = "what")]
@@ -31,7 +31,7 @@ pub(crate) enum Cache {
     },
     /// Show the size and hit ratio of a virtual server's cache on each node
     Stats {
-        /// Virtual server name
+        /// Virtual server name, or site:NAME
         virtual_server: String,
     },
 }
@@ -57,7 +57,7 @@ impl Cache {
             Self::Stats { virtual_server } => {
                 let report = client.cache_stats(&virtual_server).await?;
                 if !report.is_configured {
-                    note("this virtual server has no cache filter");
+                    note("no cache filter is configured");
                 }
                 for (node, why) in &report.unreachable {
                     note(&format!("warning: node {} is missing: {}", safe(node), safe(why)));

@@ -23,7 +23,7 @@ mod packet;
 /// Show which rules a request would match and the result, or which member a packet would reach
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
-    /// Virtual server name
+    /// Virtual server name, or site:NAME
     virtual_server: String,
     /// Request path and query string
     #[arg(default_value = "/")]
@@ -67,12 +67,16 @@ impl Explain {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
         // Of one that does not exist the node tells.
-        let server = client.find::<VirtualServerSpec>(&self.virtual_server).await?;
+        let server = match ballast_model::spec::site::of_key(&self.virtual_server) {
+            Some(_) => None,
+            None => client.find::<VirtualServerSpec>(&self.virtual_server).await?,
+        };
         if server.as_ref().is_some_and(|server| server.spec.mode.forwards_packets()) {
             return packet::explain(&client, self, context.output).await;
         }
         let request = ExplainRequest {
             virtual_server: self.virtual_server,
+            site: None,
             method: self.method,
             host: self.host,
             path: self.path,
@@ -169,7 +173,11 @@ fn render_answer(answer: &ServerTestReport) -> String {
 }
 
 fn render(report: &ExplainReport, colours: bool) -> String {
-    let mut text = String::new();
+    let mut text = report
+        .site
+        .as_ref()
+        .map(|site| format!("site      {}\n\n", safe(site)))
+        .unwrap_or_default();
     if !report.steps.is_empty() {
         let mut table = Table::new(&["POLICY", "RULE", "MATCHES", "REASON OR ACTIONS"]);
         for step in &report.steps {

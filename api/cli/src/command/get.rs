@@ -23,6 +23,7 @@ use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 
 mod routing;
+mod sites;
 
 mod credentials;
 mod packets;
@@ -198,6 +199,10 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
         }
         Kind::WafRuleSet => rows(values, &["FILES", "SIZE"], super::waf::row),
         Kind::Script => rows(values, &["LINES", "ON ERROR", "POOLS"], script),
+        Kind::Site => {
+            rows(values, &["DOMAINS", "VIRTUAL SERVERS", "POOL", "ROUTES", "STATE"], sites::site)
+        }
+        Kind::Team => rows(values, &["LABEL", "DOMAINS", "SHARED VIRTUAL SERVERS"], sites::team),
         Kind::Token => tokens(values),
         Kind::TrafficGroup => {
             let headings = &["VRID", "ADDRESSES", "HA ORDER", "ADVERTS", "FAILBACK", "STATE"];

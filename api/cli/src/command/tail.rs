@@ -20,6 +20,9 @@ pub(crate) struct Tail {
     /// Filter by virtual server
     #[arg(long, value_name = "NAME")]
     virtual_server: Option<String>,
+    /// Filter by site
+    #[arg(long, value_name = "NAME")]
+    site: Option<String>,
     /// Filter by pool
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
@@ -53,6 +56,7 @@ impl Tail {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let filter = TailFilter {
             virtual_server: self.virtual_server,
+            site: self.site,
             pool: self.pool,
             member: self.member,
             status: self.status,
@@ -64,6 +68,7 @@ impl Tail {
         };
         let client = context.client()?;
         warn_if_missing(&client, Kind::VirtualServer, filter.virtual_server.as_deref()).await;
+        warn_if_missing(&client, Kind::Site, filter.site.as_deref()).await;
         warn_if_missing(&client, Kind::Pool, filter.pool.as_deref()).await;
         let mut stream = client.tail(&filter, self.node.as_deref()).await?;
         loop {

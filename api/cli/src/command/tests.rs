@@ -342,6 +342,8 @@ fn member(name: &str, health: Health, admin_state: AdminState) -> MemberStatus {
 
 fn cluster_status() -> ClusterStatus {
     let node = NodeStatus {
+        sites: Vec::new(),
+        listener_max_count: None,
         dns: Vec::new(),
         jwt_providers: Vec::new(),
         certificates: Vec::new(),

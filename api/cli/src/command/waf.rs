@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use ballast_model::SecuritySettings;
 use ballast_model::security::{WafEvent, WafMatch, WafProposal};
+use ballast_model::spec::site::{self, SiteSpec};
 use ballast_model::{Cidr, VirtualServerSpec, WafExclusion};
 use clap::Subcommand;
 use serde_json::json;
@@ -119,6 +121,19 @@ async fn accept(
     }
     proposals
         .retain(|it| ids.contains(&it.id) || min_clients.is_some_and(|min| it.client_count >= min));
+    if let Some(name) = site::of_key(name) {
+        let site = client.get_fresh::<SiteSpec>(name).await?;
+        let mut security = SecuritySettings::default();
+        security.waf_exclusions.clone_from(&site.spec.waf_exclusions);
+        proposals.retain(|it| security.add_exclusion(it.exclusion.clone()));
+        let patch = json!({ "spec": { "waf_exclusions": security.waf_exclusions } });
+        let written = client
+            .patch::<SiteSpec>(name, &patch, &write_options(true).if_revision(site.revision))
+            .await?;
+        proposals.iter().for_each(|it| note(&safe(&describe(&it.exclusion))));
+        let sentence = format!("site {name}: exclusions added: {}", proposals.len());
+        return print_outcome(context.output, &written, !proposals.is_empty(), &sentence);
+    }
     let server = client.get_fresh::<VirtualServerSpec>(name).await?;
     let mut security = server.spec.security.clone();
     proposals.retain(|it| security.add_exclusion(it.exclusion.clone()));

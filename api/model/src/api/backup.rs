@@ -333,6 +333,8 @@ impl Backup {
         if let Some(absent) = only.iter().find(|resource| !names.contains(resource)) {
             return Err(BackupError::Missing(absent.clone()));
         }
+        let only: BTreeSet<_> =
+            only.iter().cloned().chain(crate::config::derived_from(only)).collect();
         // The account rules are restored only together with all users.
         if names.iter().any(|name| name.kind == Kind::User && !only.contains(name)) {
             self.account_rules = None;

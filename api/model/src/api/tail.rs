@@ -24,6 +24,9 @@ pub const ANY_REASON: &str = "any";
 pub struct TailFilter {
     /// Of this virtual server.
     pub virtual_server: Option<String>,
+    /// Of this site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
     /// Of this pool.
     pub pool: Option<String>,
     /// Of the member of that name.
@@ -47,6 +50,7 @@ impl Default for TailFilter {
     fn default() -> Self {
         Self {
             virtual_server: None,
+            site: None,
             pool: None,
             member: None,
             status: None,

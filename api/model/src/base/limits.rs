@@ -117,6 +117,25 @@ limits! {
         pub const ACME_ORDER_MAX_COUNT: usize = 32;
     }
 
+    "Sites and teams" {
+        /// Maximum sites in a cluster.
+        pub const SITE_MAX_COUNT: usize = 50_000;
+        /// Maximum domains per site or team.
+        pub const SITE_DOMAIN_MAX_COUNT: usize = 1_024;
+        /// Maximum virtual servers per site.
+        pub const SITE_SERVER_MAX_COUNT: usize = 16;
+        /// Maximum certificates per site.
+        pub const SITE_CERTIFICATE_MAX_COUNT: usize = 100;
+        /// Maximum protections per site.
+        pub const SITE_PROTECTION_MAX_COUNT: usize = 128;
+        /// Maximum routes per site.
+        pub const SITE_ROUTE_MAX_COUNT: usize = 20_000;
+        /// Maximum times that routing starts over for one request (`rematch`).
+        pub const SITE_REMATCH_MAX_COUNT: usize = 10;
+        /// Maximum shared virtual servers per team.
+        pub const TEAM_SERVER_MAX_COUNT: usize = 64;
+    }
+
     "Policies" {
         /// Maximum rules per policy.
         pub const POLICY_RULE_MAX_COUNT: usize = 20_000;

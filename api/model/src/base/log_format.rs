@@ -16,3 +16,6 @@ pub const PACKETS: u32 = 5;
 pub const OPERATIONS: u32 = 6;
 /// The first format with `allow_sources`, caching for each user, and private requests in scripts.
 pub const IDENTITIES: u32 = 7;
+
+/// The first format with sites and teams.
+pub const SITES: u32 = IDENTITIES;

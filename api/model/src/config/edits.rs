@@ -69,11 +69,13 @@ impl Config {
                 }
             }
         }
+        next.follow_site_certificates(edits, (index, at_ms), &mut deleted, &mut errors);
         next.check_listener_count()?;
         if rules == Rules::Proposed {
             next.check_network_count()?;
         }
         next.check_puts(rules, self, edits, &mut errors);
+        next.check_sites(edits, &mut errors);
         if !errors.is_empty() {
             return Err(Rejection::Invalid { errors: errors.into_vec() });
         }
@@ -180,6 +182,8 @@ impl Config {
                             self.check_udp_pools(&draft.spec, errors);
                         }
                     }
+                    AnyDraft::Site(draft) if is_proposed => self.check_site_acme(draft, errors),
+                    AnyDraft::Team(draft) => self.check_team(draft, errors),
                     AnyDraft::BgpPeer(draft) => self.check_bgp_peer(draft, errors),
                     AnyDraft::DnsZone(draft) => self.check_dns_zone(draft, errors),
                     AnyDraft::GlobalName(draft) => self.check_global_name(draft, errors),

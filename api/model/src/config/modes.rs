@@ -64,6 +64,7 @@ impl Config {
         let puts = edits.iter().filter(|edit| matches!(edit.action, EditAction::Put { .. }));
         let puts: BTreeMap<_, _> = puts.map(|it| ((it.kind, it.name.as_str()), it)).collect();
         let (mut owners, mut errors) = (None, FieldErrors::default());
+        before.check_site_certificates(edits, &mut errors);
         for server in self.virtual_servers.iter().filter(|it| it.spec.mode.answers_directly()) {
             let mode = server.spec.mode.as_str();
             for (pointer, name) in pools_of(&server.spec) {

@@ -5,7 +5,7 @@ use super::{
     AdaptiveProblem, AuditProblem, CertificateFault, CertificateProblem, CheckFailure,
     ClusterProblem, Code, Declared, Diagnostic, HaFault, HaProblem, Hindrance, IdentityProblem,
     IssuanceProblem, MemberProblem, MeshProblem, PacketProblem, RoutingProblem, ServingProblem,
-    Shortage, TransitionReason,
+    Shortage, SiteProblem, TransitionReason,
 };
 
 /// Codes that are about the same.
@@ -57,6 +57,7 @@ pub const AREAS: &[Area] = &[
         title: "Virtual servers and pools",
         codes: &[Codes::of::<ServingProblem>(), Codes::of::<Shortage>()],
     },
+    Area { title: "Sites", codes: &[Codes::of::<SiteProblem>()] },
     Area { title: "Kernel modes", codes: &[Codes::of::<PacketProblem>()] },
     Area { title: "Certificates", codes: &[CERTIFICATES, Codes::of::<IssuanceProblem>()] },
     Area { title: "Identity providers", codes: &[Codes::of::<IdentityProblem>()] },

@@ -50,6 +50,7 @@ macro_rules! declaration {
                 let mut declaration = Self {
                     $( $field: config.$field.iter().map(|it| it.redacted().to_draft()).collect(), )*
                 };
+                declaration.certificates.retain(|it| !crate::config::is_derived(Kind::Certificate, &it.labels));
                 declaration.certificates.iter_mut().for_each(|draft| draft.spec.forget_obtained());
                 declaration
             }

@@ -19,7 +19,7 @@ const NAMED_MAX_COUNT: usize = 20;
 pub fn unreachable_in_policy(name: &str, policy: &PolicySpec) -> Vec<Warning> {
     let outlines: Vec<_> = policy.rules.iter().map(Outline::from).collect();
     let mut found: Vec<_> = Analysis::default().unreachable(&outlines).into_iter().collect();
-    found.sort_by_key(|(later, _)| !policy.rules[*later].is_guard());
+    found.sort_by_key(|(later, _)| !policy.rules[*later].protects());
     let warning = |(later, earlier): &(usize, usize)| {
         let (later, earlier) = (&policy.rules[*later], &policy.rules[*earlier].name);
         let message = sentence(later, &later.name, earlier);
@@ -109,7 +109,7 @@ fn across<'a>(
     let outlines: Vec<_> = rules.iter().map(|(_, rule)| Outline::from(*rule)).collect();
     let pairs = analysis.unreachable(&outlines).into_iter().map(|(at, by)| (rules[at], rules[by]));
     let mut found: Vec<_> = pairs.filter(|(later, earlier)| later.0 != earlier.0).collect();
-    found.sort_by_key(|((_, rule), _)| !rule.is_guard());
+    found.sort_by_key(|((_, rule), _)| !rule.protects());
     found
 }
 
@@ -192,7 +192,7 @@ fn bypass_sentence(cause: Cause, guard: &str, by: &str) -> Message {
 }
 
 fn sentence(rule: &PolicyRule, later: &str, earlier: &str) -> Message {
-    match rule.is_guard() {
+    match rule.protects() {
         true => message!(
             "plan.guard_unreachable",
             "rule {later} is never reached, because rule {earlier} handles all of its requests first; it protects \

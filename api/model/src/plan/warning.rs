@@ -63,6 +63,23 @@ impl Warning {
         self
     }
 
+    pub(super) fn code(&self) -> &str {
+        &self.0.code
+    }
+
+    /// The same about another resource, if it was made by [`about`](Self::about). Resources of the same name, which
+    /// stood in for that one, are no longer named.
+    pub(super) fn moved_to(&self, kind: Kind, name: &str) -> Option<Self> {
+        let key = self.0.message_key.as_ref().filter(|key| key.id == "plan.about")?;
+        let inner = Message::all_in(key.parameters.get("warning")?).pop()?;
+        let is_stand_in = |it: &ResourceRef| {
+            it.name == name && matches!(it.kind, Kind::Policy | Kind::VirtualServer)
+        };
+        let named = Self::resources_of(&self.0).into_iter().filter(|it| !is_stand_in(it));
+        let moved = Self::about(self.code(), kind, name, inner);
+        Some(named.fold(moved, |warning, it| warning.naming(it.kind, &it.name)))
+    }
+
     /// Adds a parameter for API clients.
     #[must_use]
     pub fn with(mut self, parameter: &str, value: impl Into<Value>) -> Self {

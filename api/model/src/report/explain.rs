@@ -13,8 +13,12 @@ use crate::report::status::MemberStatus;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExplainRequest {
-    /// The virtual server that receives the request.
+    /// The virtual server that receives the request. Required unless `site` is set.
+    #[serde(default)]
     pub virtual_server: String,
+    /// A site, which supplies the defaults for `virtual_server` and `host`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
     /// The request method.
     #[serde(default = "get")]
     pub method: String,
@@ -51,6 +55,9 @@ pub struct ExplainRequest {
 pub struct ExplainReport {
     /// The configuration index that this node has applied.
     pub index: u64,
+    /// The site that the request belongs to. Absent if it gets the virtual server's own settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
     /// The normalized host that rules are matched against.
     pub host: String,
     /// The normalized path that rules are matched against.
@@ -115,7 +122,7 @@ pub struct ExplainHttp3 {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ExplainStep {
-    /// The policy that contains the rule.
+    /// The policy that contains the rule, or `site:NAME` for a protection or route of a site.
     pub policy: String,
     /// The rule.
     pub rule: String,
@@ -146,6 +153,7 @@ impl ExplainRequest {
     pub fn new(virtual_server: &str, host: &str, path: &str) -> Self {
         Self {
             virtual_server: virtual_server.to_owned(),
+            site: None,
             method: get(),
             host: host.to_owned(),
             path: path.to_owned(),

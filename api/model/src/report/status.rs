@@ -12,6 +12,7 @@ use crate::spec::pool::AdminState;
 mod files;
 mod kernel;
 mod old_process;
+mod site;
 mod store;
 
 pub use crate::base::reason::RootFault;
@@ -21,6 +22,7 @@ pub use kernel::{
     KernelSysctl, KernelTable, KernelVirtualServer, ServedBy, SysctlState,
 };
 pub use old_process::OldProcess;
+pub use site::SiteStatus;
 pub use store::{DiskStatus, PendingMember};
 
 /// The status of all nodes, collected by the responding node.
@@ -110,6 +112,12 @@ pub struct NodeStatus {
     pub defenses: Vec<crate::report::security::DefenseStatus>,
     /// Traffic counters for each virtual server since this node started.
     pub virtual_servers: Vec<VirtualServerStatus>,
+    /// The sites that have had requests since this node started, or that have a problem on it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sites: Vec<SiteStatus>,
+    /// How many listeners fit the node's file descriptor limit. Absent on a witness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listener_max_count: Option<u64>,
     /// The status of each JWT provider's keys on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jwt_providers: Vec<JwtProviderStatus>,

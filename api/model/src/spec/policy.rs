@@ -72,6 +72,47 @@ impl PolicySpec {
     pub fn new(rules: Vec<PolicyRule>) -> Self {
         Self { rules, ..Self::default() }
     }
+
+    /// Checks the rules as the list called `field`.
+    pub(crate) fn validate_as(&self, field: &str, errors: &mut FieldErrors) {
+        let mut names = BTreeSet::new();
+        errors.within(field, |errors| {
+            for (i, rule) in self.rules.iter().enumerate().take(POLICY_RULE_MAX_COUNT) {
+                if errors.is_full() {
+                    return;
+                }
+                errors.within(i, |errors| {
+                    rule.validate(errors);
+                    errors.require(names.insert(&rule.name), "name", "duplicate", || {
+                        message!(
+                            "policy.duplicate_rule",
+                            "is a duplicate: rule {name} is already listed",
+                            name = rule.name
+                        )
+                    });
+                });
+            }
+        });
+        self.validate_regex_cost(field, errors);
+        self.validate_secrets(field, errors);
+        modify::validate_zones(&self.rules, field, errors);
+    }
+
+    pub(crate) fn validate_regex_cost(&self, field: &str, errors: &mut FieldErrors) {
+        if errors.is_full() {
+            return;
+        }
+        let costs = self.rules.iter().take(POLICY_RULE_MAX_COUNT).map(PolicyRule::regex_cost);
+        let size = costs.fold(0, usize::saturating_add);
+        errors.require(size <= POLICY_REGEX_TOTAL_MAX_COST, field, "regex_too_large", || {
+            message!(
+                "policy.regexes_too_large",
+                "must not exceed a total regular expression size of {max} (got {size})",
+                max = POLICY_REGEX_TOTAL_MAX_COST,
+                size
+            )
+        });
+    }
 }
 
 /// A condition and what to do with the requests that match it.
@@ -209,41 +250,7 @@ impl Spec for PolicySpec {
     const KIND: Kind = Kind::Policy;
 
     fn check_rules(&self, errors: &mut FieldErrors) {
-        let mut names = BTreeSet::new();
-        let mut regex_cost = 0_usize;
-        errors.within("rules", |errors| {
-            for (i, rule) in self.rules.iter().enumerate().take(POLICY_RULE_MAX_COUNT) {
-                if errors.is_full() {
-                    return;
-                }
-                errors.within(i, |errors| {
-                    rule.validate(errors);
-                    errors.require(names.insert(&rule.name), "name", "duplicate", || {
-                        message!(
-                            "policy.duplicate_rule",
-                            "is a duplicate: rule {name} is already listed",
-                            name = rule.name
-                        )
-                    });
-                    regex_cost = regex_cost.saturating_add(rule.regex_cost());
-                });
-            }
-        });
-        errors.require(
-            regex_cost <= POLICY_REGEX_TOTAL_MAX_COST,
-            "rules",
-            "regex_too_large",
-            || {
-                message!(
-                    "policy.regexes_too_large",
-                    "must not exceed a total regular expression size of {max} (got {size})",
-                    max = POLICY_REGEX_TOTAL_MAX_COST,
-                    size = regex_cost
-                )
-            },
-        );
-        self.validate_secrets(errors);
-        modify::validate_zones(&self.rules, errors);
+        self.validate_as("rules", errors);
     }
 
     fn redact(&mut self) {
@@ -275,7 +282,7 @@ impl Spec for PolicySpec {
 }
 
 impl PolicyRule {
-    fn visit_references(&self, visit: &mut impl FnMut(&str, Kind, &str)) {
+    pub(crate) fn visit_references(&self, visit: &mut impl FnMut(&str, Kind, &str)) {
         for (place, region) in self.regions() {
             visit(&place, Kind::Region, region);
         }

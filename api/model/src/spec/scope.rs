@@ -27,7 +27,14 @@ pub struct LabelSelector {
     value: String,
 }
 
+impl Settings for LabelSelector {}
+
 impl LabelSelector {
+    /// The label's key.
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
     /// Whether `labels` contains this label.
     pub fn matches(&self, labels: &Labels) -> bool {
         labels.get(&self.key) == Some(&self.value)

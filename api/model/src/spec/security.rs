@@ -101,13 +101,8 @@ impl VirtualServerSpec {
 
     pub(crate) fn validate_security(&self, errors: &mut FieldErrors) {
         let SecuritySettings { waf_exclusions, auto_ban, .. } = &self.security;
-        for (index, exclusion) in waf_exclusions.iter().enumerate().take(WAF_EXCLUSION_MAX_COUNT) {
-            errors.within("waf_exclusions", |errors| {
-                errors.within(index, |it| exclusion.validate(it));
-            });
-        }
-        if let Some(auto_ban) = auto_ban {
-            errors.within("auto_ban", |errors| auto_ban.validate(errors));
+        validate(waf_exclusions, auto_ban.as_deref(), errors);
+        if auto_ban.is_some() {
             let fits = !self.mode.forwards_packets() && self.protocol != Protocol::Udp;
             errors.require(fits, "auto_ban", "not_allowed", || {
                 message!(
@@ -116,6 +111,22 @@ impl VirtualServerSpec {
                 )
             });
         }
+    }
+}
+
+/// Checks the settings that virtual servers and sites have in common.
+pub(crate) fn validate(
+    waf_exclusions: &[WafExclusion],
+    auto_ban: Option<&AutoBan>,
+    errors: &mut FieldErrors,
+) {
+    errors.within("waf_exclusions", |errors| {
+        for (index, exclusion) in waf_exclusions.iter().enumerate().take(WAF_EXCLUSION_MAX_COUNT) {
+            errors.within(index, |errors| exclusion.validate(errors));
+        }
+    });
+    if let Some(auto_ban) = auto_ban {
+        errors.within("auto_ban", |errors| auto_ban.validate(errors));
     }
 }
 

@@ -31,6 +31,7 @@ mod persistence_cookie;
 mod ports;
 mod proxy_protocol;
 mod server_names;
+mod sites;
 mod tcp;
 mod tls;
 mod tracing;
@@ -41,6 +42,7 @@ pub use access_log::AccessLogSettings;
 pub use buffering::Buffering;
 pub use connection_rules::{ConnectionAction, ConnectionRule};
 pub use error_page::ErrorPage;
+pub(crate) use error_page::validate as validate_error_pages;
 pub use half_close::ClientHalfClose;
 pub use http::{ForwardedFor, HttpSettings};
 pub use http2::Http2Limits;
@@ -100,8 +102,16 @@ pub struct VirtualServerSpec {
     /// list, and the first matching rule with a final action decides.
     #[field(omit_default)]
     pub policies: Vec<String>,
-    /// Names of the certificates to serve, required for `https` and `tls` (1 to 10,000). The certificate is selected by
-    /// server name (SNI, RFC 6066 §3); the first is used if the client sends no name or an unknown one.
+    /// Whether the virtual server only serves sites. It then has no `pool`, `policies` or filters of its own, and needs
+    /// no certificate. Requests that match no site get `http.no_route_status`.
+    #[field(since = SITES)]
+    pub sites_only: bool,
+    /// Names of the policies that run first for the requests of every site, in order. Sites cannot disable their
+    /// protection. The virtual server's own `policies` and filters apply only to requests that match no site.
+    #[field(count = 0..=SERVER_POLICY_MAX_COUNT, since = SITES)]
+    pub site_policies: Vec<String>,
+    /// Names of the certificates to serve, required for `https` and `tls` unless `sites_only` is set (up to 10,000). The
+    /// certificate is selected by server name (SNI, RFC 6066 §3); the first is used if the client sends no name or an unknown one.
     #[field(omit_default)]
     pub certificates: Vec<String>,
     /// TLS versions, per-name settings and client certificates (mTLS), for `https` and `tls`. If omitted, TLS 1.2 and
@@ -219,6 +229,8 @@ impl VirtualServerSpec {
             translate_port: true,
             pool: pool.into(),
             policies: Vec::new(),
+            sites_only: false,
+            site_policies: Vec::new(),
             certificates: Vec::new(),
             tls: None,
             persistence: Persistence::None,
@@ -266,10 +278,12 @@ impl Spec for VirtualServerSpec {
         });
         self.validate_ports(errors);
         self.validate_mode(errors);
+        self.validate_sites(errors);
         self.validate_connection_rules(errors);
         errors.within("security", |errors| self.validate_security(errors));
         let can_respond = self.protocol.is_http()
-            && (!self.policies.is_empty()
+            && (self.sites_only
+                || !self.policies.is_empty()
                 || !self.http.filters.is_empty()
                 || self.http.force_https.is_some());
         errors.require(can_respond || !self.pool.is_empty(), "pool", "required", || {
@@ -286,7 +300,7 @@ impl Spec for VirtualServerSpec {
         }
         if self.protocol.ends_tls() {
             let names = &self.certificates;
-            if names.is_empty() {
+            if names.is_empty() && !self.sites_only {
                 let protocol = self.protocol.as_str();
                 let message = message!(
                     "virtual_server.certificate_required",
@@ -294,7 +308,7 @@ impl Spec for VirtualServerSpec {
                     protocol
                 );
                 errors.push("certificates", "required", message);
-            } else {
+            } else if !names.is_empty() {
                 list_without_repeats(errors, "certificates", names, CERTIFICATE_MAX_COUNT);
             }
         } else {
@@ -379,6 +393,7 @@ impl Spec for VirtualServerSpec {
             (!self.pool.is_empty()).then_some(pool).into_iter().chain(policies).chain(certificates);
         let mut all: Vec<_> =
             all.chain(routes).chain(of_packets).chain(self.connection_rule_references()).collect();
+        all.extend(Reference::list("/spec/site_policies", Kind::Policy, &self.site_policies));
         self.http.filters.visit_references(|pointer, kind, name| {
             all.push(Reference::new(format!("/spec/http/filters{pointer}"), kind, name));
         });

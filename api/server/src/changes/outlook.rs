@@ -30,6 +30,16 @@ pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: 
     if plan.is_empty() {
         return;
     }
+    let (sites, servers) = (changed(plan, Kind::Site), changed(plan, Kind::VirtualServer));
+    let (policies, teams) = (changed(plan, Kind::Policy), changed(plan, Kind::Team));
+    let is_edited = |kind, name: &str| match kind {
+        Kind::Policy => policies.contains(name),
+        Kind::Site => sites.contains(name),
+        Kind::Team => teams.contains(name),
+        _ => kind == Kind::VirtualServer && servers.contains(name),
+    };
+    let of_sites = ballast_model::plan::site_warnings(now, next, &is_edited);
+    plan.warn(of_sites);
     plan.warn(outages(now, next, nodes));
     plan.warn(unchecked(now, next));
     plan.warn(certificates(next, plan));

@@ -88,7 +88,18 @@ pub(crate) async fn prepare(
         AnyDraft::Policy(draft) => {
             let previous = config.policies.get(&draft.name).map(|r| &r.spec);
             in_spec(draft, errors, |spec, errors| {
-                policy::seal_secrets(keys, previous, spec, errors);
+                let sealed = previous.and_then(|it| it.secrets_sealed.clone());
+                spec.secrets_sealed =
+                    policy::seal_secrets(keys, sealed, |it| spec.take_secrets(it, errors));
+            });
+        }
+        AnyDraft::Site(draft) => {
+            let sealed =
+                config.sites.get(&draft.name).and_then(|it| it.spec.secrets_sealed.clone());
+            in_spec(draft, errors, |spec, errors| {
+                spec.secrets_sealed =
+                    policy::seal_secrets(keys, sealed, |it| spec.take_secrets(it, errors));
+                client_auth(spec.client_auth.as_ref(), errors);
             });
         }
         AnyDraft::Pool(draft) => in_spec(draft, errors, |spec, errors| {
@@ -144,14 +155,7 @@ pub fn in_spec<S: Spec, T>(
 
 /// Checks whom clients' certificates are to be from, for each server name that has settings of its own too.
 fn client_authorities(tls: &ServerTls, errors: &mut FieldErrors) {
-    if let Some(auth) = &tls.client_auth {
-        errors.within("client_auth", |errors| {
-            authorities("ca_pem", &auth.ca_pem, errors);
-            if let Some(pem) = &auth.crl_pem {
-                revocations("crl_pem", pem, &auth.ca_pem, errors);
-            }
-        });
-    }
+    client_auth(tls.client_auth.as_ref(), errors);
     errors.within("by_name", |errors| {
         for (i, named) in tls.by_name.iter().enumerate() {
             errors.within(i, |errors| {
@@ -159,6 +163,17 @@ fn client_authorities(tls: &ServerTls, errors: &mut FieldErrors) {
             });
         }
     });
+}
+
+fn client_auth(auth: Option<&ballast_model::ClientAuth>, errors: &mut FieldErrors) {
+    if let Some(auth) = auth {
+        errors.within("client_auth", |errors| {
+            authorities("ca_pem", &auth.ca_pem, errors);
+            if let Some(pem) = &auth.crl_pem {
+                revocations("crl_pem", pem, &auth.ca_pem, errors);
+            }
+        });
+    }
 }
 
 fn new_token(spec: &mut TokenSpec) -> String {

@@ -54,6 +54,7 @@ pub(crate) fn warnings(app: &App, config: &Config, plan: &Plan) -> Vec<Warning> 
     warnings.extend(app.features.iter().flat_map(|it| it.warnings(config, &is_edited)));
     warnings.extend(crate::status::file_roots::warnings(node, config, |kind, name| match kind {
         Kind::Policy => policies.contains(name),
+        Kind::Site => is_edited(kind, name),
         _ => servers.contains(name),
     }));
     warnings
@@ -111,9 +112,10 @@ pub(crate) fn of_write(
         plan.warn(tls::of_servers(after, &one));
     }
     let is_written = |other_kind: Kind, other: &str| other_kind == kind && other == name;
+    plan.warn(plan::site_warnings(before, after, &is_written));
     plan.warn(tls::of_client_certificates(after, &is_written));
     plan.warn(app.features.iter().flat_map(|it| it.warnings(after, &is_written)));
-    if matches!(kind, Kind::VirtualServer | Kind::Policy) {
+    if matches!(kind, Kind::VirtualServer | Kind::Policy | Kind::Site) {
         plan.warn(crate::status::file_roots::warnings(node, after, is_written));
     }
     scope::limit_plan(scope, before, after, &mut plan);
@@ -147,6 +149,7 @@ fn certificates(config: &Config, changed: &BTreeSet<&str>, warnings: &mut Vec<Wa
         return;
     }
     let shown = config.virtual_servers.iter().flat_map(|server| &server.spec.certificates);
+    let shown = shown.chain(config.sites.iter().flat_map(|site| &site.spec.certificates));
     let shown: BTreeSet<_> = shown.map(String::as_str).collect();
     for name in changed {
         let Some(certificate) = config.certificates.get(name) else { continue };

@@ -21,6 +21,7 @@ use ballast_raft_store::Proposal;
 use crate::base::blocking::{INLINE_MAX_BYTES, heavy};
 use crate::base::constants::INDEX_HEADER;
 use crate::base::failure::{Answer, Failure};
+use crate::changes::capacity;
 use crate::changes::contention::Retries;
 use crate::changes::released;
 use crate::context::app::App;
@@ -151,6 +152,7 @@ async fn attempt(
         scope::check_no_escalation(maker, config, &command.body, after)?;
     }
     if let Some(after) = after {
+        capacity::check(app, config, after).await?;
         released::check_write(call, command.body.edits(), config, after)?;
         app.features.check_change(&snapshot.state, after)?;
         // These bring back what an earlier version may have accepted.
@@ -406,6 +408,7 @@ fn holds_plain_secret(edit: &Edit) -> bool {
             draft.spec.hmac.as_ref().is_some_and(|hmac| hmac.secret.is_some())
         }
         AnyDraft::Policy(draft) => !draft.spec.secrets.is_empty(),
+        AnyDraft::Site(draft) => !draft.spec.secrets.is_empty(),
         AnyDraft::User(draft) => draft.spec.password.is_some(),
         _ => false,
     }

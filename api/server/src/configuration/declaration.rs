@@ -70,6 +70,8 @@ pub(crate) async fn plan(call: &Call) -> Answer {
         let checked = match next {
             Ok(next) => {
                 app.features.check_change(&snapshot.state, &next)?;
+                let nodes = reports.iter().filter_map(|node| node.status.as_ref());
+                crate::changes::capacity::check_against(nodes, config, &next)?;
                 next.check_newer_rules(config, body.edits()).map(|()| next)
             }
             refused => refused,

@@ -251,8 +251,8 @@ async fn put_once(
     let (app, scope, named) = (Arc::clone(&call.app), call.scope().clone(), name.clone());
     let (before, after) = (before.state.config.clone(), done.state.config.clone());
     // A small write may lead to the analysis of large policies.
-    let has_rules =
-        !after.policies.is_empty() && matches!(kind, Kind::Policy | Kind::VirtualServer);
+    let has_rules = kind == Kind::Site
+        || !after.policies.is_empty() && matches!(kind, Kind::Policy | Kind::VirtualServer);
     let warnings = heavy(if has_rules { usize::MAX } else { 0 }, move || {
         warnings::of_write(&app, &scope, [&before, &after], kind, &named)
     });

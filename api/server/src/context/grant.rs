@@ -55,7 +55,7 @@ impl Grant {
         }
     }
 
-    /// Also ends when the caller loses this virtual server.
+    /// Also ends when the caller loses this virtual server, or this `site:NAME`.
     pub(crate) fn for_server(self, server: Option<String>) -> Self {
         Self { server, ..self }
     }
@@ -94,8 +94,8 @@ impl Grant {
             return true;
         }
         let owns = |name: &String| {
-            let server = snapshot.state.config.virtual_servers.get(name);
-            self.scope.is_unlimited() || server.is_some_and(|it| self.scope.owns(&it.labels))
+            let server = snapshot.state.config.frontend(name);
+            self.scope.is_unlimited() || server.is_some_and(|it| self.scope.owns(it.labels))
         };
         let caller = authenticate(&self.app, &self.headers, &self.source).ok().flatten();
         let caller = caller.filter(|caller| {

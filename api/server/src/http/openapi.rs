@@ -19,6 +19,7 @@ use ballast_model::api::{
 };
 use ballast_model::backup::BackupReport;
 use ballast_model::cache::{CacheReport, PurgeReport, PurgeRequest};
+use ballast_model::config::TeamUsage;
 use ballast_model::event::Event;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::ha::{FailoverReport, FailoverRequest, HaOverview, HaTimeline, Preview};
@@ -31,6 +32,7 @@ use ballast_model::limits::{
 use ballast_model::measurements::Measurements;
 use ballast_model::packets::connections::ConnectionList;
 use ballast_model::packets::{PacketQuestion, PacketReport};
+use ballast_model::plan::SiteConversion;
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
 use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, TicketRequest,
@@ -102,6 +104,8 @@ use text::DocumentText;
     RollbackRequest,
     CacheReport,
     PurgeReport,
+    SiteConversion,
+    TeamUsage,
     PurgeRequest,
     ServerTestReport,
     ServerTestRequest,
@@ -252,6 +256,7 @@ pub(crate) fn tail_parameter(name: &str) -> ParameterText {
         "node" => (string(), "Filter by node. Default: all traffic nodes"),
         "path_prefix" => (string(), "Filter by prefix of the request target"),
         "pool" => (string(), "Filter by pool"),
+        "site" => (string(), "Filter by site"),
         "rate_max_per_s" => (
             json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }),
             "Maximum records per node per second; the rest are only counted",

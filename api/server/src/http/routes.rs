@@ -47,7 +47,9 @@ pub fn routes(features: &Features) -> Vec<Route> {
         ("backups", backup::routes()),
         ("support", vec![support::route()]),
         (Kind::VirtualServer.plural(), vec![server_test::route()]),
-        (Kind::VirtualServer.plural(), crate::operations::cache::routes()),
+        (Kind::VirtualServer.plural(), vec![crate::configuration::conversion::route()]),
+        (Kind::VirtualServer.plural(), crate::operations::cache::routes(Kind::VirtualServer)),
+        (Kind::Site.plural(), crate::operations::cache::routes(Kind::Site)),
         ("sessions", of_sessions()),
         ("sign-in", identity::routes()),
         ("account", account::routes()),
@@ -133,6 +135,7 @@ fn observation() -> Vec<Route> {
                 "rate_max_per_s",
                 "reason",
                 "status",
+                "site",
                 "virtual_server",
             ])
             .answers_with(
@@ -280,9 +283,12 @@ fn of_kind(kind: Kind) -> Vec<Route> {
     let (draft, resource) = (|| schema_of("Draft", kind), || schema_of("Resource", kind));
     let write = if kind.is_declarable() { EDITOR } else { ADMIN };
     let body_max_bytes = match kind {
-        Kind::CredentialSet | Kind::Policy | Kind::Region | Kind::Script | Kind::WafRuleSet => {
-            LARGE_BODY_MAX_BYTES
-        }
+        Kind::CredentialSet
+        | Kind::Policy
+        | Kind::Region
+        | Kind::Script
+        | Kind::Site
+        | Kind::WafRuleSet => LARGE_BODY_MAX_BYTES,
         _ => BODY_MAX_BYTES,
     };
     let parameters = if kind.is_declarable() { PROVISIONAL_WRITE } else { WRITE };

@@ -49,8 +49,21 @@ pub(crate) async fn explain(call: &Call) -> Answer {
         }
     }
     let known = call.snapshot();
-    let server = known.state.config.virtual_servers.get(&request.virtual_server);
-    match server.filter(|server| call.scope().owns(&server.labels)) {
+    if let Some(name) =
+        ballast_model::spec::site::of_key(&request.virtual_server).map(str::to_owned)
+    {
+        (request.site, request.virtual_server) = (Some(name), String::new());
+    }
+    let is_for_site = request.site.is_some();
+    if let Some(name) = request.site.take() {
+        complete_for_site(call, &name, &mut request)?;
+    }
+    let (scope, whole) = (call.scope(), call.app.snapshot());
+    let server = whole.state.config.virtual_servers.get(&request.virtual_server);
+    let owns_server = server.is_some_and(|server| scope.owns(&server.labels));
+    let has_own_site =
+        || known.state.config.sites_on(&request.virtual_server).any(|it| scope.owns(&it.labels));
+    match server.filter(|_| owns_server || has_own_site()) {
         None => errors.push(
             "virtual_server",
             "unknown_reference",
@@ -90,6 +103,15 @@ pub(crate) async fn explain(call: &Call) -> Answer {
         call.app.node.explain(request).await.map_err(Message::verbatim)
     };
     match report {
+        Ok(report) if !owns_server && !is_own(call, &report, is_for_site) => {
+            let mut errors = FieldErrors::default();
+            errors.push(
+                "host",
+                "outside_scope",
+                message!("scope.host_of_others", "must be a domain of a site in your scope"),
+            );
+            Err(Failure::invalid(errors))
+        }
         Ok(mut report) => {
             scope::limit_explanation(
                 call.scope(),
@@ -100,5 +122,48 @@ pub(crate) async fn explain(call: &Call) -> Answer {
             failure::json(StatusCode::OK, &report)
         }
         Err(why) => Err(Failure::new(409, "not_able", "Cannot explain the request", why)),
+    }
+}
+
+/// Fills in the virtual server and the host of a request for a site. HTTPS is preferred.
+pub(super) fn complete_for_site(
+    call: &Call,
+    name: &str,
+    request: &mut ExplainRequest,
+) -> Answer<()> {
+    let snapshot = call.app.snapshot();
+    let config = &snapshot.state.config;
+    let site = config.sites.get(name).filter(|it| call.scope().owns(&it.labels));
+    let site = &site.ok_or_else(|| Failure::missing(Kind::Site, name))?.spec;
+    if request.virtual_server.is_empty() {
+        let servers = config
+            .servers_of(site)
+            .filter(|it| request.port.is_none_or(|port| it.spec.has_port(port)));
+        let best = servers
+            .min_by_key(|it| (!it.spec.enabled, !it.spec.protocol.ends_tls()))
+            .map(|it| &it.name);
+        request.virtual_server = best.or(site.virtual_servers.first()).cloned().unwrap_or_default();
+    }
+    if request.host.is_empty() && !request.headers.keys().any(|it| it.eq_ignore_ascii_case("host"))
+    {
+        let domain = site.domains.iter().min_by_key(|it| it.starts_with('*'));
+        request.host = domain.map(|it| it.replacen('*', "any", 1)).unwrap_or_default();
+    }
+    Ok(())
+}
+
+/// Whether a report is about a site of the account, or about a request for one that was too invalid to select it.
+fn is_own(call: &Call, report: &ballast_model::explain::ExplainReport, is_for_site: bool) -> bool {
+    let snapshot = call.app.snapshot();
+    match &report.site {
+        Some(name) => {
+            snapshot.state.config.sites.get(name).is_some_and(|it| call.scope().owns(&it.labels))
+        }
+        None => {
+            is_for_site
+                && report.steps.is_empty()
+                && report.filters.is_empty()
+                && matches!(report.status, Some(400 | 414 | 421 | 431))
+        }
     }
 }

@@ -15,6 +15,7 @@ use ballast_model::measurements::{
     KEPT_MS, LONG_STEP_MS, Measurements, MissingPart, POINT_DEFAULT_COUNT, POINT_MAX_COUNT,
     SHORT_STEPS_KEPT_MS, STEP_MIN_MS, plain_step_ms,
 };
+use ballast_model::spec::site;
 use ballast_model::{Config, Kind, NodeRole, ResourceRef, Role, message};
 use ballast_raft_store::PeerError;
 use ballast_timeline::{Ask, Grid, Measured, Subject};
@@ -51,7 +52,7 @@ pub(crate) fn route() -> Route {
         .with_own_parameters(parameter)
         .described(
             "read_measurements",
-            "Returns the metrics history of a virtual server, a pool, a member, or all virtual \
+            "Returns the metrics history of a virtual server, a site, a pool, a member, or all virtual \
              servers combined",
         )
         .for_limited()
@@ -60,6 +61,7 @@ pub(crate) fn route() -> Route {
             "node",
             "pool",
             "since_ms",
+            "site",
             "step_ms",
             "until_ms",
             "virtual_server",
@@ -81,6 +83,7 @@ fn parameter(name: &str) -> Option<ParameterText> {
             time(),
             "Start time, in ms since the Unix epoch. Default: one hour before the end time",
         ),
+        "site" => (string(), "The site to query"),
         "step_ms" => (
             step,
             "Interval between data points, in ms: a multiple of 10,000, or of 300,000 if any of \
@@ -159,7 +162,8 @@ fn steps_since(grid: Grid, since_ms: u64) -> Grid {
 /// Reads the subject of the query from the parameters.
 fn subject(call: &Call) -> Answer<Subject> {
     let given = |name: &str| call.parameter(name).filter(|it| !it.is_empty()).map(str::to_owned);
-    match (given("virtual_server"), given("pool"), given("member")) {
+    let frontend = given("site").map(|name| site::key(&name)).or_else(|| given("virtual_server"));
+    match (frontend, given("pool"), given("member")) {
         (Some(virtual_server), None, None) => Ok(Subject::VirtualServer { virtual_server }),
         (None, Some(pool), None) => Ok(Subject::Pool { pool }),
         (None, Some(pool), Some(member)) => Ok(Subject::Member { pool, member }),
@@ -186,10 +190,10 @@ fn subject(call: &Call) -> Answer<Subject> {
 fn resource_of(subject: &Subject) -> Option<ResourceRef> {
     let (kind, name) = match subject {
         Subject::All => return None,
-        Subject::Member { pool, .. } | Subject::Pool { pool } => (Kind::Pool, pool),
-        Subject::VirtualServer { virtual_server } => (Kind::VirtualServer, virtual_server),
+        Subject::Member { pool, .. } | Subject::Pool { pool } => (Kind::Pool, pool.as_str()),
+        Subject::VirtualServer { virtual_server } => site::resolve(virtual_server),
     };
-    Some(ResourceRef { kind, name: name.clone() })
+    Some(ResourceRef { kind, name: name.to_owned() })
 }
 
 /// Whether the subject exists in the configuration. A deleted one may still have metrics.
@@ -201,9 +205,7 @@ fn is_configured(config: &Config, subject: &Subject) -> bool {
             members.any(|declared| declared.name() == member.as_str())
         }),
         Subject::Pool { pool } => config.pools.get(pool).is_some(),
-        Subject::VirtualServer { virtual_server } => {
-            config.virtual_servers.get(virtual_server).is_some()
-        }
+        Subject::VirtualServer { virtual_server } => config.frontend(virtual_server).is_some(),
     }
 }
 
@@ -215,7 +217,8 @@ fn subject_not_found(subject: &Subject) -> Failure {
         Subject::Member { pool, member } => Failure::missing_member(pool, member),
         Subject::Pool { pool } => Failure::missing(Kind::Pool, pool),
         Subject::VirtualServer { virtual_server } => {
-            Failure::missing(Kind::VirtualServer, virtual_server)
+            let (kind, name) = site::resolve(virtual_server);
+            Failure::missing(kind, name)
         }
     }
 }

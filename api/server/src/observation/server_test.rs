@@ -3,11 +3,16 @@
 //! Invariant: the request goes only to an address of that virtual server, and uses a safe method.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
+use ballast_model::explain::ExplainRequest;
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
-use ballast_model::{FieldErrors, Kind, Message, Protocol, Role, message};
+use ballast_model::spec::site;
+use ballast_model::{
+    Config, FieldErrors, Kind, Message, Protocol, Resource, Role, VirtualServerSpec, message,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::base::failure::{self, Answer, Failure};
@@ -52,7 +57,7 @@ pub(crate) fn route() -> Route {
     Route::new(Method::POST, path, Access::AtLeast(Role::Editor), async |call| test(&call).await)
         .described(
             "test_virtual_server",
-            "Sends a test request from this node to a virtual server and returns the response",
+            "Sends a test request from this node to a virtual server or `site:NAME`, and returns the response",
         )
         .for_limited()
         .without_effect()
@@ -62,11 +67,15 @@ pub(crate) fn route() -> Route {
 }
 
 async fn test(call: &Call) -> Answer {
-    let wanted: ServerTestRequest = call.json_or_default()?;
-    let (known, name) = (call.snapshot(), call.name());
-    let server = known.state.config.virtual_servers.get(name);
-    let Some(server) = server.filter(|server| call.scope().owns(&server.labels)) else {
-        return Err(Failure::missing(Kind::VirtualServer, name));
+    let mut wanted: ServerTestRequest = call.json_or_default()?;
+    let known = call.app.snapshot();
+    let server = match site::of_key(call.name()) {
+        Some(name) => server_of_site(call, &known.state.config, name, &mut wanted)?,
+        None => {
+            let server = known.state.config.virtual_servers.get(call.name());
+            let server = server.filter(|server| call.scope().owns(&server.labels));
+            server.ok_or_else(|| Failure::missing(Kind::VirtualServer, call.name()))?
+        }
     };
     let protocol = server.spec.protocol;
     if !protocol.is_http() {
@@ -96,6 +105,43 @@ async fn test(call: &Call) -> Answer {
     };
     let (node, report): (_, ServerTestReport) = sent.map_err(not_able)?;
     failure::json(StatusCode::OK, &ServerTestReport { node, ..report })
+}
+
+/// Chooses the virtual server and the host for a request to a site, and makes sure that no other site gets it.
+fn server_of_site<'a>(
+    call: &Call,
+    config: &'a Config,
+    name: &str,
+    wanted: &mut ServerTestRequest,
+) -> Answer<&'a Arc<Resource<VirtualServerSpec>>> {
+    let mut described = ExplainRequest::new("", wanted.host.trim(), "/");
+    super::explain::complete_for_site(call, name, &mut described)?;
+    let host = described
+        .host
+        .parse::<Authority>()
+        .map(|it| it.host().trim_end_matches('.').to_ascii_lowercase());
+    let domains = config
+        .sites_on(&described.virtual_server)
+        .flat_map(|site| site.spec.domains.iter().map(move |it| (site, it)));
+    let matching =
+        domains.filter(|(_, pattern)| host.as_ref().is_ok_and(|host| site::covers(pattern, host)));
+    if matching
+        .max_by_key(|(_, it)| site::specificity(it))
+        .is_none_or(|(site, _)| site.name != name)
+    {
+        let mut errors = FieldErrors::default();
+        errors.push(
+            "host",
+            "invalid_host",
+            message!("api.test_host_of_site", "must be a domain of the site"),
+        );
+        return Err(Failure::invalid(errors));
+    }
+    wanted.host = described.host;
+    config
+        .virtual_servers
+        .get(&described.virtual_server)
+        .ok_or_else(|| Failure::missing(Kind::Site, name))
 }
 
 /// Sends the request from this node.

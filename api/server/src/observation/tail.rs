@@ -50,9 +50,12 @@ const MERGED_MAX_COUNT: usize = 256;
 /// `GET /tail`.
 pub(crate) fn stream(call: &Call) -> Answer {
     let filter = filter(call)?;
-    if !is_own(call.scope(), &call.app, &filter) {
-        let why =
-            message!("scope.virtual_server_required", "must name a virtual server in your scope");
+    let own = own_frontend(call.scope(), &call.app, &filter);
+    if own.is_none() && !call.scope().is_unlimited() {
+        let why = message!(
+            "scope.frontend_required",
+            "must name a virtual server in your scope, unless site names a site in it"
+        );
         return Err(Failure::parameter("virtual_server", why));
     }
     let app = &call.app;
@@ -78,7 +81,7 @@ pub(crate) fn stream(call: &Call) -> Answer {
     let mut tick = interval(TELL_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     tick.reset();
-    let grant = Grant::of(call).for_server(filter.virtual_server);
+    let grant = Grant::of(call).for_server(own);
     let reader = Stream {
         app: Arc::clone(app),
         scope: call.scope().clone(),
@@ -126,6 +129,7 @@ fn filter(call: &Call) -> Answer<TailFilter> {
     let (rate, most) = (u64::from(RATE_DEFAULT_PER_S), u64::from(RATE_MAX_PER_S));
     Ok(TailFilter {
         virtual_server: text("virtual_server")?,
+        site: text("site")?,
         pool: text("pool")?,
         member: text("member")?,
         status: status.map_err(|_| {
@@ -146,14 +150,15 @@ fn filter(call: &Call) -> Answer<TailFilter> {
     })
 }
 
-/// Whether all that passes the filter was sent to a virtual server of the account.
-fn is_own(scope: &Scope, app: &App, filter: &TailFilter) -> bool {
-    let owns = |name: &String| {
-        let snapshot = app.snapshot();
-        let server = snapshot.state.config.virtual_servers.get(name);
-        server.is_some_and(|server| scope.owns(&server.labels))
-    };
-    scope.is_unlimited() || filter.virtual_server.as_ref().is_some_and(owns)
+/// The account's site or virtual server that everything that passes the filter was sent to.
+fn own_frontend(scope: &Scope, app: &App, filter: &TailFilter) -> Option<String> {
+    let mut named = filter
+        .site
+        .as_deref()
+        .map(ballast_model::spec::site::key)
+        .into_iter()
+        .chain(filter.virtual_server.clone());
+    named.find(|key| crate::scope::owns_frontend(scope, &app.snapshot().state.config, key))
 }
 
 /// The traffic nodes that are wanted, by name and number: those that are given, or all.

@@ -1,4 +1,4 @@
-//! A virtual server's cache on all traffic nodes: statistics and purging.
+//! The cache of a virtual server or site on all traffic nodes: statistics and purging.
 //!
 //! Invariant: a purge succeeds only if every traffic node has completed it. It needs no quorum.
 
@@ -10,6 +10,8 @@ use axum::http::{Method, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
 use ballast_model::cache::{CacheReport, CacheStats, PurgeReport, PurgeRequest};
+use ballast_model::resource::Labels;
+use ballast_model::spec::site;
 use ballast_model::{FieldErrors, Kind, Message, Role, message};
 use ballast_raft_store::Store;
 use serde::{Deserialize, Serialize};
@@ -39,21 +41,28 @@ struct PeerPurge {
     request: PurgeRequest,
 }
 
-pub(crate) fn routes() -> Vec<Route> {
-    let path = "/api/v1/virtual-servers/{name}/cache";
+/// The routes for virtual servers or for sites.
+pub(crate) fn routes(kind: Kind) -> Vec<Route> {
+    let (path, noun) =
+        (format!("/api/v1/{}/{{name}}/cache", kind.plural()), kind.singular().replace('-', " "));
+    let id = |verb: &str| {
+        if kind == Kind::Site { format!("{verb}_site_cache") } else { format!("{verb}_cache") }
+    };
     let (viewer, operator) = (Access::AtLeast(Role::Viewer), Access::AtLeast(Role::Operator));
     vec![
-        Route::new(Method::GET, path, viewer, async |call| stats(&call).await)
-            .described("read_cache", "Returns a virtual server's cache statistics from each node")
+        Route::new(Method::GET, &path, viewer, move |call| async move { stats(&call, kind).await })
+            .described(id("read"), format!("Returns a {noun}'s cache statistics from each node"))
             .for_limited()
             .answers("200", "The statistics", schema("CacheReport")),
-        Route::new(Method::POST, &format!("{path}/purge"), operator, async |call| {
-            purge(&call).await
+        Route::new(Method::POST, &format!("{path}/purge"), operator, move |call| async move {
+            purge(&call, kind).await
         })
         .described(
-            "purge_cache",
-            "Removes responses from a virtual server's cache on all nodes; fails with \
-                 purge_incomplete if a node does not confirm",
+            id("purge"),
+            format!(
+"Removes responses from a {noun}'s cache on all nodes; fails with purge_incomplete if a node does \
+                 not confirm"
+            ),
         )
         .for_limited()
         .with_parameters(NOTE)
@@ -69,15 +78,21 @@ pub(crate) fn peer_router() -> Router<Arc<dyn NodeView>> {
         .route(&format!("/{PEER_PURGE}"), post(peer_purge))
 }
 
-async fn stats(call: &Call) -> Answer {
-    let name = call.name();
-    if call.snapshot().state.config.virtual_servers.get(name).is_none() {
-        return Err(Failure::missing(Kind::VirtualServer, name));
+/// The name of the cache of the resource in the path, and whether it has one. Fails unless `may_use` its labels.
+fn cache_of(call: &Call, kind: Kind, may_use: impl Fn(&Labels) -> bool) -> Answer<(String, bool)> {
+    let (snapshot, name) = (call.app.snapshot(), call.name());
+    let config = &snapshot.state.config;
+    if !config.resource(kind, name).is_some_and(|it| may_use(it.labels())) {
+        return Err(Failure::missing(kind, name));
     }
-    let mut report = CacheReport::default();
-    let snapshot = call.app.snapshot();
-    report.is_configured =
-        snapshot.state.config.caching_virtual_servers().any(|it| it.name == name);
+    let key = if kind == Kind::Site { site::key(name) } else { name.to_owned() };
+    Ok((key, config.caching_frontends().any(|it| it.kind == kind && it.name == name)))
+}
+
+async fn stats(call: &Call, kind: Kind) -> Answer {
+    let (name, is_configured) = cache_of(call, kind, |labels| call.scope().sees(labels))?;
+    let (name, mut report) = (name.as_str(), CacheReport::default());
+    report.is_configured = is_configured;
     let local = Ok(call.app.node.cache_stats(name));
     for (node, result) in gather(&call.app.store, (PEER_STATS, &name), STATS_TIMEOUT, local).await {
         match result {
@@ -88,23 +103,20 @@ async fn stats(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &report)
 }
 
-async fn purge(call: &Call) -> Answer {
-    let (snapshot, name) = (call.snapshot(), call.name());
-    let server = snapshot.state.config.virtual_servers.get(name);
-    if !server.is_some_and(|server| call.scope().owns(&server.labels)) {
-        return Err(Failure::missing(Kind::VirtualServer, name));
-    }
+async fn purge(call: &Call, kind: Kind) -> Answer {
+    let (name, is_configured) = cache_of(call, kind, |labels| call.scope().owns(labels))?;
+    let name = name.as_str();
     let request: PurgeRequest = call.json()?;
     let mut errors = FieldErrors::default();
     request.validate(&mut errors);
     if !errors.is_empty() {
         return Err(Failure::invalid(errors));
     }
-    if !call.app.snapshot().state.config.caching_virtual_servers().any(|it| it.name == name) {
+    if !is_configured {
         let detail = message!(
-            "cache.not_configured",
-            "virtual server {name} has no cache filter, so there is nothing to purge",
-            name
+            "cache.no_filter",
+            "{resource} has no cache filter, so there is nothing to purge",
+            resource = Message::resource(kind, call.name())
         );
         return Err(Failure::new(409, "cache_not_configured", "No cache", detail));
     }

@@ -51,7 +51,7 @@ pub(crate) fn without_others(
     }
     // A leader that is ahead of `config` can name a resource that is unknown here.
     let is_visible = |named: &ResourceRef| match config.resource(named.kind, &named.name) {
-        Some(resource) => named.kind == Kind::Node || scope.sees(resource.labels()),
+        Some(_) => named.kind == Kind::Node || super::sees(scope, config, named.kind, &named.name),
         None => edits.iter().any(|edit| edit.kind == named.kind && edit.name == named.name),
     };
     let invalid: BTreeSet<_> = problem.errors.iter().filter_map(|it| it.resource.clone()).collect();

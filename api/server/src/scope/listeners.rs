@@ -102,14 +102,16 @@ impl<'a> ErrorFilter<'a> {
     }
 
     /// Whether the resource is hidden or depends on one that is. References between kinds have no cycles.
-    fn uses_hidden(&self, kind: Kind, name: &str) -> bool {
+    pub(crate) fn uses_hidden(&self, kind: Kind, name: &str) -> bool {
         let Some(resource) = self.config.resource(kind, name) else { return true };
         // A certificate's ACME account plays no part in serving it.
         let mut targets = resource
             .references()
             .into_iter()
             .map(|it| it.target)
-            .filter(|it| it.kind != Kind::AcmeAccount);
+            .filter(|it| it.kind != Kind::AcmeAccount)
+            // A site's errors belong to the site, even if another team owns its virtual servers.
+            .filter(|it| kind != Kind::Site || it.kind != Kind::VirtualServer);
         !self.scope.sees(resource.labels()) || targets.any(|it| self.uses_hidden(it.kind, &it.name))
     }
 }

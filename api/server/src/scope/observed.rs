@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use ballast_model::diagnostic::{PacketProblem, ServingProblem, Subject};
+use ballast_model::diagnostic::{PacketProblem, ServingProblem, SiteProblem, Subject};
 use ballast_model::event::{Event, EventBody};
+use ballast_model::spec::site;
 use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
 use serde_json::{Map, Value};
 
 use super::listeners::ErrorFilter;
-use super::warnings::limit_outage;
+use super::teams;
+use super::warnings::{limit_outage, limit_site_outage};
 
 /// Parameters of problems that hold the names of resources.
 const NAMING: [(&str, Kind); 17] = [
@@ -38,10 +40,21 @@ const PLAIN: &str = "active actor address admin_state advertising agent answer a
     path pattern plane program protocol reason received receiver response role root row serving_status slow_node \
     state states status sysctl text tls_version undone_by workload workloads writable_nodes";
 
-/// Whether a resource is visible to an account.
+/// Whether a resource is visible to an account. `site:NAME` stands for a site, whatever `kind` is.
 pub fn sees(scope: &Scope, config: &Config, kind: Kind, name: &str) -> bool {
+    let (kind, name) = site::of_key(name).map_or((kind, name), |name| (Kind::Site, name));
     scope.is_unlimited()
         || config.resource(kind, name).is_some_and(|resource| scope.sees(resource.labels()))
+        || teams::of_scope(scope, config).any(|team| match kind {
+            Kind::Team => team.name == name,
+            Kind::VirtualServer => team.spec.virtual_servers.iter().any(|it| it == name),
+            _ => false,
+        })
+}
+
+/// Whether an account owns the virtual server with this name, or the site with this `site:NAME`.
+pub fn owns_frontend(scope: &Scope, config: &Config, key: &str) -> bool {
+    config.frontend(key).is_some_and(|it| scope.owns(it.labels))
 }
 
 /// Keeps only the problems of visible resources and the cluster-wide quorum problems.
@@ -54,6 +67,9 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
     let limit = |diagnostic: Diagnostic| {
         if let Some(outage @ ServingProblem::Unserved { .. }) = diagnostic.read() {
             return limit_outage(outage, &sees);
+        }
+        if let Some(outage @ SiteProblem::Unserved { .. }) = diagnostic.read() {
+            return limit_site_outage(outage, &sees);
         }
         let is_seen = match &diagnostic.resource {
             Some(it) => Kind::from_noun(&it.kind).is_some_and(|kind| sees(kind, &it.name)),
@@ -97,7 +113,12 @@ fn per_server(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Vec<Dia
                         .addresses
                         .iter()
                         .filter(|it| only.is_none_or(|only| it.address.to_string() == only))
-                        .any(|it| server.spec.addresses.contains(&it.address))
+                        .any(|it| {
+                            server.spec.addresses.iter().any(|own| {
+                                *own == it.address
+                                    || (server.spec.sites_only && own.is_unspecified())
+                            })
+                        })
             });
             servers.map(|it| it.name.as_str()).collect()
         }
@@ -119,8 +140,12 @@ fn without_hidden(
     diagnostic: Diagnostic,
 ) -> Diagnostic {
     let is_hidden = |kind, name: &Value| {
-        let resource = name.as_str().and_then(|name| config.resource(kind, name));
-        resource.is_some_and(|it| !scope.sees(it.labels()))
+        // The parameter `site` of a site's own problem is not a global site.
+        let is_subject = kind == Kind::GlobalSite
+            && diagnostic.resource.as_ref().is_some_and(|it| it.kind == Kind::Site.singular());
+        let name =
+            name.as_str().filter(|name| !is_subject && config.resource(kind, name).is_some());
+        name.is_some_and(|name| !sees(scope, config, kind, name))
     };
     let refers_to_hidden = NAMING.iter().any(|(key, kind)| match diagnostic.parameters.get(*key) {
         Some(Value::Array(names)) => names.iter().any(|name| is_hidden(*kind, name)),
@@ -140,7 +165,10 @@ fn without_hidden(
         || named.iter().any(|it| it.kind != Kind::Node && !sees(scope, config, it.kind, &it.name))
         || (kind == Kind::VirtualServer
             && diagnostic.parameters.contains_key("error")
-            && filter.replacement(&subject.name).is_some());
+            && filter.replacement(&subject.name).is_some())
+        || (kind == Kind::Site
+            && diagnostic.parameters.contains_key("error")
+            && filter.uses_hidden(kind, &subject.name));
     if !is_hiding {
         return diagnostic;
     }
@@ -166,10 +194,14 @@ pub(crate) fn limit_metrics(scope: &Scope, config: &Config, text: String) -> Str
             ("pool", Kind::Pool),
             ("policy", Kind::Policy),
             ("script", Kind::Script),
+            ("site", Kind::Site),
             ("service", Kind::MeshService),
         ];
-        let mut named =
+        let named =
             named.into_iter().filter_map(|(label, kind)| Some((kind, value_of(line, label)?)));
+        // Metrics of global sites have a label `site` too.
+        let is_of_site = line.starts_with("ballast_site_");
+        let mut named = named.filter(|(kind, _)| *kind != Kind::Site || is_of_site);
         let mut is_about_any = false;
         let sees_all = named.all(|(kind, name)| {
             is_about_any = true;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use ballast_model::explain::{ExplainReport, ExplainStep};
 use ballast_model::packets::PacketVerdict;
 use ballast_model::security::WafMatch;
+use ballast_model::spec::site::{self, Protection};
 use ballast_model::{Config, Kind, Scope, message};
 use serde_json::{Map, Value};
 
@@ -36,6 +37,7 @@ pub(crate) fn limit_explanation(
         reason: _,
         responding_filter: _,
         untold_count: _,
+        site: _,
         // Limited below.
         steps: _,
         rewritten: _,
@@ -49,6 +51,19 @@ pub(crate) fn limit_explanation(
         members: _,
     } = report;
     let sees_policy = |name: &str| sees(scope, config, Kind::Policy, name);
+    // A hidden rule may have configured any of the filters, and a hidden script may have changed what later ones see.
+    let has_hidden_filters =
+        report.steps.iter().filter(|it| it.matched && !sees_policy(&it.policy)).any(|step| {
+            let mut rules =
+                config.policies.get(&step.policy).into_iter().flat_map(|it| &it.spec.rules);
+            report.site.is_none()
+                || rules.find(|it| it.name == step.rule).is_none_or(|it| {
+                    !it.filters.is_empty()
+                        || it.rewrite.is_some()
+                        || !it.request_headers.is_empty()
+                        || !it.variables.is_empty()
+                })
+        });
     let mut steps = Vec::<ExplainStep>::new();
     for step in std::mem::take(&mut report.steps) {
         if sees_policy(&step.policy) {
@@ -59,10 +74,10 @@ pub(crate) fn limit_explanation(
             steps.push(ExplainStep { rule, position: 0, condition: None, why: None, does, ..step });
         }
     }
-    let hidden = hidden_filters(scope, config, server);
-    // A hidden rule may have configured any of the filters, and a hidden script may have changed what later ones see.
+    let site = report.site.as_deref().map(site::key);
+    let hidden = hidden_filters(scope, config, site.as_deref().unwrap_or(server));
     let has_hidden_rule = steps.iter().any(|step| !sees_policy(&step.policy));
-    let (mut hides_rest, mut hides_verdict) = (has_hidden_rule, false);
+    let (mut hides_rest, mut hides_verdict) = (has_hidden_filters, false);
     for line in &mut report.filters {
         let name = line.split(':').next().unwrap_or_default();
         hides_rest |= name == "lua" && hidden.contains(name);
@@ -119,13 +134,22 @@ pub fn limit_matches<'a>(
     }
 }
 
-/// The filters of a virtual server and its rules whose settings refer to a hidden resource.
-fn hidden_filters(scope: &Scope, config: &Config, server: &str) -> BTreeSet<String> {
+/// The filters of a virtual server or `site:NAME`, and of its rules, whose settings refer to a hidden resource.
+fn hidden_filters(scope: &Scope, config: &Config, key: &str) -> BTreeSet<String> {
     let mut hidden = BTreeSet::new();
-    let Some(server) = config.virtual_servers.get(server) else { return hidden };
-    let policies = server.spec.policies.iter().filter_map(|name| config.policies.get(name));
+    let server = config.virtual_servers.get(key).map(|it| &it.spec);
+    let site = site::of_key(key).and_then(|name| config.sites.get(name)).map(|it| &it.spec);
+    let hosts = site.iter().flat_map(|site| config.servers_of(site));
+    let names = server
+        .iter()
+        .flat_map(|it| &it.policies)
+        .chain(hosts.flat_map(|it| &it.spec.site_policies));
+    let policies = names.filter_map(|name| config.policies.get(name));
     let of_rules = policies.flat_map(|it| &it.spec.rules).map(|rule| &rule.filters);
-    for filters in of_rules.chain([&server.spec.http.filters]) {
+    let protections: Vec<_> =
+        site.iter().flat_map(|it| &it.protections).map(Protection::filters).collect();
+    let of_site = site.iter().flat_map(|it| it.route_filters()).chain(&protections);
+    for filters in of_rules.chain(of_site).chain(server.map(|it| &it.http.filters)) {
         filters.visit_references(|pointer, kind, name| {
             if !sees(scope, config, kind, name) {
                 hidden.extend(pointer.split('/').nth(1).map(str::to_owned));
@@ -163,7 +187,10 @@ pub(crate) fn limit_record(scope: &Scope, config: &Config, record: String) -> St
     }
     // Scripts log to `detail`, and the WAF names its rules there.
     let server = fields.get("virtual_server").and_then(Value::as_str).unwrap_or_default();
-    if fields.contains_key("detail") && !hidden_filters(scope, config, server).is_empty() {
+    let site = fields.get("site").and_then(Value::as_str).map(site::key);
+    if fields.contains_key("detail")
+        && !hidden_filters(scope, config, site.as_deref().unwrap_or(server)).is_empty()
+    {
         fields.remove("detail");
     }
     Value::Object(fields).to_string()

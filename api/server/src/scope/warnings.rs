@@ -3,7 +3,7 @@
 //! Invariant: visibility is decided by references to resources, never by the text. A warning about a visible resource
 //! is never dropped: if it names a hidden one, it is reworded.
 
-use ballast_model::diagnostic::{Clients, ServingProblem, Subject};
+use ballast_model::diagnostic::{Clients, ServingProblem, SiteProblem, Subject};
 use ballast_model::plan::Warning;
 use ballast_model::{Config, Diagnostic, Kind, Message, Plan, Scope, message};
 
@@ -16,6 +16,7 @@ pub(crate) fn limit_plan(scope: &Scope, before: &Config, after: &Config, plan: &
         let resource = after.resource(kind, name).or_else(|| before.resource(kind, name));
         kind == Kind::Node
             || (kind.is_declarable() && resource.is_none_or(|it| scope.sees(it.labels())))
+            || (kind.is_declarable() && super::sees(scope, after, kind, name))
     };
     let all = plan.take_warnings();
     plan.warn(all.into_iter().filter_map(|warning| limit_warning(warning, &sees)));
@@ -37,6 +38,28 @@ pub(super) fn limit_outage(
     if virtual_servers.is_empty() {
         return None;
     }
+    limit_cause(cause, sees);
+    let first = Subject::new(Kind::VirtualServer, &virtual_servers[0]);
+    let mut limited = Diagnostic::from(outage);
+    limited.resource.get_or_insert(first);
+    Some(limited)
+}
+
+/// The same for a `site_unserved` problem.
+pub(super) fn limit_site_outage(
+    mut outage: SiteProblem,
+    sees: &impl Fn(Kind, &str) -> bool,
+) -> Option<Diagnostic> {
+    let SiteProblem::Unserved { sites, cause, .. } = &mut outage else { return None };
+    sites.retain(|name| sees(Kind::Site, name));
+    let first = Subject::new(Kind::Site, sites.first()?);
+    limit_cause(cause, sees);
+    let mut limited = Diagnostic::from(outage);
+    limited.resource.get_or_insert(first);
+    Some(limited)
+}
+
+fn limit_cause(cause: &mut Diagnostic, sees: &impl Fn(Kind, &str) -> bool) {
     if !cause.resource.as_ref().is_some_and(|subject| sees_subject(subject, sees)) {
         *cause = Diagnostic { code: "outside_scope".to_owned(), ..Diagnostic::text_only("") };
         cause.set_message(message!(
@@ -44,13 +67,13 @@ pub(super) fn limit_outage(
             "a pool or JWT provider outside your scope is unavailable"
         ));
     }
-    let first = Subject::new(Kind::VirtualServer, &virtual_servers[0]);
-    let mut limited = Diagnostic::from(outage);
-    limited.resource.get_or_insert(first);
-    Some(limited)
 }
 
 fn limit_warning(warning: Diagnostic, sees: &impl Fn(Kind, &str) -> bool) -> Option<Warning> {
+    if let Some(SiteProblem::Unserved { cause, .. }) = warning.read() {
+        let own = limit_site_outage(warning.read()?, sees).map(Warning::from);
+        return own.or_else(|| outage_of_others(&cause, sees));
+    }
     if let Some(ServingProblem::Unserved { cause, .. }) = warning.read() {
         let own = limit_outage(warning.read()?, sees).map(Warning::from);
         return own.or_else(|| outage_of_others(&cause, sees));

@@ -15,6 +15,7 @@ const TELLING_COUNT: u64 = 5;
 pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let spec_references = config.virtual_servers.iter().map(|it| it.spec.references());
     let references = spec_references.chain(config.policies.iter().map(|it| it.spec.references()));
+    let references = references.chain(config.sites.iter().map(|it| it.spec.references()));
     let targets = references.flatten().map(|reference| reference.target);
     let used: BTreeSet<_> =
         targets.filter(|it| it.kind == Kind::Pool).map(|target| target.name).collect();

@@ -24,7 +24,8 @@ impl RuleHits {
         // This snapshot contains only what the caller may see.
         let snapshot = call.snapshot();
         let (app, config) = (&call.app, &snapshot.state.config);
-        let servers = config.virtual_servers.iter().filter(|it| !it.spec.policies.is_empty());
+        let servers =
+            config.virtual_servers.iter().filter(|it| it.spec.all_policies().next().is_some());
         let query = RuleHitsQuery {
             policy: Some(call.name().to_owned()).filter(|name| !name.is_empty()),
             virtual_servers: (!call.scope().is_unlimited())

@@ -20,6 +20,7 @@ pub(crate) fn limit_status(call: &Call, config: &Config, status: &mut ClusterSta
         limit_node(call, config, status);
     }
     limit_diagnostics(scope, config, &mut status.diagnostics);
+    super::shorten(&mut status.diagnostics);
     status.problems = sentences(&status.diagnostics);
 }
 
@@ -39,6 +40,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         started_at_ms: _,
         old_processes: _,
         geoip_databases: _,
+        listener_max_count: _,
         // Limited below.
         raft,
         planes,
@@ -47,6 +49,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         pool_outages: _,
         unavailable_roots: _,
         virtual_servers: _,
+        sites: _,
         jwt_providers: _,
         certificates: _,
         dns: _,
@@ -92,6 +95,13 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         }
     }
     status.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
+    status.sites.retain(|it| sees(Kind::Site, &it.name));
+    for site in &mut status.sites {
+        let hidden = site.error.iter_mut().filter(|_| filter.uses_hidden(Kind::Site, &site.name));
+        hidden.for_each(|error| {
+            "the error may involve a resource outside your scope".clone_into(error);
+        });
+    }
     status.members.retain(|it| sees(Kind::Pool, &it.pool));
     status.pool_outages.retain(|it| sees(Kind::Pool, &it.pool));
     limit_roots(config, status, sees);

@@ -23,6 +23,8 @@ fn raft(has_quorum: bool) -> RaftStatus {
 
 pub(super) fn report(name: &str, id: u64) -> NodeReport {
     let status = NodeStatus {
+        sites: Vec::new(),
+        listener_max_count: None,
         dns: Vec::new(),
         jwt_providers: Vec::new(),
         certificates: Vec::new(),

@@ -14,6 +14,8 @@ use ballast_model::{
     Resource, UnmatchedName, VirtualServerSpec,
 };
 
+mod sites;
+
 /// A pool or provider of tokens that requests may depend on.
 type Need<'a> = (Kind, &'a str);
 
@@ -43,7 +45,7 @@ fn denied_by_mesh(config: &Config) -> Vec<Diagnostic> {
     let closed: BTreeMap<_, _> = closed
         .flat_map(|it| it.spec.pools.iter().map(|pool| ((Kind::Pool, pool.as_str()), &it.name)))
         .collect();
-    let mut problems = Vec::new();
+    let mut problems = sites::denied_by_mesh(config, &closed);
     for server in config.virtual_servers.iter().filter(|it| it.spec.enabled && !closed.is_empty()) {
         for (need, (clients, hosts)) in needs(config, server) {
             let Some(service) = closed.get(&need) else { continue };
@@ -96,7 +98,7 @@ fn shortages(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
         ServingProblem::Unserved { virtual_servers, clients, hosts, answers_http, nodes, cause }
             .into()
     };
-    outages.into_iter().map(problem).collect()
+    outages.into_iter().map(problem).chain(sites::problems(config, &faults)).collect()
 }
 
 /// Why something can't do its part.

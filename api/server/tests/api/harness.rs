@@ -114,6 +114,8 @@ impl NodeView for FakeView {
             error: None,
         };
         NodeStatus {
+            sites: Vec::new(),
+            listener_max_count: None,
             dns: Vec::new(),
             jwt_providers: Vec::new(),
             certificates: Vec::new(),

@@ -50,6 +50,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             | "traffic-groups/{name}/failover"
             | "nodes/{name}/standby"
             | "virtual-servers/{name}/cache/purge"
+            | "sites/{name}/cache/purge"
             | "certificates/{name}/renew",
             _,
         ) => Some(Role::Operator),

@@ -30,6 +30,7 @@ async fn a_reader_gets_records_with_the_node_and_what_was_left_out() {
     let (filter, sender) = node.view.readers.lock().unwrap()[0].clone();
     let text = |text: &str| Some(text.to_owned());
     let expected = TailFilter {
+        site: None,
         virtual_server: text("web"),
         pool: text("blue"),
         member: text("m1"),

@@ -10,6 +10,8 @@ use ballast_model::Persistence;
 use ballast_model::spec::policy::{
     self as spec, Action, PolicySpec, RegionSpec, RequestTimeouts, RequireJwt, Respond,
 };
+use ballast_model::spec::pool::cgi::FastCgiSettings;
+use ballast_model::spec::site::RuleRole;
 use rustc_hash::FxHashMap;
 
 use crate::cidr::AddressSet;
@@ -19,6 +21,7 @@ use crate::edits::{self, HeaderEdit};
 use crate::fields::SeenFields;
 use crate::index::Index;
 use crate::parameters::AuthFilters;
+use crate::site::Site;
 use crate::split::Split;
 use crate::template::Scope;
 use crate::variables::Assignment;
@@ -42,6 +45,9 @@ pub struct CompiledPolicy {
     pub(crate) authenticates: bool,
     /// The response to a request whose variables are too large.
     pub(crate) too_large: Respond,
+    /// The position of the first of `rules`. In a site, the virtual server's rules come before them.
+    pub(crate) first_rule: u32,
+    pub(crate) site: Option<Site>,
 }
 
 /// Which of [`CompiledPolicy::pools`] is meant.
@@ -137,6 +143,7 @@ pub(crate) struct Rule {
     pub(crate) when: Option<Box<Condition>>,
     /// Whether the index finds it exactly when its condition holds.
     pub(crate) is_settled: bool,
+    pub(crate) protects: bool,
     pub(crate) auth: AuthFilters,
     pub(crate) extras: Option<Box<Extras>>,
     pub(crate) action: RuleAction,
@@ -158,6 +165,7 @@ pub(crate) struct Extras {
     pub(crate) queue_priority: Option<i8>,
     pub(crate) variables: Vec<Assignment>,
     pub(crate) overrides: Overrides,
+    pub(crate) fastcgi: Option<Arc<FastCgiSettings>>,
 }
 
 /// A compiled [`Action`].
@@ -170,6 +178,8 @@ pub(crate) enum RuleAction {
     Respond(Box<Respond>),
     Close,
     Stop,
+    /// The routes of a site start over with the rewritten path.
+    Rematch,
 }
 
 impl CompiledPolicy {
@@ -179,23 +189,48 @@ impl CompiledPolicy {
     /// A region that does not exist; a regular expression or template that validation would have
     /// refused.
     pub fn compile(policy: &PolicySpec, regions: &Regions) -> Result<Self, CompileError> {
+        Self::compile_after(None, policy, &[], regions)
+    }
+
+    /// Compiles rules that follow those of `base`. `roles` is empty unless they are a site's.
+    pub(crate) fn compile_after(
+        base: Option<&Self>,
+        policy: &PolicySpec,
+        roles: &[RuleRole],
+        regions: &Regions,
+    ) -> Result<Self, CompileError> {
         let mut pools = Pools::default();
-        let rules = policy.rules.iter().zip(0..).map(|(rule, position)| {
-            let scope = Scope { rule: position, path_regex: rule.path_regex() };
-            Rule::compile(rule, scope, regions, &mut pools)
+        base.iter().flat_map(|it| it.pools()).for_each(|name| _ = pools.index(name));
+        // A policy has fewer than 2^32 rules.
+        let first_rule = base.map_or(0, |it| it.rules.len() as u32);
+        let rules = policy.rules.iter().enumerate().map(|(i, rule)| {
+            let scope = Scope { rule: first_rule + i as u32, path_regex: rule.path_regex() };
+            Rule::compile(rule, roles.get(i), scope, regions, &mut pools)
         });
         let mut rules = rules.collect::<Result<Box<[Rule]>, _>>()?;
-        let (index, settled) = Index::new(policy.rules.iter().map(|rule| rule.when.as_ref()));
+        // The index must not find protections, which are checked apart from the routes.
+        let never = spec::Condition::Any(Vec::new());
+        let (index, settled) =
+            Index::new(policy.rules.iter().enumerate().map(|(i, rule)| match roles.get(i) {
+                Some(RuleRole::Protection { .. }) => Some(&never),
+                _ => rule.when.as_ref(),
+            }));
+        let last_rule = (first_rule + rules.len() as u32).saturating_sub(1);
         for (rule, is_settled) in rules.iter_mut().zip(settled) {
             rule.is_settled = is_settled;
+            rule.extras
+                .iter_mut()
+                .flat_map(|it| &mut it.limits)
+                .for_each(|it| it.last_rule = last_rule);
         }
-        let fields = SeenFields::of(&policy.rules);
         Ok(Self {
             rules,
             index,
+            first_rule,
+            site: None,
             pools: pools.names.into(),
-            fields,
-            looks_at_paths: policy.looks_at_paths(),
+            fields: base.map(|it| it.fields.clone()).unwrap_or_default().with(&policy.rules),
+            looks_at_paths: policy.looks_at_paths() || base.is_some_and(Self::looks_at_paths),
             authenticates: policy
                 .rules
                 .iter()
@@ -205,6 +240,19 @@ impl CompiledPolicy {
                 ..Respond::new(431)
             },
         })
+    }
+
+    /// The rule at a position that a decision of this policy holds.
+    pub(crate) fn rule(&self, at: u32) -> &Rule {
+        match (at.checked_sub(self.first_rule), self.base()) {
+            (None, Some(base)) => &base.rules[at as usize],
+            (own, _) => &self.rules[own.unwrap_or(at) as usize],
+        }
+    }
+
+    /// The number of its rules, including those that come before a site's.
+    pub fn rule_count(&self) -> usize {
+        self.first_rule as usize + self.rules.len()
     }
 
     /// Whether a rule goes by paths, or changes them.
@@ -255,6 +303,7 @@ impl Pools {
 impl Rule {
     fn compile(
         rule: &spec::PolicyRule,
+        role: Option<&RuleRole>,
         scope: Scope<'_>,
         regions: &Regions,
         pools: &mut Pools,
@@ -262,6 +311,7 @@ impl Rule {
         let when =
             rule.when.as_ref().map(|when| Condition::compile(when, regions, pools)).transpose()?;
         let action = match &rule.action {
+            _ if role == Some(&RuleRole::Rematch) => RuleAction::Rematch,
             Action::Continue => RuleAction::Continue,
             Action::Close => RuleAction::Close,
             Action::Stop => RuleAction::Stop,
@@ -297,7 +347,12 @@ impl Rule {
             access_log,
             keep_alive,
         } = rule;
+        let fastcgi = match role {
+            Some(RuleRole::Route { fastcgi }) => fastcgi.clone().map(Arc::from),
+            _ => None,
+        };
         let has_extras = !(allow_sources.is_empty()
+            && fastcgi.is_none()
             && deny_regions.is_empty()
             && rate_limits.is_empty()
             && require_jwt.is_none()
@@ -314,11 +369,13 @@ impl Rule {
             && queue_priority.is_none());
         let extras =
             has_extras.then(|| Extras::compile(rule, scope, regions, pools)).transpose()?;
-        let (when, extras) = (when.map(Box::new), extras.map(Box::new));
+        let (when, extras) =
+            (when.map(Box::new), extras.map(|it| Box::new(Extras { fastcgi, ..it })));
         Ok(Self {
             name: rule.name.as_str().into(),
             when,
             is_settled: false,
+            protects: rule.protects(),
             auth: AuthFilters::of(&rule.filters),
             extras,
             action,
@@ -348,6 +405,7 @@ impl Extras {
             persistence: rule.persistence.clone(),
             timeouts: rule.timeouts,
             queue_priority: rule.queue_priority,
+            fastcgi: None,
             variables: variables.collect::<Result<_, _>>()?,
             overrides: Overrides {
                 body_max_bytes: rule.body_max_bytes,

@@ -145,7 +145,7 @@ impl Condition {
                 subject.cookie(name.as_bytes()).filter(|found| value.matches(found)).count()
             }
             Self::Query { name, value } => {
-                let pairs = subject.request.query().unwrap_or_default().split(|b| *b == b'&');
+                let pairs = subject.query().unwrap_or_default().split(|b| *b == b'&');
                 pairs.filter(|pair| value.matches_query(pair, name.as_bytes(), decoded)).count()
             }
             _ => 0,
@@ -172,7 +172,6 @@ impl Condition {
                 subject.cookie(name.as_bytes()).any(|found| value.matches(found))
             }
             Self::Query { name, value } => subject
-                .request
                 .query()
                 .is_some_and(|query| value.matches_query(query, name.as_bytes(), decoded)),
             Self::ContentType(ranges) => {
@@ -191,7 +190,7 @@ impl Condition {
             Self::Uri(regex) => {
                 decoded.clear();
                 decoded.extend(subject.path);
-                if let Some(query) = subject.request.query() {
+                if let Some(query) = subject.query() {
                     decoded.push(b'?');
                     decoded.extend(query);
                 }

@@ -1,7 +1,10 @@
 //! What is to be done with a request.
 
+use std::sync::Arc;
+
 use ballast_model::Persistence;
 use ballast_model::spec::policy::{self as spec, KeyPart, RequestTimeouts, RequireJwt, Respond};
+use ballast_model::spec::pool::cgi::FastCgiSettings;
 
 use crate::compile::{CompiledPolicy, Extras, PoolIndex, RuleAction};
 use crate::condition::Condition;
@@ -14,6 +17,7 @@ use crate::key;
 use crate::limiter::Rate;
 use crate::normalize;
 use crate::request::{RequestView, Subject};
+use crate::site::{SiteRefusal, SiteScratch};
 use crate::split::{Split, percent_of};
 use crate::template::Template;
 use crate::variables::Variables;
@@ -25,11 +29,21 @@ use crate::write::{self, NewQuery, Redirect, write_path};
 pub struct Scratch {
     host: Vec<u8>,
     path: Vec<u8>,
-    decoded: Vec<u8>,
-    matched: Vec<u32>,
-    candidates: Candidates,
-    variables: Variables,
+    progress: Progress,
+    pub(crate) site: SiteScratch,
 }
+
+/// What the rules have done so far.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    pub(crate) matched: Vec<u32>,
+    pub(crate) variables: Variables,
+    pub(crate) decoded: Vec<u8>,
+    candidates: Candidates,
+}
+
+/// A verdict, and the position of the rule that refuses the request without counting as matched.
+pub(crate) type Ruling<'p> = (Verdict<'p>, Option<u32>);
 
 /// What finally becomes of a request.
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +60,7 @@ pub enum Verdict<'p> {
     Respond(&'p Respond),
     /// No response: the connection or stream is closed.
     Close,
-    /// 403: a rule does not admit the client's address.
+    /// A rule does not admit the client's address, or a site refuses the request. See [`Exclusion::status`].
     Denied {
         /// The rule that denies it.
         rule: &'p str,
@@ -66,13 +80,25 @@ impl Verdict<'_> {
     }
 }
 
-/// Why a rule does not admit a client's address.
+/// Why a request is not admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exclusion<'p> {
-    /// It is in this region of `deny_regions`.
+    /// The client is in this region of `deny_regions`.
     Region(&'p str),
-    /// It is not in `allow_sources`.
+    /// The client is not in `allow_sources`.
     Source,
+    /// The site refuses it.
+    Site(SiteRefusal),
+}
+
+impl Exclusion<'_> {
+    /// The status of the response.
+    pub fn status(self) -> u16 {
+        match self {
+            Self::Region(_) | Self::Source => 403,
+            Self::Site(refusal) => refusal.status(),
+        }
+    }
 }
 
 impl std::fmt::Display for Exclusion<'_> {
@@ -80,6 +106,7 @@ impl std::fmt::Display for Exclusion<'_> {
         match self {
             Self::Region(region) => write!(f, "client is in region {region}"),
             Self::Source => f.write_str("client is not in allow_sources"),
+            Self::Site(refusal) => f.write_str(refusal.as_str()),
         }
     }
 }
@@ -95,7 +122,7 @@ pub struct Decision<'p, 'd, R> {
     pub(crate) matched: &'d [u32],
     /// The position of the rule that denies the client's address.
     pub(crate) denied_by: Option<u32>,
-    verdict: Verdict<'p>,
+    pub(crate) verdict: Verdict<'p>,
 }
 
 impl<R> Clone for Decision<'_, '_, R> {
@@ -140,6 +167,8 @@ pub struct Limit {
     counter: Box<str>,
     position: u32,
     parts: Box<[KeyPart]>,
+    /// The position of the last rule of its policy. A site cannot change the variables in the virtual server's keys.
+    pub(crate) last_rule: u32,
 }
 
 impl Limit {
@@ -158,6 +187,7 @@ impl Limit {
             rule: rule.into(),
             position,
             parts: limit.key.clone().into(),
+            last_rule: u32::MAX,
         }
     }
 
@@ -188,44 +218,16 @@ impl CompiledPolicy {
         request: &'d R,
         scratch: &'d mut Scratch,
     ) -> Decision<'p, 'd, R> {
-        let Scratch { host, path, decoded, matched, candidates, variables } = scratch;
+        let Scratch { host, path, progress, site: site_scratch } = scratch;
         normalize::host(request.authority(), host);
-        let path = normalize::path(request.path(), path);
-        let subject = Subject { request, host, path, claims: None, variables: Variables::none() };
-        matched.clear();
-        variables.clear();
-        self.index.look_up(subject.host, subject.path, candidates);
-        let (mut verdict, mut denied_by) = (Verdict::Default, None);
-        while let Some(at) = self.index.next(candidates) {
-            let rule = &self.rules[at as usize];
-            let holds = |when: &Condition| when.matches(&Subject { variables, ..subject }, decoded);
-            if !(rule.is_settled || rule.when.as_deref().is_none_or(holds)) {
-                continue;
-            }
-            if let Some(cause) = rule.extras.as_ref().and_then(|e| e.exclusion(&subject)) {
-                verdict = Verdict::Denied { rule: &rule.name, cause };
-                denied_by = Some(at);
-                break;
-            }
-            if let Some(extras) = rule.extras.as_ref().filter(|it| !it.variables.is_empty())
-                && variables.assign(&extras.variables, &subject, decoded).is_err()
-            {
-                verdict = Verdict::Respond(&self.too_large);
-                denied_by = Some(at);
-                break;
-            }
-            matched.push(at);
-            verdict = match &rule.action {
-                RuleAction::Continue => continue,
-                RuleAction::Pool(pool) => Verdict::Pool(*pool),
-                RuleAction::Split(split) => Verdict::Split(split),
-                RuleAction::Redirect(redirect) => Verdict::Redirect(redirect),
-                RuleAction::Respond(respond) => Verdict::Respond(respond),
-                RuleAction::Close => Verdict::Close,
-                RuleAction::Stop => Verdict::Default,
-            };
-            break;
-        }
+        let mut subject = Subject::new(request, host, normalize::path(request.path(), path));
+        progress.matched.clear();
+        progress.variables.clear();
+        let (verdict, denied_by) = match &self.site {
+            None => self.run(subject, progress),
+            Some(site) => self.run_site(site, &mut subject, progress, site_scratch),
+        };
+        let Progress { matched, variables, .. } = progress;
         Decision {
             policy: self,
             subject: Subject { variables, ..subject },
@@ -233,6 +235,44 @@ impl CompiledPolicy {
             denied_by,
             verdict,
         }
+    }
+
+    /// Tries the rules in order, until one decides.
+    #[inline]
+    pub(crate) fn run<R: RequestView>(
+        &self,
+        subject: Subject<'_, R>,
+        progress: &mut Progress,
+    ) -> Ruling<'_> {
+        let Progress { decoded, matched, candidates, variables } = progress;
+        self.index.look_up(subject.host, subject.path, candidates);
+        while let Some(own) = self.index.next(candidates) {
+            let (rule, at) = (&self.rules[own as usize], self.first_rule + own);
+            let holds = |when: &Condition| when.matches(&Subject { variables, ..subject }, decoded);
+            if !(rule.is_settled || rule.when.as_deref().is_none_or(holds)) {
+                continue;
+            }
+            if let Some(cause) = rule.extras.as_ref().and_then(|e| e.exclusion(&subject)) {
+                return (Verdict::Denied { rule: &rule.name, cause }, Some(at));
+            }
+            if let Some(extras) = rule.extras.as_ref().filter(|it| !it.variables.is_empty())
+                && variables.assign(&extras.variables, &subject, decoded).is_err()
+            {
+                return (Verdict::Respond(&self.too_large), Some(at));
+            }
+            matched.push(at);
+            let verdict = match &rule.action {
+                RuleAction::Continue => continue,
+                RuleAction::Pool(pool) => Verdict::Pool(*pool),
+                RuleAction::Split(split) => Verdict::Split(split),
+                RuleAction::Redirect(redirect) => Verdict::Redirect(redirect),
+                RuleAction::Respond(respond) => Verdict::Respond(respond),
+                RuleAction::Close => Verdict::Close,
+                RuleAction::Stop | RuleAction::Rematch => Verdict::Default,
+            };
+            return (verdict, None);
+        }
+        (Verdict::Default, None)
     }
 }
 
@@ -262,14 +302,14 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
     /// The rules that matched, in order. A rule that denies by address appears only in the verdict.
     pub fn rules(&self) -> impl Iterator<Item = &'p str> {
         let policy = self.policy;
-        self.matched.iter().map(move |at| &*policy.rules[*at as usize].name)
+        self.matched.iter().map(move |at| &*policy.rule(*at).name)
     }
 
     /// The position and name of every rule whose condition matched, in order, including one that denies by address.
     pub fn matches(&self) -> impl Iterator<Item = (usize, &'p str)> {
         let policy = self.policy;
         let positions = self.matched.iter().copied().chain(self.denied_by);
-        positions.map(move |at| (at as usize, &*policy.rules[at as usize].name))
+        positions.map(move |at| (at as usize, &*policy.rule(at).name))
     }
 
     /// The pool that serves the request, if the verdict is a pool or a split. `random` is drawn
@@ -293,7 +333,7 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
     /// What the request must pass, in order.
     pub fn gates(&self) -> impl Iterator<Item = Gate<'p>> + use<'p, '_, R> {
         let policy = self.policy;
-        let rules = self.matched.iter().map(move |at| &policy.rules[*at as usize]);
+        let rules = self.matched.iter().map(move |at| policy.rule(*at));
         rules.filter_map(|rule| {
             let Extras { require_jwt, limits, .. } = rule.extras.as_deref()?;
             Some(Gate { rule: &rule.name, require_jwt: require_jwt.as_ref(), limits })
@@ -317,7 +357,7 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         // What was used up of a limit that has been changed since says nothing about the new one.
         buffer.extend(limit.rate.emission_ns.to_be_bytes());
         buffer.extend(limit.rate.tolerance_ns.to_be_bytes());
-        key::write(&self.subject, &limit.parts, buffer);
+        key::write(&self.subject.requested(), &limit.parts, limit.last_rule, buffer);
         hasher.hash(buffer)
     }
 
@@ -372,7 +412,8 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
     /// path was changed by prefix rewrites alone.
     pub fn replaced_prefix(&self) -> (Vec<u8>, Vec<u8>) {
         let paths = self.extras().filter_map(|extras| extras.rewrite.as_ref()?.path.as_ref());
-        write::replaced_prefix(paths, self.subject.path).unwrap_or_default()
+        let replaced = write::replaced_prefix(paths, self.subject.path);
+        replaced.filter(|_| self.subject.rewritten.is_none()).unwrap_or_default()
     }
 
     /// The final value of a variable. It is empty if no rule set it.
@@ -382,7 +423,7 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
 
     /// Whether a rule changes what the member is asked for.
     pub fn rewrites(&self) -> bool {
-        self.extras().any(|extras| extras.rewrite.is_some())
+        self.subject.rewritten.is_some() || self.extras().any(|extras| extras.rewrite.is_some())
     }
 
     /// Writes the host that the member gets into an emptied buffer, if a rule changes it; the last
@@ -406,11 +447,11 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         let query = rewrites().map(|r| &r.query).filter(|q| !matches!(q, NewQuery::Keep)).last();
         let mut paths = rewrites().filter_map(|r| r.path.as_ref());
         let first = paths.next();
-        if first.is_none() && query.is_none() {
+        if first.is_none() && query.is_none() && self.subject.rewritten.is_none() {
             return false;
         }
         buffer.clear();
-        let written = self.subject.request.path();
+        let written = self.subject.written();
         match first {
             Some(path) => path.write(&self.subject, &normalize::written_path(written), buffer),
             None if self.policy.looks_at_paths() => {
@@ -442,6 +483,12 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         self.extras().filter_map(|extras| extras.queue_priority).last()
     }
 
+    /// The FastCGI settings that replace the pool's, if a route has some.
+    pub fn fastcgi(&self) -> Option<&'p Arc<FastCgiSettings>> {
+        self.policy.site.as_ref()?;
+        self.extras().filter_map(|extras| extras.fastcgi.as_ref()).last()
+    }
+
     /// The timeouts that rules give.
     pub fn timeouts(&self) -> RequestTimeouts {
         self.extras().fold(RequestTimeouts::default(), |sofar, extras| {
@@ -459,7 +506,7 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
 
     fn extras(&self) -> impl Iterator<Item = &'p Extras> {
         let policy = self.policy;
-        let rules = self.matched.iter().map(move |at| &policy.rules[*at as usize]);
+        let rules = self.matched.iter().map(move |at| policy.rule(*at));
         rules.filter_map(|rule| rule.extras.as_deref())
     }
 }

@@ -227,7 +227,7 @@ impl<R: RequestView> Decision<'_, '_, R> {
     pub fn defer_edits(&self, side: Side, deferred: &mut Vec<u8>) {
         deferred.clear();
         for position in self.matched {
-            let extras = self.policy.rules[*position as usize].extras.as_deref();
+            let extras = self.policy.rule(*position).extras.as_deref();
             let edits = extras.map(|extras| extras.edits(side)).unwrap_or_default();
             if !edits.is_empty() {
                 deferred.extend(position.to_ne_bytes());
@@ -294,7 +294,7 @@ impl CompiledPolicy {
         let side = if message.status.is_some() { Side::Response } else { Side::Request };
         let mut values = Values(deferred);
         while let Some(position) = values.number() {
-            let rule = self.rules.get(position as usize);
+            let rule = ((position as usize) < self.rule_count()).then(|| self.rule(position));
             let Some(extras) = rule.and_then(|rule| rule.extras.as_deref()) else { return };
             apply_all(extras.edits(side), &mut values, &mut message);
         }

@@ -13,6 +13,8 @@ use crate::request::{RequestView, Subject};
 use crate::value::Value;
 use crate::variables::Variables;
 
+mod site;
+
 /// Most rules that an explanation tells of without their having been tried.
 pub const PASSED_OVER_MAX_COUNT: usize = 256;
 
@@ -66,22 +68,35 @@ pub enum Outcome {
 impl CompiledPolicy {
     /// Tells what [`evaluate`](Self::evaluate) decides and why. Costs far more: it is for people.
     pub fn explain<R: RequestView>(&self, request: &R) -> Explanation {
-        let (mut host, mut path, mut decoded) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut host, mut path) = (Vec::new(), Vec::new());
         normalize::host(request.authority(), &mut host);
         let path = normalize::path(request.path(), &mut path);
-        let subject =
-            Subject { request, host: &host, path, claims: None, variables: Variables::none() };
-        let mut variables = Variables::default();
-        let mut candidates = Candidates::default();
-        self.index.look_up(&host, path, &mut candidates);
+        let subject = Subject::new(request, &host, path);
         let mut told = Explanation {
             host: text(&host),
             path: text(path),
             steps: Vec::new(),
             untold_count: 0,
-            verdict: String::new(),
+            verdict: self.verdict_text(request),
         };
-        let mut passed_over = 0..0;
+        match &self.site {
+            None => _ = self.explain_rules(0, subject, &mut Variables::default(), &mut told),
+            Some(site) => self.explain_site(site, subject, &mut told),
+        }
+        told
+    }
+
+    /// Adds the steps of its own rules from number `start` on. Returns the rule that decides, with its position.
+    fn explain_rules<R: RequestView>(
+        &self,
+        start: usize,
+        subject: Subject<'_, R>,
+        variables: &mut Variables,
+        told: &mut Explanation,
+    ) -> Option<(u32, &Rule)> {
+        let (mut candidates, mut decoded) = (Candidates::default(), Vec::new());
+        self.index.look_up(subject.host, subject.path, &mut candidates);
+        let mut passed_over = start..0;
         let mut passed_over_count = 0;
         loop {
             let next = self.index.next(&mut candidates);
@@ -94,29 +109,26 @@ impl CompiledPolicy {
                     told.steps.push(self.step(
                         at,
                         false,
-                        &Subject { variables: &variables, ..subject },
+                        &Subject { variables, ..subject },
                         &mut decoded,
                     ));
                 }
             }
-            let Some(at) = next.map(|at| at as usize) else { break };
+            let at = next? as usize;
             passed_over = at + 1..0;
-            let mut step =
-                self.step(at, true, &Subject { variables: &variables, ..subject }, &mut decoded);
+            let mut step = self.step(at, true, &Subject { variables, ..subject }, &mut decoded);
             let rule = &self.rules[at];
             let is_last = match &mut step.outcome {
                 Outcome::Matched { does } => {
-                    !rule.assign(&subject, &mut variables, does) || rule.decides(&subject)
+                    !rule.assign(&subject, variables, does) || rule.decides(&subject)
                 }
                 Outcome::Failed { .. } => false,
             };
             told.steps.push(step);
             if is_last {
-                break;
+                return Some((self.first_rule + at as u32, rule));
             }
         }
-        told.verdict = self.verdict_text(request);
-        told
     }
 
     fn step<R: RequestView>(
@@ -133,7 +145,12 @@ impl CompiledPolicy {
             Some((condition, why)) => Outcome::Failed { condition, why },
             None => Outcome::Matched { does: self.does(rule, subject) },
         };
-        Step { position, rule: rule.name.to_string(), tried, outcome }
+        Step {
+            position: self.first_rule as usize + position,
+            rule: rule.name.to_string(),
+            tried,
+            outcome,
+        }
     }
 
     /// What a rule that matches does to a request.
@@ -146,6 +163,7 @@ impl CompiledPolicy {
                         format!("denies clients in region {region} with 403")
                     }
                     Exclusion::Source => "denies clients outside allow_sources with 403".to_owned(),
+                    Exclusion::Site(refusal) => refusal.as_str().to_owned(),
                 }];
             }
             self.tell_extras(extras, &mut does);
@@ -153,6 +171,7 @@ impl CompiledPolicy {
         does.push(match &rule.action {
             RuleAction::Continue => "continues with the next rule".to_owned(),
             RuleAction::Stop => "skips the remaining rules".to_owned(),
+            RuleAction::Rematch => "starts routing over".to_owned(),
             RuleAction::Close => "closes the connection without a response".to_owned(),
             RuleAction::Pool(pool) => format!("forwards to pool {}", self.pool(*pool)),
             RuleAction::Split(split) => {
@@ -192,6 +211,9 @@ impl CompiledPolicy {
         if let Some((pool, percent)) = extras.mirror {
             does.push(format!("mirrors {percent}% to pool {}", self.pool(pool)));
         }
+        if extras.fastcgi.is_some() {
+            does.push("overrides the FastCGI settings".to_owned());
+        }
         if extras.persistence.is_some() {
             does.push("overrides persistence".to_owned());
         }
@@ -226,7 +248,7 @@ impl CompiledPolicy {
             }
             Verdict::Respond(respond) => format!("respond with {}", respond.status),
             Verdict::Close => "close without a response".to_owned(),
-            Verdict::Denied { rule, cause } => format!("403 by {rule}: {cause}"),
+            Verdict::Denied { rule, cause } => format!("{} by {rule}: {cause}", cause.status()),
         }
     }
 }

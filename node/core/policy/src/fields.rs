@@ -6,7 +6,7 @@ use rustc_hash::FxHashSet;
 /// The fields that the conditions, keys, templates and replacements of a policy name. To many applications all that is neither letter nor digit
 /// is the same (RFC 3875 §4.1.18, and beyond): a field that they take for one of these, and the rules don't, must not
 /// reach them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct SeenFields {
     /// In lower case.
     names: FxHashSet<Box<[u8]>>,
@@ -19,8 +19,9 @@ pub struct SeenFields {
 }
 
 impl SeenFields {
-    pub(crate) fn of(rules: &[PolicyRule]) -> Self {
-        let mut seen = Self::default();
+    /// These fields and those of `rules`.
+    pub(crate) fn with(self, rules: &[PolicyRule]) -> Self {
+        let mut seen = self;
         for rule in rules {
             rule.filters.identity_headers().for_each(|name| seen.reserve(name));
             let source = rule.require_jwt.as_ref().and_then(|it| it.token_from.as_ref());

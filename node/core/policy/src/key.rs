@@ -11,10 +11,11 @@ use crate::normalize::escaped;
 use crate::request::{RequestView, Subject};
 
 /// Writes the key of a request: its parts, each with its length, so that `a` and `bc` are not `ab`
-/// and `c`.
+/// and `c`. Variables have the values that they had after the rule at position `last_rule`.
 pub(crate) fn write<R: RequestView>(
     subject: &Subject<'_, R>,
     parts: &[KeyPart],
+    last_rule: u32,
     buffer: &mut Vec<u8>,
 ) {
     for part in parts {
@@ -39,7 +40,7 @@ pub(crate) fn write<R: RequestView>(
                 push_written(buffer, |buffer| buffer.extend(octets.filter(|b| !is_dressing(*b))));
             }
             KeyPart::Variable(name) => {
-                push(subject.variables.get(name.as_bytes(), u32::MAX).text, buffer);
+                push(subject.variables.get(name.as_bytes(), last_rule).text, buffer);
             }
             KeyPart::Claim(name) => push_written(buffer, |buffer| {
                 subject.claims.iter().for_each(|claims| claims.write(name, buffer));

@@ -26,6 +26,7 @@ pub mod limiter;
 pub mod normalize;
 pub mod request;
 pub mod shared_limiter;
+pub mod site;
 pub mod target;
 
 mod cidr;
@@ -39,6 +40,7 @@ mod key;
 mod media;
 mod parameters;
 mod pattern;
+mod rewritten;
 mod slashes;
 mod split;
 mod template;
@@ -55,6 +57,7 @@ pub use hash::KeyHasher;
 pub use media::TypeLimit;
 pub use request::{Request, RequestView};
 pub use shared_limiter::{ClusterLimiter, SharedLimiter};
+pub use site::{Closure, SiteRefusal};
 pub use template::Template;
 
 #[cfg(test)]

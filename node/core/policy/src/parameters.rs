@@ -44,6 +44,10 @@ impl CompiledPolicy {
         request: &R,
         own: &Filters,
     ) -> bool {
+        // The protections of a site are always checked both ways.
+        if self.site.is_some() {
+            return self.base().is_some_and(|it| it.parameters_skip_authentication(request, own));
+        }
         if !self.authenticates && !own.authenticates() {
             return false;
         }

@@ -10,6 +10,7 @@ pub use ballast_model::spec::policy::Scheme;
 use crate::compile::PoolIndex;
 use crate::jwt::Claims;
 use crate::normalize;
+use crate::rewritten::Rewritten;
 use crate::variables::Variables;
 
 /// A request as the data plane holds it: slices of its buffers, nothing copied.
@@ -129,6 +130,8 @@ pub(crate) struct Subject<'r, R> {
     /// What its token says, once that was checked.
     pub(crate) claims: Option<&'r Claims>,
     pub(crate) variables: &'r Variables,
+    /// What replaces the request's path and query, after a route of a site has rewritten them.
+    pub(crate) rewritten: Option<&'r Rewritten>,
 }
 
 impl<R> Clone for Subject<'_, R> {
@@ -140,9 +143,24 @@ impl<R> Clone for Subject<'_, R> {
 impl<R> Copy for Subject<'_, R> {}
 
 impl<'r, R: RequestView> Subject<'r, R> {
+    /// A request without claims or variables. `host` and `path` are normalized.
+    pub(crate) fn new(request: &'r R, host: &'r [u8], path: &'r [u8]) -> Self {
+        Self { request, host, path, claims: None, variables: Variables::none(), rewritten: None }
+    }
+
+    /// The path before normalization.
+    pub(crate) fn written(&self) -> &'r [u8] {
+        self.rewritten.map_or_else(|| self.request.path(), Rewritten::path)
+    }
+
+    /// The query without its `?`.
+    pub(crate) fn query(&self) -> Option<&'r [u8]> {
+        self.rewritten.map_or_else(|| self.request.query(), Rewritten::query)
+    }
+
     /// What is written where a rule changes a part: the path with the parameters of its segments.
     pub(crate) fn whole_path(&self) -> Cow<'r, [u8]> {
-        let written = self.request.path();
+        let written = self.written();
         if ptr::eq(written, self.path) {
             // It was in its one form already.
             Cow::Borrowed(self.path)

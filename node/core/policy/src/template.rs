@@ -122,6 +122,7 @@ impl Template {
 
     /// Appends the expansion without the variables that are [unique](Variable::is_unique) to a request or client.
     pub(crate) fn write_shared<R: RequestView>(&self, subject: &Subject<'_, R>, out: &mut Vec<u8>) {
+        let subject = &subject.seen_by(self.rule);
         let groups = self.path_pattern.as_ref().and_then(|it| it.find(subject.path));
         for part in &self.parts {
             match part {
@@ -143,10 +144,11 @@ impl Template {
         place: Place,
         out: &mut Vec<u8>,
     ) {
+        let subject = &subject.seen_by(self.rule);
         match &self.path_pattern {
             None => self.write_with(subject, None, place, out),
             Some(pattern) if place == Place::Path => {
-                let written = normalize::written_path(subject.request.path());
+                let written = normalize::written_path(subject.written());
                 pattern.find_in_path(&written, |it| self.write_with(subject, it, place, out));
             }
             Some(it) => self.write_with(subject, it.find(subject.path).as_ref(), place, out),
@@ -179,6 +181,7 @@ impl Template {
         place: Place,
         out: &mut Vec<u8>,
     ) {
+        let subject = &subject.seen_by(self.rule);
         let mut supplied = |text: Option<&[u8]>| {
             push_supplied(text.unwrap_or_default().iter().copied(), place, out);
         };
@@ -198,7 +201,7 @@ impl Template {
             }
             Part::Certificate(field) => supplied(subject.certificate(*field).next()),
             Part::Parameter(name) => {
-                if let Some(value) = parameter(subject.request.query().unwrap_or_default(), name) {
+                if let Some(value) = parameter(subject.query().unwrap_or_default(), name) {
                     push_supplied(value, place, out);
                 }
             }
@@ -248,10 +251,10 @@ fn push_variable<R: RequestView>(
         Variable::Host => push(subject.host, place, out),
         Variable::Method => push(request.method(), place, out),
         Variable::Path if matches!(place, Place::Path | Place::Query) => {
-            push(&normalize::written_path(request.path()), place, out);
+            push(&normalize::written_path(subject.written()), place, out);
         }
         Variable::Path => push(&subject.whole_path(), place, out),
-        Variable::Query => push(request.query().unwrap_or_default(), place, out),
+        Variable::Query => push(subject.query().unwrap_or_default(), place, out),
         Variable::RequestId => push(request.request_id(), place, out),
         Variable::Scheme => push(scheme, place, out),
         Variable::Sni => {

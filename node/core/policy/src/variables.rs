@@ -77,6 +77,19 @@ impl Variables {
         self.entries.clear();
     }
 
+    /// The number of assignments so far.
+    pub(crate) fn count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Starts routing over. Of the assignments from number `start` on, only those of the rule at position `kept` stay,
+    /// and rules from position `first_rule` on see them.
+    pub(crate) fn start_over(&mut self, start: usize, kept: u32, first_rule: u32) {
+        let dropped = self.entries[start..].iter().take_while(|entry| entry.rule != kept).count();
+        self.entries.drain(start..start + dropped);
+        self.entries[start..].iter_mut().for_each(|entry| entry.rule = first_rule);
+    }
+
     /// The value after the rule at position `rule`. It is empty if the variable is not set.
     pub(crate) fn get(&self, name: &[u8], rule: u32) -> Value<'_> {
         let is_wanted =

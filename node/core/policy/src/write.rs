@@ -72,7 +72,7 @@ impl Redirect {
     pub(crate) fn write<R: RequestView>(&self, subject: &Subject<'_, R>, out: &mut Vec<u8>) {
         let moves = self.scheme.is_some() || self.host.is_some() || self.port.is_some();
         let is_absolute = moves && self.write_origin(subject, out);
-        let (start, written) = (out.len(), normalize::written_path(subject.request.path()));
+        let (start, written) = (out.len(), normalize::written_path(subject.written()));
         match &self.path {
             Some(path) => path.write(subject, &written, out),
             None => write_path(&written, out),
@@ -238,7 +238,7 @@ impl NewQuery {
     pub(crate) fn write<R: RequestView>(&self, subject: &Subject<'_, R>, out: &mut Vec<u8>) {
         match self {
             Self::Keep => {
-                if let Some(query) = subject.request.query() {
+                if let Some(query) = subject.query() {
                     out.push(b'?');
                     escape::push(query, Place::Query, out);
                 }

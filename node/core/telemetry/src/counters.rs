@@ -50,6 +50,8 @@ pub struct CounterShard {
     responses: [Counter; STATUS_CLASS_COUNT],
     /// Requests that ended without a response, and TCP connections.
     unanswered: Counter,
+    /// The responses that are judged in the status of a site instead: those below 500, and 5xx.
+    of_sites: [Counter; 2],
     tls_full: Counter,
     tls_resumed: Counter,
     http2_connections: Counter,
@@ -83,6 +85,7 @@ impl Default for CounterShard {
             connections_closed: Counter::default(),
             responses: array::from_fn(|_| Counter::default()),
             unanswered: Counter::default(),
+            of_sites: Default::default(),
             tls_full: Counter::default(),
             tls_resumed: Counter::default(),
             http2_connections: Counter::default(),
@@ -123,6 +126,13 @@ impl CounterShard {
             None => self.unanswered.add(1),
         }
         self.latency.record(total_us);
+    }
+
+    /// Notes that a request was a site's, so that one failing site does not make the virtual server look broken.
+    pub fn request_of_site(&self, status: u16, reason: Option<FailureReason>) {
+        if status != 0 && reason != Some(FailureReason::NoMember) {
+            self.of_sites[usize::from(status >= 500)].add(1);
+        }
     }
 
     /// Counts a request that got no response, or a TCP connection that ended, after `total_us`.
@@ -285,8 +295,11 @@ impl VirtualServerCounters {
         let unserved = self.sum(|shard| &shard.failures[FailureReason::NoMember.index()]);
         let [others @ .., errors]: [u64; STATUS_CLASS_COUNT] =
             array::from_fn(|class| self.sum(|shard| &shard.responses[class]));
-        let error_count = errors.saturating_sub(unserved);
-        Responses { count: others.into_iter().fold(error_count, u64::wrapping_add), error_count }
+        let [site_others, site_errors] =
+            [0, 1].map(|class| self.sum(|shard| &shard.of_sites[class]));
+        let error_count = errors.saturating_sub(unserved + site_errors);
+        let count = others.into_iter().fold(error_count, u64::wrapping_add);
+        Responses { count: count.saturating_sub(site_others), error_count }
     }
 
     fn window(&self) -> MutexGuard<'_, ResponseWindow> {

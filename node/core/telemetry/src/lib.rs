@@ -21,6 +21,7 @@ pub mod reason;
 pub mod recent;
 pub mod registry;
 pub mod rule_hits;
+pub mod site;
 pub mod tail;
 pub mod trace;
 
@@ -34,4 +35,5 @@ pub use pool::{PoolCounters, PoolShard, RetryKind};
 pub use prometheus::{MetricKind, Metrics};
 pub use reason::{FailureReason, is_shortage};
 pub use registry::CounterRegistry;
+pub use site::SiteCounters;
 pub use tail::{Tail, TailReader};

@@ -19,12 +19,14 @@ mod certificates;
 pub mod families;
 mod pools;
 mod rule_hits;
+mod sites;
 
 use families::FamilyDescription;
 
 pub use certificates::{RevocationListFacts, write_certificates, write_revocation_lists};
 pub use pools::{POOL_SERIES_MAX_COUNT, PoolFacts, write_pools};
 pub use rule_hits::{RULE_SERIES_MAX_COUNT, write_rule_hits};
+pub use sites::{SITE_HISTOGRAM_MAX_COUNT, SITE_SERIES_MAX_COUNT, write_sites};
 
 /// The `Content-Type` of the text.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

@@ -270,7 +270,19 @@ reasons! {
     /// checks are waiting on the node.
     AuthUnavailable, Configuration, "auth_unavailable", "503",
         "Check `detail` in the access log, and the `pool` and `path` of `forward_auth`.";
-    /// A policy denies clients from this region.
+    /// The host belongs to a site that is disabled.
+    SiteDisabled, Client, "site_disabled", "404",
+        "If the site should be served, set its `enabled`.";
+    /// The site is in maintenance.
+    SiteMaintenance, Configuration, "site_maintenance", "503",
+        "Remove the site's `maintenance`, or add the client to its `allow_sources`.";
+    /// The node could not apply the site's configuration, and has no earlier version to serve.
+    SiteFailed, Configuration, "site_failed", "503",
+        "Run `ballastctl status` to see the error, and correct the site.";
+    /// The routes of a site started over more than 10 times, or with a path longer than 64 KiB.
+    RewriteLoop, Configuration, "rewrite_loop", "500",
+        "Run `ballastctl explain`, and narrow the `when` of the route that has `rematch`.";
+    /// A policy or a protection denies the request, or clients from this address or region.
     PolicyDenied, Configuration, "policy_denied", "403",
         "Run `ballastctl explain` to find the rule.";
     /// A rule with the action `close` matched the request.

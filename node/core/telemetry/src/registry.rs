@@ -10,6 +10,7 @@ use ballast_model::status::VirtualServerStatus;
 use crate::counters::VirtualServerCounters;
 use crate::pool::PoolCounters;
 use crate::rule_hits::RuleHitRegistry;
+use crate::site::SiteCounters;
 
 /// The counters of all virtual servers, by uid. Used while compiling and reporting, never on the
 /// request path.
@@ -19,6 +20,8 @@ pub struct CounterRegistry {
     by_uid: Mutex<BTreeMap<String, Arc<VirtualServerCounters>>>,
     /// By name: what was deleted and made anew goes on.
     pools: Mutex<BTreeMap<String, Arc<PoolCounters>>>,
+    /// By name.
+    sites: Mutex<BTreeMap<String, Arc<SiteCounters>>>,
     rule_hits: RuleHitRegistry,
 }
 
@@ -26,7 +29,18 @@ impl CounterRegistry {
     /// No counters yet; `worker_count` shards each.
     pub fn new(worker_count: usize) -> Self {
         let rule_hits = RuleHitRegistry::new(worker_count);
-        Self { worker_count, by_uid: Mutex::default(), pools: Mutex::default(), rule_hits }
+        Self {
+            worker_count,
+            by_uid: Mutex::default(),
+            pools: Mutex::default(),
+            sites: Mutex::default(),
+            rule_hits,
+        }
+    }
+
+    /// The number of workers that count.
+    pub fn worker_count(&self) -> usize {
+        self.worker_count
     }
 
     /// The hit counters of policy rules.
@@ -83,6 +97,32 @@ impl CounterRegistry {
     /// Forgets one pool.
     pub fn remove_pool(&self, name: &str) {
         self.lock_pools().remove(name);
+    }
+
+    /// New counters for a site. They replace those of an earlier site with that name.
+    pub fn add_site(&self, name: &str) -> Arc<SiteCounters> {
+        let counters = Arc::new(SiteCounters::new(name, self.worker_count));
+        self.lock_sites().insert(name.to_owned(), Arc::clone(&counters));
+        counters
+    }
+
+    /// Forgets one site.
+    pub fn remove_site(&self, name: &str) {
+        self.lock_sites().remove(name);
+    }
+
+    /// The counters of the sites that have had a request, sorted by name.
+    pub fn used_sites(&self) -> Vec<Arc<SiteCounters>> {
+        self.lock_sites().values().filter(|site| site.is_used()).cloned().collect()
+    }
+
+    /// The number of sites.
+    pub fn site_count(&self) -> usize {
+        self.lock_sites().len()
+    }
+
+    fn lock_sites(&self) -> MutexGuard<'_, BTreeMap<String, Arc<SiteCounters>>> {
+        self.sites.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_pools(&self) -> MutexGuard<'_, BTreeMap<String, Arc<PoolCounters>>> {

@@ -64,7 +64,9 @@ impl RuleHitRegistry {
         let mut known = self.lock().clone();
         let (mut servers, mut changed) = (BTreeMap::new(), Vec::new());
         let mut room = self.rule_max_count;
-        for server in config.virtual_servers.iter().filter(|it| !it.spec.policies.is_empty()) {
+        for server in
+            config.virtual_servers.iter().filter(|it| it.spec.all_policies().next().is_some())
+        {
             match known.remove(&server.uid) {
                 Some(rules) if rules.is_current(policies(config, server)) => {
                     room -= rules.counters.as_ref().map_or(0, |counters| counters.len());
@@ -92,6 +94,15 @@ impl RuleHitRegistry {
     /// The counters of the virtual server with that uid; none if it has no policies or is not counted.
     pub fn counters(&self, uid: &str) -> Option<RuleCounters> {
         self.lock().get(uid)?.counters.clone()
+    }
+
+    /// The counters of its `site_policies`, which are `names`.
+    pub fn counters_for_sites(&self, uid: &str, names: &[String]) -> Option<RuleCounters> {
+        let server = Arc::clone(self.lock().get(uid)?);
+        let of_policy =
+            |name: &String| server.policies().find(|(policy, _)| policy.name == *name)?.1;
+        let lists = names.iter().map(of_policy).collect::<Option<Vec<_>>>()?;
+        Some(lists.concat()).filter(|all| !all.is_empty()).map(Arc::from)
     }
 
     /// All virtual servers that have policies, sorted by name.
@@ -162,7 +173,7 @@ fn policies<'a>(
     config: &'a Config,
     server: &'a Resource<VirtualServerSpec>,
 ) -> impl Iterator<Item = &'a Policy> {
-    server.spec.policies.iter().filter_map(|name| config.policies.get(name))
+    server.spec.all_policies().filter_map(|name| config.policies.get(name))
 }
 
 /// The counters for `policies`: the previous one for each rule that had one, otherwise an unused one.

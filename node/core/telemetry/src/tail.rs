@@ -123,6 +123,7 @@ fn matches(filter: &TailFilter, record: &AccessRecord<'_>) -> bool {
     let prefix = filter.path_prefix.as_deref().unwrap_or_default();
     let reason = record.reason.map(|reason| reason.code());
     same(&filter.virtual_server, record.virtual_server)
+        && same(&filter.site, record.site)
         && same(&filter.pool, record.pool)
         && same(&filter.member, record.member.unwrap_or_default())
         && filter.status.is_none_or(|status| status.contains(record.status))

@@ -1,7 +1,7 @@
 //! The metrics of the HTTP filters.
 
 use ballast_filters::Services;
-use ballast_telemetry::prometheus::{Metrics, families};
+use ballast_telemetry::prometheus::{Metrics, SITE_SERIES_MAX_COUNT, families};
 
 pub(super) fn write(metrics: &mut Metrics, services: &Services) {
     write_cache(metrics, services);
@@ -9,7 +9,16 @@ pub(super) fn write(metrics: &mut Metrics, services: &Services) {
 }
 
 fn write_cache(metrics: &mut Metrics, services: &Services) {
-    let all = services.cache.all_stats();
+    let mut all = services.cache.all_stats();
+    // Thousands of sites can have a cache that nobody has used.
+    let mut site_count = 0;
+    all.retain(|name, stats| {
+        let is_site = ballast_model::spec::site::of_key(name).is_some();
+        let is_shown =
+            stats.requests.values().any(|count| *count > 0) && site_count < SITE_SERIES_MAX_COUNT;
+        site_count += usize::from(is_site && is_shown);
+        !is_site || is_shown
+    });
     let mut family = metrics.family(families::CACHE_REQUESTS_TOTAL);
     for (name, stats) in &all {
         for (result, count) in &stats.requests {

@@ -84,6 +84,13 @@ impl Traffic {
                 totals: &totals.0,
             });
         }
+        for site in self.records.counters.used_sites() {
+            let key = ballast_model::spec::site::key(site.name());
+            totals.begin().add_site(&site.totals(), &self.filters.cache.results(&key));
+            // Their requests are in the total of their virtual servers already.
+            let series = Series::virtual_server(&key);
+            take(Reading { series, part_of: None, levels: &[], totals: &totals.0 });
+        }
         let counted = self.records.counters.pools();
         let pools = Arc::clone(&self.plane.pools().borrow());
         for pool in pools.values() {
@@ -166,6 +173,15 @@ impl Totals {
         self.add_times(LATENCY, &counted.latency);
         self.add(CACHE, cache_results.iter().copied());
         self.add(FAILURES, counted.failures);
+    }
+
+    fn add_site(&mut self, counted: &ballast_telemetry::site::SiteTotals, cache_results: &[u64]) {
+        self.add(RECEIVED_BYTES, [counted.received_bytes_total]);
+        self.add(SENT_BYTES, [counted.sent_bytes_total]);
+        self.add(RESPONSES, counted.responses);
+        self.add_times(LATENCY, &counted.latency);
+        self.add(CACHE, cache_results.iter().copied());
+        self.add(FAILURES, counted.failures.iter().copied());
     }
 
     /// Adds the counters of a pool, or of a member that has its own.

@@ -17,6 +17,7 @@ impl Traffic {
     /// Writes all of them.
     pub fn write_metrics(&self, metrics: &mut Metrics, status: &NodeStatus) {
         prometheus::write_virtual_servers(metrics, &self.records.counters);
+        prometheus::write_sites(metrics, &self.records.counters);
         prometheus::write_members(metrics, &status.members);
         let pools = self.plane.pools();
         let pools = Arc::clone(&pools.borrow());

@@ -38,6 +38,7 @@ impl Traffic {
             for server in self.records.counters.all() {
                 server.sample();
             }
+            self.records.counters.used_sites().iter().for_each(|site| site.sample());
         }
     }
 

@@ -37,6 +37,8 @@ pub struct Request<'a> {
     pub protocol: &'a str,
     /// Variables set by filters. They replace all others.
     pub overrides: &'a [(&'static str, Vec<u8>)],
+    /// The settings of the route, which replace those of a FastCGI pool.
+    pub fastcgi: Option<&'a ballast_model::spec::pool::cgi::FastCgiSettings>,
     /// Whether this is a health check, which may request `fastcgi.ping_path`.
     pub is_health_check: bool,
 }
@@ -61,7 +63,7 @@ pub enum Refusal {
 /// # Errors
 /// The request cannot be expressed safely.
 pub fn encode_head(pool: &PoolSpec, request: &Request<'_>) -> Result<Vec<u8>, Refusal> {
-    match &pool.fastcgi {
+    match pool.fastcgi.as_ref().map(|own| request.fastcgi.unwrap_or(own)) {
         Some(settings) => fastcgi::encode_head(&variables::for_fastcgi(settings, request)?),
         None => uwsgi::encode_head(&variables::for_uwsgi(pool.uwsgi.as_ref(), request)?),
     }
@@ -72,7 +74,7 @@ pub fn encode_head(pool: &PoolSpec, request: &Request<'_>) -> Result<Vec<u8>, Re
 /// # Errors
 /// The path is invalid or names no script.
 pub fn describe_script(pool: &PoolSpec, request: &Request<'_>) -> Result<String, Refusal> {
-    let variables = match &pool.fastcgi {
+    let variables = match pool.fastcgi.as_ref().map(|own| request.fastcgi.unwrap_or(own)) {
         Some(settings) => variables::for_fastcgi(settings, request)?,
         None => variables::for_uwsgi(pool.uwsgi.as_ref(), request)?,
     };

@@ -39,6 +39,7 @@ mod partition;
 mod purge;
 mod purge_filter;
 mod purge_queue;
+mod quota;
 mod request;
 mod respond;
 mod store;

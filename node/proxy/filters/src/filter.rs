@@ -19,6 +19,21 @@ pub struct Environment<'a> {
     pub services: &'a Services,
     /// Decrypts a secret with the cluster key.
     pub unseal: &'a dyn Fn(&Sealed) -> Option<Vec<u8>>,
+    /// Whose settings they are.
+    pub layer: Layer,
+}
+
+/// Whose filters a set holds. A filter that decides on access runs once for each layer that has it, so that a site can
+/// add to what protects it, but not take anything away.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Layer {
+    /// A virtual server and its policies.
+    #[default]
+    Server,
+    /// The protection at this position in a site.
+    Protection(u16),
+    /// A site and its routes.
+    Site,
 }
 
 /// The requests that a filter runs for. Each variant includes those before it.

@@ -50,7 +50,7 @@ pub use context::{
     Client, Context, Destination, FetchError, Host, Need, Reservation, Route, Upstream,
 };
 pub use dependencies::Dependencies;
-pub use filter::{Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection};
+pub use filter::{Environment, Filter, Flow, Layer, LogFields, Rejection, RunsFor, Selection};
 pub use registry::FilterSet;
 pub use services::Services;
 pub use waf::{BLOCK_ID_HEADER, InspectionThreads, with_block_id};

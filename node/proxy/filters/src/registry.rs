@@ -4,7 +4,7 @@ use ballast_model::{FilterName, Filters};
 
 use crate::chain::{AnyFilter, Chain};
 use crate::context::Destination;
-use crate::filter::{Environment, Filter};
+use crate::filter::{Environment, Filter, Layer};
 
 /// Generates `compile_one`. The order of the chain is that of [`FilterName::ALL`].
 macro_rules! register {
@@ -46,6 +46,7 @@ register! {
 pub struct FilterSet {
     /// `None` disables the filter.
     entries: Vec<(FilterName, Option<Box<dyn AnyFilter>>)>,
+    layer: Layer,
 }
 
 impl FilterSet {
@@ -60,25 +61,46 @@ impl FilterSet {
                 .map_err(|error| format!("filter {}: {error}", name.as_str()))?;
             entries.extend(filter.map(|filter| (*name, Some(filter))));
         }
-        Ok(Self { entries })
+        Ok(Self { entries, layer: environment.layer })
     }
 
     /// Whether the filter `name` is configured and not disabled. `sets` are as for [`chain`](Self::chain).
     pub fn enables<'a>(sets: impl Iterator<Item = &'a Self>, name: FilterName) -> bool {
-        let last = sets.flat_map(|set| &set.entries).filter(|(other, _)| *other == name).last();
-        last.is_some_and(|(_, filter)| filter.is_some())
+        Self::choose(sets).any(|(other, _)| other == name)
     }
 
     /// The chain for a request. `sets` are those of the virtual server and then of each matching rule. For each filter,
-    /// the last set that configures or disables it wins. Returns `None` if no filter runs.
+    /// the last set that configures or disables it wins, but see [`Layer`]. Returns `None` if no filter runs.
     pub fn chain<'a>(
         sets: impl Iterator<Item = &'a Self>,
         destination: &Destination,
     ) -> Option<Chain<'a>> {
-        let mut chosen = [None; FilterName::ALL.len()];
-        for (name, filter) in sets.flat_map(|set| &set.entries) {
-            chosen[*name as usize] = filter.as_deref().map(|filter| (*name, filter));
+        Chain::new(Self::choose(sets), destination)
+    }
+
+    /// The filters in effect, in the order in which they run.
+    fn choose<'a>(
+        sets: impl Iterator<Item = &'a Self>,
+    ) -> impl Iterator<Item = (FilterName, &'a dyn AnyFilter)> {
+        let mut chosen: [Option<(FilterName, &dyn AnyFilter)>; FilterName::ALL.len()] = [None; _];
+        let mut layers = [Layer::Server; FilterName::ALL.len()];
+        // The filters of earlier layers that stay in effect.
+        let mut kept = Vec::new();
+        for set in sets {
+            for (name, filter) in &set.entries {
+                let at = *name as usize;
+                if layers[at] != set.layer && (name.protects() || *name == FilterName::Lua) {
+                    kept.extend(chosen[at]);
+                }
+                (chosen[at], layers[at]) = (filter.as_deref().map(|it| (*name, it)), set.layer);
+            }
         }
-        Chain::new(chosen.iter().filter_map(|entry| *entry), destination)
+        let is_layered = !kept.is_empty();
+        if is_layered {
+            kept.extend(chosen.into_iter().flatten());
+            kept.sort_by_key(|(name, _)| *name as usize);
+        }
+        kept.into_iter()
+            .chain(chosen.into_iter().take(if is_layered { 0 } else { usize::MAX }).flatten())
     }
 }

@@ -161,7 +161,12 @@ impl TestHost {
 /// Compiles the JSON of a `filters` object.
 pub(crate) fn compile(settings: serde_json::Value, services: &Services) -> FilterSet {
     let settings: Filters = serde_json::from_value(settings).unwrap();
-    let environment = Environment { config: &Config::default(), services, unseal: &|_| None };
+    let environment = Environment {
+        config: &Config::default(),
+        services,
+        unseal: &|_| None,
+        layer: crate::Layer::Server,
+    };
     FilterSet::compile(&settings, &environment).unwrap()
 }
 

@@ -43,6 +43,7 @@ pub(crate) struct WafFilter {
     rule_set: Arc<str>,
     tuning: Arc<Tuning>,
     threads: Arc<Semaphore>,
+    is_of_site: bool,
 }
 
 #[derive(Default)]
@@ -67,6 +68,7 @@ impl Filter for WafFilter {
             settings: settings.clone(),
             rule_set: settings.rule_set.as_str().into(),
             tuning,
+            is_of_site: environment.layer != crate::Layer::Server,
             threads: Arc::clone(&services.inspection_threads.0),
         })
     }
@@ -190,7 +192,9 @@ impl WafFilter {
         let transaction = Transaction::new(Arc::clone(&self.tuning), &request, headers);
         let transaction = state.transaction.insert(Box::new(transaction));
         if let Some(guard) = cx.guard {
-            guard.exclusions(&host, client.request.path()).for_each(|it| transaction.exclude(it));
+            guard
+                .exclusions(&host, client.request.path(), self.is_of_site)
+                .for_each(|it| transaction.exclude(it));
         }
     }
 

@@ -78,7 +78,11 @@ pub fn stream_pools(config: &Config) -> BTreeSet<String> {
         pools.remove(&spec.pool);
     }
     if !pools.is_empty() {
-        for named in config.policies.iter().flat_map(|policy| pools_of(policy.spec.references())) {
+        let of_policies = config.policies.iter().map(|policy| policy.spec.references());
+        for named in of_policies
+            .chain(config.sites.iter().map(|site| site.spec.references()))
+            .flat_map(pools_of)
+        {
             pools.remove(&named.name);
         }
     }

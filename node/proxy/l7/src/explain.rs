@@ -112,7 +112,14 @@ pub(crate) fn explain(
     };
     let has_body = !head.body.is_empty() || head.upgrade.is_some();
     report.http3 = client::http3(server, request, &client, has_body);
-    let inbound = Inbound { server, client: &client, source, raw, head: &head, fields: &fields };
+    let (listener, server) = (server, server.serving(host));
+    if let Some(site) = &server.site {
+        report.site = Some(site.name().to_owned());
+        report.host = String::from_utf8_lossy(host).into_owned();
+        "the site's pool (it has no routes)".clone_into(&mut report.verdict);
+    }
+    let inbound =
+        Inbound { server, listener, client: &client, source, raw, head: &head, fields: &fields };
     match pass(&inbound, &runner, &mut report) {
         Ok(status) => report.status = status,
         Err(failure) => fail(&mut report, failure, head.is_grpc),
@@ -183,8 +190,9 @@ fn pass(
         Ruling::ToHttps(force) => {
             dry_run = None;
             let (status, port) = (force.status, force.port);
-            report.verdict =
-                format!("redirect {status} to HTTPS on port {port} (http.force_https)");
+            let is_of_site = inbound.listener.http.force_https.is_none();
+            let setting = if is_of_site { "redirect_to_https" } else { "http.force_https" };
+            report.verdict = format!("redirect {status} to HTTPS on port {port} ({setting})");
             Ok(Some(status))
         }
         Ruling::ByPolicies(ruling) => {

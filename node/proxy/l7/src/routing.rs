@@ -94,6 +94,8 @@ pub(crate) struct Routing<'a> {
     pub(crate) access_log: Option<bool>,
     /// Whether the client's connection stays open, instead of the virtual server's setting.
     pub(crate) keep_alive: Option<bool>,
+    /// The FastCGI settings, instead of the pool's.
+    pub(crate) fastcgi: Option<&'a std::sync::Arc<ballast_model::spec::pool::cgi::FastCgiSettings>>,
 }
 
 impl Routing<'_> {
@@ -255,7 +257,9 @@ impl<'a> Routing<'a> {
             self.claims = Some(Rc::new(claims.clone()));
         }
         let edits_request = ruling.decision.request_edits().next().is_some();
-        if (edits_request || ruling.requires_token()) && enables(FilterName::Cache) {
+        if (edits_request || self.fastcgi.is_some() || ruling.requires_token())
+            && enables(FilterName::Cache)
+        {
             self.dependencies = Some(Box::new(dependencies::of_ruling(ruling)));
         }
     }
@@ -276,6 +280,7 @@ impl<'a> Routing<'a> {
         self.mirror = decision.mirror(worker.context.random()).and_then(pool_of);
         self.persistence = decision.persistence();
         self.timeouts = decision.timeouts();
+        self.fastcgi = decision.fastcgi();
         self.queue_priority = decision.queue_priority();
         self.request.collect(worker, decision, (Side::Request, decision.request_edits()), text);
         if decision.rewrites() {

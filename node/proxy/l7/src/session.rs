@@ -34,14 +34,17 @@ pub(crate) mod mesh;
 pub(crate) mod pace;
 pub(crate) mod record;
 mod secrets;
+mod site;
 pub(crate) mod worker;
 
 /// What the requests of a connection share.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) worker: Rc<HttpWorker>,
-    /// As of the last request.
+    /// The virtual server as of the last request, or that request's site.
     pub(crate) server: Arc<VirtualServer>,
+    /// The virtual server, while `server` is one of its sites.
+    host: Option<Arc<VirtualServer>>,
     /// The slot's, when `server` was taken from it; 0 before the first request.
     slot_version: u64,
     pub(crate) pool: Rc<WorkerPool>,
@@ -115,6 +118,7 @@ impl Session {
         Self {
             worker,
             server,
+            host: None,
             slot_version: 0,
             pool,
             counters,
@@ -137,6 +141,7 @@ impl Session {
         Self {
             worker: Rc::clone(&self.worker),
             server: Arc::clone(&self.server),
+            host: self.host.clone(),
             slot_version: self.slot_version,
             pool: Rc::clone(&self.pool),
             counters: Arc::clone(&self.counters),
@@ -192,19 +197,19 @@ impl Session {
     /// Whether responses advertise HTTP/3.
     #[inline]
     pub(crate) fn advertises_http3(&self) -> bool {
-        self.server.serves_http3()
+        self.listener().serves_http3()
             && self.server.http.quic.alt_svc_max_age_s > 0
             && self.profile.as_ref().is_none_or(|profile| profile.allows_quic())
     }
 
     /// Whether the same settings of TLS hold for all clients.
     fn is_uniform(&self) -> bool {
-        self.server.tls.as_ref().is_none_or(|tls| tls.is_uniform())
+        self.listener().tls.as_ref().is_none_or(|tls| tls.is_uniform())
     }
 
     /// Whether the host that a request is for, port and all, is one that the client may ask for over this connection.
     pub(crate) fn may_ask_for(&self, host: &[u8]) -> bool {
-        let (Some(tls), Some(own)) = (&self.server.tls, &self.profile) else { return true };
+        let (Some(tls), Some(own)) = (&self.listener().tls, &self.profile) else { return true };
         if self.is_uniform() {
             return true;
         }
@@ -227,6 +232,7 @@ impl Session {
         let current = self.shared.admission.slot().current().load();
         let Some(current) = &*current else { return };
         self.slot_version = version;
+        self.leave_site();
         if !Arc::ptr_eq(current, &self.server) {
             self.server = Arc::clone(current);
             self.take_over_tls();
@@ -261,7 +267,7 @@ impl Session {
     /// Takes over whom a trusted proxy speaks for in the head of a request.
     pub(crate) fn hear_proxy(&mut self, headers: HeadersRef<'_>) {
         if let Some(proxy) = self.proxy.as_deref().copied() {
-            let http = &self.server.http;
+            let http = &self.listener().http;
             let announced =
                 Announced::read(proxy.ip(), headers, |address| http.trusts_proxy(address));
             let (client, told) = announced.client_behind(proxy, http.forwarded_for);
@@ -271,6 +277,7 @@ impl Session {
 
     /// Forgets the client that a trusted proxy named last, because what follows is about the connection.
     pub(crate) fn hear_nobody(&mut self) {
+        self.leave_site();
         self.hear_proxy(HeadersRef::default());
     }
 

@@ -113,6 +113,8 @@ mod rewriting;
 mod secure;
 #[path = "plane/serving.rs"]
 mod serving;
+#[path = "plane/sites.rs"]
+mod sites;
 #[path = "plane/slow.rs"]
 mod slow;
 #[path = "plane/split_persistence.rs"]

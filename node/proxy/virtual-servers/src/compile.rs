@@ -9,25 +9,27 @@
 
 mod member_tls;
 mod server_tls;
+mod site;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::{Arc, Weak};
 
 use ballast_balance::{Observed, PersistenceKey, Pool, PoolMap, PoolRegistry};
 use ballast_clock::now_ms;
-use ballast_filters::Services;
+use ballast_filters::{Layer, Services};
 use ballast_l4_packet::server_name::NameRules;
 use ballast_mesh::{Credentials, Gate};
-use ballast_model::config::Table;
+use ballast_model::spec::site::SiteSpec;
 use ballast_model::{
-    CertificateSpec, Config, Kind, Persistence, Protocol, Resource, Spec, State, TicketKey,
-    VirtualServerSpec,
+    Config, Kind, Persistence, Protocol, Resource, Spec, State, TicketKey, VirtualServerSpec,
 };
 use ballast_telemetry::{CounterRegistry, PoolCounters};
 
 use crate::challenges::ChallengeStore;
 use crate::compile::member_tls::MemberTlsStore;
 use crate::compile::server_tls::alpn_protocols;
+use crate::compile::sites::{Hosting, SiteStore};
 use crate::connection_rules::ConnectionRules;
 use crate::connection_scripts::ConnectionScripts;
 use crate::filters::{self, Inputs};
@@ -37,6 +39,8 @@ use crate::slot::{PoolSlot, VirtualServer, VirtualServerSlot};
 use crate::tls::tickets::TicketKeys;
 use crate::tls::{CertificateMap, CertificateStore, TlsProfiles, TlsSettings, Unseal};
 use crate::via::ViaName;
+
+pub use sites::SiteFault;
 
 /// Compiles snapshots one after another.
 pub struct Compiler {
@@ -61,7 +65,8 @@ pub struct Compiler {
     /// Slots of virtual servers that changed their protocol, by uid, as long as old connections use them.
     replaced: Vec<(String, Arc<VirtualServerSlot>)>,
     /// What `servers` was compiled from.
-    source: Option<(Table<VirtualServerSpec>, Table<CertificateSpec>)>,
+    source: Option<Config>,
+    sites: SiteStore,
 }
 
 struct Compiled {
@@ -70,6 +75,8 @@ struct Compiled {
     sources: Sources,
     tls: Option<TlsSettings>,
     error: Option<String>,
+    /// None if it has no sites.
+    hosting: Option<Box<Hosting>>,
 }
 
 /// What a virtual server was compiled from.
@@ -87,6 +94,8 @@ struct Sources {
     /// Of the answers to authorities.
     challenge_version: u64,
     policies: SetSources,
+    site_policies: SetSources,
+    has_sites: bool,
 }
 
 /// What a compilation left to do.
@@ -101,6 +110,8 @@ pub struct Outcome {
     pub has_changed: bool,
     /// How many virtual servers were compiled.
     pub compiled_count: usize,
+    /// How many sites were compiled. A site counts once for each of its virtual servers.
+    pub compiled_site_count: usize,
 }
 
 impl Compiler {
@@ -128,6 +139,7 @@ impl Compiler {
             servers: BTreeMap::new(),
             replaced: Vec::new(),
             source: None,
+            sites: SiteStore::default(),
         }
     }
 
@@ -172,11 +184,13 @@ impl Compiler {
             self.filter_services.security.rule_sets.update(&config.waf_rule_sets);
         }
         let is_same = !have_policies_changed
-            && self.source.as_ref().is_some_and(|(servers, certificates)| {
-                servers.is_same(&config.virtual_servers)
-                    && certificates.is_same(&config.certificates)
+            && self.source.as_ref().is_some_and(|source| {
+                source.virtual_servers.is_same(&config.virtual_servers)
+                    && source.certificates.is_same(&config.certificates)
+                    && source.sites.is_same(&config.sites)
+                    && source.teams.is_same(&config.teams)
             });
-        self.compile_pools(config, now_ms, is_same);
+        let has_new_slots = self.compile_pools(config, now_ms, is_same);
         if is_same {
             self.forget_certificates(config);
             self.pools.settle();
@@ -186,12 +200,20 @@ impl Compiler {
         }
         outcome.has_changed = true;
         self.counters.rule_hits().reconcile(config);
-        let caching = config.caching_virtual_servers().map(|it| (&*it.name, &*it.uid));
-        self.filter_services.cache.set_virtual_servers(caching);
+        self.set_caches(config);
+        let before = self.source.take().filter(|source| {
+            !have_policies_changed
+                && !has_new_slots
+                && source.virtual_servers.is_same(&config.virtual_servers)
+        });
+        self.take_up_sites(config, before.as_ref());
+        let sites = config.sites_by_server();
         let mut enabled_count = 0;
         for server in config.virtual_servers.iter().filter(|server| server.spec.enabled) {
             enabled_count += 1;
-            self.compile_server(config, server, &mut outcome);
+            let sites = sites.get(server.name.as_str()).map_or(&[][..], Vec::as_slice);
+            let made = self.compile_server(config, server, sites, &mut outcome);
+            self.publish(config, &server.uid, made, sites, &mut outcome);
         }
         self.pools.settle();
         self.leave_former_slots();
@@ -201,8 +223,21 @@ impl Compiler {
         }
         self.forget(config);
         self.policies.forget_unused();
-        self.source = Some((config.virtual_servers.clone(), config.certificates.clone()));
+        self.source = Some(config.clone());
         outcome
+    }
+
+    /// Tells the cache who uses it, and which of them share a team's quota.
+    fn set_caches(&self, config: &Config) {
+        let caching: Vec<_> = config.caching_frontends().map(|it| (it.key(), it)).collect();
+        let cache = &self.filter_services.cache;
+        cache.set_virtual_servers(caching.iter().map(|(key, it)| (key.as_str(), it.uid)));
+        let quotas = config.teams.iter().filter_map(|team| {
+            let max_bytes = usize::try_from(team.spec.quotas.cache_max_bytes?).ok()?;
+            let own = caching.iter().filter(|(_, it)| team.spec.label.matches(it.labels));
+            Some((max_bytes, own.map(|(key, _)| key.clone()).collect()))
+        });
+        cache.set_quotas(quotas.collect());
     }
 
     /// Forgets virtual servers that are disabled or deleted.
@@ -225,7 +260,8 @@ impl Compiler {
     fn forget(&mut self, config: &Config) {
         let uids = config.virtual_servers.iter().map(|server| server.uid.as_str()).collect();
         self.counters.retain(&uids);
-        self.filter_services.security.retain(|uid| uids.contains(uid));
+        let sites: HashSet<_> = config.sites.iter().map(|site| site.uid.as_str()).collect();
+        self.filter_services.security.retain(|uid| uids.contains(uid) || sites.contains(uid));
         self.forget_certificates(config);
     }
 
@@ -236,6 +272,7 @@ impl Compiler {
         let names = servers.flat_map(|server| &server.spec.certificates);
         let names = names.chain(of_pools.filter_map(|tls| tls.client_certificate.as_ref()));
         let named = names.filter_map(|name| config.certificates.get(name));
+        let named = named.chain(self.sites.certificates());
         let uids: HashSet<&str> = named.map(|certificate| certificate.uid.as_str()).collect();
         // While a certificate can't be read, its previous revision may still be in use.
         if !uids.iter().any(|uid| self.certificates.is_broken(uid)) {
@@ -301,7 +338,9 @@ impl Compiler {
     /// and still use them.
     fn leave_former_slots(&mut self) {
         self.former_slots.retain(|(_, slot)| slot.strong_count() > 0);
-        let is_any_kept = self.servers.values().any(|compiled| compiled.error.is_some());
+        let is_any_kept = self.servers.values().any(|compiled| {
+            compiled.error.is_some() || compiled.hosting.as_ref().is_some_and(|it| it.has_errors)
+        });
         for (name, slot) in &self.former_slots {
             let Some(slot) = slot.upgrade() else { continue };
             let goes_on = |pool: &&Arc<Pool>| is_gone_on_with(&slot.current().load(), pool);
@@ -324,11 +363,12 @@ impl Compiler {
     }
 
     /// Compiles changed pools. If they changed `alone`, they take effect at once, otherwise together with the virtual
-    /// servers.
-    fn compile_pools(&mut self, config: &Config, now_ms: u64, alone: bool) {
+    /// servers. Returns whether any pool changed.
+    fn compile_pools(&mut self, config: &Config, now_ms: u64, alone: bool) -> bool {
         let mut changes = self.pools.prepare(config, now_ms);
         let Self { certificates, member_tls, pools, .. } = self;
         member_tls.secure(config, certificates, pools, &mut changes.compiled);
+        let has_changed = !changes.compiled.is_empty() || !changes.removed.is_empty();
         for name in changes.compiled {
             let Some(pool) = self.pools.pool(&name).cloned() else { continue };
             let counters = self.counters.pool(&name);
@@ -349,11 +389,12 @@ impl Compiler {
             }
             self.counters.remove_pool(&name);
         }
+        has_changed
     }
 
-    fn default_pool(&mut self, server: &VirtualServerSpec) -> Option<Arc<PoolSlot>> {
-        if !server.pool.is_empty() {
-            return self.pool_slots.get(&server.pool).cloned();
+    fn default_pool(&mut self, name: &str) -> Option<Arc<PoolSlot>> {
+        if !name.is_empty() {
+            return self.pool_slots.get(name).cloned();
         }
         let slot = self.placeholder_slot.get_or_insert_with(|| {
             // Counted outside the registry, which feeds the metrics.
@@ -364,17 +405,20 @@ impl Compiler {
         Some(Arc::clone(slot))
     }
 
+    /// Returns the virtual server without its sites, if it has changed and could be compiled.
     fn compile_server(
         &mut self,
         config: &Config,
-        server: &Resource<VirtualServerSpec>,
+        server: &Arc<Resource<VirtualServerSpec>>,
+        sites: &[&Arc<Resource<SiteSpec>>],
         outcome: &mut Outcome,
-    ) {
+    ) -> Option<VirtualServer> {
         // A configuration whose references don't hold is never committed.
-        let Some(pool) = self.default_pool(&server.spec) else { return };
-        let sources = self.sources(config, server, &pool);
+        let pool = self.default_pool(&server.spec.pool)?;
+        let sources =
+            Sources { has_sites: !sites.is_empty(), ..self.sources(config, server, &pool) };
         if self.servers.get(&server.uid).is_some_and(|compiled| compiled.sources == sources) {
-            return;
+            return None;
         }
         outcome.compiled_count += 1;
         let protocol = server.spec.protocol;
@@ -389,38 +433,44 @@ impl Compiler {
             }
             is_same
         });
-        let (slot, tls) = match previous {
-            Some(previous) => (previous.slot, previous.tls),
+        let (slot, tls, hosting) = match previous {
+            Some(previous) => (previous.slot, previous.tls, previous.hosting),
             None => {
                 let counters = self.counters.virtual_server(&server.uid, &server.name);
-                (Arc::new(VirtualServerSlot::new(counters)), None)
+                (Arc::new(VirtualServerSlot::new(counters)), None, None)
             }
         };
         self.make_keys(config, &server.spec);
         let (pools, services) = (&self.pool_slots, &*self.filter_services);
         let inputs = Inputs { config, pools, services, unseal: &self.unseal };
-        let http =
-            self.policies.set(inputs, &server.spec, &sources.policies).and_then(|policies| {
+        let http = self.policies.set(inputs, &server.spec.policies, &sources.policies).and_then(
+            |policies| {
+                let shared = self.policies.set(
+                    inputs,
+                    &server.spec.site_policies,
+                    &sources.site_policies,
+                )?;
                 let scripts = services.scripts.scripts(&server.spec.connection_scripts)?;
-                Ok((policies, inputs.compile(&server.spec.http.filters)?.map(Arc::new), scripts))
-            });
-        let mut compiled = Compiled { slot, protocol, sources, tls, error: None };
-        match self.compile_tls(config, server, &mut compiled).and(http) {
-            Ok((policies, filters, scripts)) => {
+                let filters = inputs.compile(&server.spec.http.filters, Layer::Server)?;
+                Ok((policies, shared, filters.map(Arc::new), ConnectionScripts(scripts)))
+            },
+        );
+        let mut compiled = Compiled { slot, protocol, sources, tls, error: None, hosting };
+        let made = match self.compile_tls(config, server, &mut compiled).and(http) {
+            Ok((policies, shared, filters, connection_scripts)) => {
                 let made = self.virtual_server(server, pool, policies, compiled.tls.as_ref());
-                let made = VirtualServer {
-                    filters,
-                    connection_scripts: ConnectionScripts(scripts),
-                    ..made
-                };
-                compiled.slot.store(Some(Arc::new(made)));
+                let made = VirtualServer { filters, connection_scripts, ..made };
+                self.host_sites(server, (&made, shared), &mut compiled);
+                Some(made)
             }
             Err(error) => {
                 self.renew_answers(&compiled.slot, protocol);
                 compiled.error = Some(error);
+                None
             }
-        }
+        };
         self.servers.insert(server.uid.clone(), compiled);
+        made
     }
 
     /// Has the members that clients may belong to get their identities before requests need them.
@@ -456,7 +506,15 @@ impl Compiler {
         server: &Resource<VirtualServerSpec>,
         pool: &PoolSlot,
     ) -> Sources {
-        let policies = self.policies.sources(config, &server.spec, &self.pool_slots);
+        let (spec, pools) = (&server.spec, &self.pool_slots);
+        let policies = self.policies.sources(
+            config,
+            &spec.policies,
+            spec.http.filters.identity_headers(),
+            pools,
+        );
+        let site_policies =
+            self.policies.sources(config, &spec.site_policies, std::iter::empty(), pools);
         let certificates = server.spec.certificates.iter();
         let certificates = certificates.filter_map(|name| config.certificates.get(name));
         let routes = server.spec.tls_passthrough.iter().flat_map(Passthrough::pool_names);
@@ -475,6 +533,8 @@ impl Compiler {
             certificates: certificates.map(|c| (c.uid.clone(), c.revision)).collect(),
             challenge_version: self.challenges.version(server.spec.protocol),
             policies,
+            site_policies,
+            has_sites: false,
         }
     }
 
@@ -494,6 +554,8 @@ impl Compiler {
         let service_id = gate.as_ref().and_then(|gate| gate.spiffe_id());
         VirtualServer {
             name: server.name.as_str().into(),
+            sites: None,
+            site: None,
             via: ViaName::new(service_id.as_ref().unwrap_or(&server.uid)),
             protocol: spec.protocol,
             http: spec.http.clone(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ballast_filters::{Environment, FilterSet, Services};
+use ballast_filters::{Environment, FilterSet, Layer, Services};
 use ballast_model::{Config, Filters, Kind, VirtualServerSpec};
 
 use crate::slot::PoolSlot;
@@ -35,13 +35,20 @@ pub(crate) struct Inputs<'a> {
 
 impl Inputs<'_> {
     /// Returns `None` for empty settings.
-    pub(crate) fn compile(self, settings: &Filters) -> Result<Option<CompiledFilters>, String> {
+    pub(crate) fn compile(
+        self,
+        settings: &Filters,
+        layer: Layer,
+    ) -> Result<Option<CompiledFilters>, String> {
         if settings.is_empty() {
             return Ok(None);
         }
         let Self { config, services, .. } = self;
         let unseal = |sealed: &_| (self.unseal)(sealed).ok().map(|plain| plain.to_vec());
-        let set = FilterSet::compile(settings, &Environment { config, services, unseal: &unseal })?;
+        let set = FilterSet::compile(
+            settings,
+            &Environment { config, services, unseal: &unseal, layer },
+        )?;
         Ok(Some(CompiledFilters { set, pools: pools(config, settings, self.pools) }))
     }
 }

@@ -9,27 +9,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ballast_filters::Layer;
 use ballast_model::config::Table;
 use ballast_model::spec::policy::Secrets;
 use ballast_model::{
-    Config, JwtProviderSpec, Kind, PolicySpec, RegionSpec, Resource, ScriptSpec, Spec,
-    VirtualServerSpec, WafRuleSetSpec,
+    Config, JwtProviderSpec, Kind, PolicySpec, RegionSpec, Resource, ScriptSpec, Sealed, Spec,
+    WafRuleSetSpec,
 };
-use ballast_policy::{CompiledPolicy, CompiledRegion, PoolIndex};
+use ballast_policy::{CompiledPolicy, CompiledRegion, PoolIndex, Regions};
 
 use crate::filters::{CompiledFilters, Inputs};
 use crate::slot::PoolSlot;
 
 mod admit;
 pub mod provider;
+mod site;
 
 pub use admit::Denied;
 pub use provider::{ProviderMap, ProviderSlot};
 
-/// The policies of a virtual server, as one: rules are called `policy/rule`.
+/// The policies of a virtual server as one, or the rules of a site. Rules are called `policy/rule` or `site:NAME/rule`.
 #[derive(Debug)]
 pub struct PolicySet {
-    policy: CompiledPolicy,
+    policy: Arc<CompiledPolicy>,
+    /// For a site, the virtual server's `site_policies`. Their rules have the first positions.
+    base: Option<Arc<Self>>,
     /// Each policy's name, and the position of its first rule among all.
     parts: Box<[(Box<str>, usize)]>,
     /// In the order of [`CompiledPolicy::pools`].
@@ -44,12 +48,12 @@ pub struct PolicySet {
 impl PolicySet {
     /// Whether any rule has filters.
     pub fn has_filters(&self) -> bool {
-        !self.filters.is_empty()
+        !self.filters.is_empty() || self.base.as_ref().is_some_and(|it| !it.filters.is_empty())
     }
 
     /// The filters of the rule at `position`.
     pub fn filters(&self, position: usize) -> Option<&CompiledFilters> {
-        self.filters.get(&position)
+        self.filters.get(&position).or_else(|| self.base.as_ref()?.filters.get(&position))
     }
 
     /// The rules.
@@ -69,7 +73,7 @@ impl PolicySet {
 
     /// The provider of tokens that a rule names.
     pub fn provider(&self, name: &str) -> Option<&Arc<ProviderSlot>> {
-        self.providers.get(name)
+        self.providers.get(name).or_else(|| self.base.as_ref()?.providers.get(name))
     }
 
     /// The policy that has the rule of that position, and its position there.
@@ -77,9 +81,15 @@ impl PolicySet {
         let at = self.parts.partition_point(|(_, start)| *start <= position);
         match at.checked_sub(1).and_then(|at| self.parts.get(at)) {
             Some((name, start)) => (name, position - start),
-            None => ("", position),
+            None => self.base.as_ref().map_or(("", position), |base| base.part(position)),
         }
     }
+}
+
+/// Secrets that can't be decrypted stay unresolved, and compilation names the first.
+fn open(sealed: Option<&Sealed>, unseal: &crate::tls::Unseal) -> Secrets {
+    let opened = sealed.and_then(|sealed| unseal(sealed).ok());
+    opened.and_then(|opened| Secrets::from_bytes(&opened)).unwrap_or_default()
 }
 
 fn secret_parameters(spec: &PolicySpec) -> BTreeSet<String> {
@@ -207,98 +217,127 @@ impl PolicyStore {
         Arc::new(self.providers.clone())
     }
 
-    /// What the policies of `server` would be compiled from.
-    pub(crate) fn sources(
+    /// What `policies` would be compiled from, on a virtual server whose own filters have these identity headers.
+    pub(crate) fn sources<'a>(
         &mut self,
         config: &Config,
-        server: &VirtualServerSpec,
+        policies: &[String],
+        identity_headers: impl Iterator<Item = &'a str>,
         pools: &BTreeMap<String, Arc<PoolSlot>>,
     ) -> SetSources {
         let mut sources = SetSources::default();
-        if server.policies.is_empty() {
+        if policies.is_empty() {
             return sources;
         }
-        sources.identity_headers =
-            server.http.filters.identity_headers().map(str::to_owned).collect();
-        if let Some(found) = self.found.get(&server.policies) {
+        sources.identity_headers = identity_headers.map(str::to_owned).collect();
+        if let Some(found) = self.found.get(policies) {
             return SetSources { identity_headers: sources.identity_headers, ..found.clone() };
         }
         let mut named = BTreeSet::new();
-        for policy in server.policies.iter().filter_map(|name| config.policies.get(name)) {
+        for policy in policies.iter().filter_map(|name| config.policies.get(name)) {
             sources.policies.push((policy.uid.clone(), policy.revision));
             named.extend(self.names(policy).iter().cloned());
         }
+        self.add_named(
+            config,
+            named.iter().map(|(kind, name)| (*kind, &**name)),
+            pools,
+            &mut sources,
+        );
+        self.found.insert(policies.to_vec(), sources.clone());
+        sources
+    }
+
+    /// Adds the versions of the resources that rules reference.
+    pub(crate) fn add_named<'a>(
+        &self,
+        config: &Config,
+        named: impl Iterator<Item = (Kind, &'a str)>,
+        pools: &BTreeMap<String, Arc<PoolSlot>>,
+        sources: &mut SetSources,
+    ) {
         for (kind, name) in named {
             match kind {
-                Kind::Pool => sources.pools.extend(pools.get(&name).map(|slot| slot.id)),
+                Kind::Pool => sources.pools.extend(pools.get(name).map(|slot| slot.id)),
                 Kind::Region => {
-                    let region = config.regions.get(&name);
-                    let until_ms = self.regions.get(&name).map_or(0, |region| region.until_ms);
+                    let region = config.regions.get(name);
+                    let until_ms = self.regions.get(name).map_or(0, |region| region.until_ms);
                     sources.regions.extend(region.map(|r| (r.uid.clone(), r.revision, until_ms)));
                 }
                 Kind::WafRuleSet => {
                     sources
                         .program_revisions
-                        .extend(config.waf_rule_sets.get(&name).map(|it| it.revision));
+                        .extend(config.waf_rule_sets.get(name).map(|it| it.revision));
                 }
                 Kind::Script => {
-                    let Some(script) = config.scripts.get(&name) else { continue };
+                    let Some(script) = config.scripts.get(name) else { continue };
                     sources.program_revisions.push(script.revision);
                     let slots = script.spec.pools.iter().filter_map(|name| pools.get(name));
                     sources.pools.extend(slots.map(|slot| slot.id));
                 }
                 Kind::JwtProvider => {
-                    let provider = config.jwt_providers.get(&name);
+                    let provider = config.jwt_providers.get(name);
                     sources.providers.extend(provider.map(|p| p.uid.clone()));
                 }
                 _ => {}
             }
         }
-        self.found.insert(server.policies.clone(), sources.clone());
-        sources
     }
 
-    /// The compiled policies of `server`; none where it has none.
+    /// The compiled `policies`; none if the list is empty.
     pub(crate) fn set(
         &mut self,
         inputs: Inputs<'_>,
-        server: &VirtualServerSpec,
+        policies: &[String],
         sources: &SetSources,
     ) -> Result<Option<Arc<PolicySet>>, String> {
-        let Inputs { config, pools, unseal, .. } = inputs;
-        if server.policies.is_empty() {
+        let Inputs { config, unseal, .. } = inputs;
+        if policies.is_empty() {
             return Ok(None);
         }
         if let Some(set) = self.sets.get(sources) {
             return Ok(Some(Arc::clone(set)));
         }
         let (mut rules, mut parts) = (Vec::new(), Vec::new());
-        for policy in server.policies.iter().filter_map(|name| config.policies.get(name)) {
+        for policy in policies.iter().filter_map(|name| config.policies.get(name)) {
             parts.push((policy.name.as_str().into(), rules.len()));
-            // Secrets that can't be decrypted stay unresolved, and compilation names the first.
-            let opened = policy.spec.secrets_sealed.as_ref().and_then(|sealed| unseal(sealed).ok());
-            let secrets = opened.and_then(|opened| Secrets::from_bytes(&opened));
-            rules.extend(policy.spec.rules_with(&secrets.unwrap_or_default()).into_iter().map(
-                |mut rule| {
-                    // Rate limits and splits use the name as a key, so it must be unique.
-                    rule.name = format!("{}/{}", policy.name, rule.name);
-                    rule.cover_path_info();
-                    rule
-                },
-            ));
+            let secrets = open(policy.spec.secrets_sealed.as_ref(), unseal);
+            rules.extend(policy.spec.rules_with(&secrets).into_iter().map(|mut rule| {
+                // Rate limits and splits use the name as a key, so it must be unique.
+                rule.name = format!("{}/{}", policy.name, rule.name);
+                rule.cover_path_info();
+                rule
+            }));
         }
         let spec = PolicySpec::new(rules);
-        let regions = self.regions.iter();
-        let regions = regions.map(|(name, known)| (name.as_str(), known.compiled.clone()));
-        let regions = regions.collect();
-        let mut policy =
-            CompiledPolicy::compile(&spec, &regions).map_err(|error| error.to_string())?;
+        let mut policy = CompiledPolicy::compile(&spec, &self.regions_of(&spec))
+            .map_err(|error| error.to_string())?;
         sources.identity_headers.iter().for_each(|name| policy.reserve_header(name));
-        let mut filters = BTreeMap::new();
+        let set = self.assemble(inputs, (&spec, policy), |_| Layer::Server)?;
+        let set = Arc::new(PolicySet { parts: parts.into(), ..set });
+        self.sets.insert(sources.clone(), Arc::clone(&set));
+        Ok(Some(set))
+    }
+
+    /// The regions that `spec` references.
+    fn regions_of(&self, spec: &PolicySpec) -> Regions {
+        let named = spec.references().into_iter().filter(|it| it.target.kind == Kind::Region);
+        let known = named.filter_map(|it| self.regions.get_key_value(&it.target.name));
+        known.map(|(name, known)| (name.as_str(), known.compiled.clone())).collect()
+    }
+
+    /// Adds the filters, pools and providers to the compiled rules of `spec`. `layer` gets a rule's position in it.
+    fn assemble(
+        &self,
+        inputs: Inputs<'_>,
+        (spec, policy): (&PolicySpec, CompiledPolicy),
+        layer: impl Fn(usize) -> Layer,
+    ) -> Result<PolicySet, String> {
+        let (mut filters, first_rule) = (BTreeMap::new(), policy.rule_count() - spec.rules.len());
         for (position, rule) in spec.rules.iter().enumerate() {
-            let compiled = inputs.compile(&rule.filters);
+            let compiled = inputs.compile(&rule.filters, layer(position));
             let compiled = compiled.map_err(|error| format!("rule {}: {error}", rule.name))?;
-            filters.extend(compiled.map(|compiled| (position, compiled)));
+            filters.extend(compiled.map(|compiled| (first_rule + position, compiled)));
         }
         let named = spec.references().into_iter().map(|reference| reference.target);
         let providers = named.filter(|target| target.kind == Kind::JwtProvider);
@@ -306,18 +345,20 @@ impl PolicyStore {
             let slot = Arc::clone(self.providers.get(&target.name)?);
             Some((target.name, slot))
         });
-        // A configuration whose references don't hold is never committed: none is missing.
-        let slots = policy.pools().iter().filter_map(|name| pools.get(&**name).cloned()).collect();
-        let set = Arc::new(PolicySet {
-            parts: parts.into(),
-            secret_parameters: secret_parameters(&spec),
-            pools: slots,
+        Ok(PolicySet {
+            base: None,
+            parts: Box::default(),
+            secret_parameters: secret_parameters(spec),
+            // A configuration whose references don't hold is never committed: none is missing.
+            pools: policy
+                .pools()
+                .iter()
+                .filter_map(|name| inputs.pools.get(&**name).cloned())
+                .collect(),
             providers: providers.collect(),
-            policy,
+            policy: Arc::new(policy),
             filters,
-        });
-        self.sets.insert(sources.clone(), Arc::clone(&set));
-        Ok(Some(set))
+        })
     }
 
     /// Drops what no virtual server uses any more.

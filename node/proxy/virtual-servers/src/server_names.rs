@@ -21,6 +21,15 @@ impl<T> Default for ServerNames<T> {
     }
 }
 
+impl<'a, T> FromIterator<(&'a str, T)> for ServerNames<T> {
+    /// Of several values for one name, the first is kept.
+    fn from_iter<I: IntoIterator<Item = (&'a str, T)>>(entries: I) -> Self {
+        let mut names = Self::default();
+        entries.into_iter().for_each(|(name, value)| _ = names.entry(name).or_insert(value));
+        names
+    }
+}
+
 impl<T> ServerNames<T> {
     /// The place of that very name or wildcard.
     pub fn entry(&mut self, name: &str) -> Entry<'_, Box<str>, T> {

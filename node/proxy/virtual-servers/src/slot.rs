@@ -23,6 +23,7 @@ use crate::connection_scripts::ConnectionScripts;
 use crate::filters::CompiledFilters;
 use crate::passthrough::Passthrough;
 use crate::policy::PolicySet;
+use crate::site::{Site, Sites};
 use crate::tls::TlsProfiles;
 use crate::via::ViaName;
 
@@ -32,8 +33,12 @@ pub type GroupId = u64;
 /// A virtual server as compiled from one revision.
 #[derive(Clone, Debug)]
 pub struct VirtualServer {
-    /// Its name.
+    /// Its name, or `site:NAME` if it stands for a site.
     pub name: Arc<str>,
+    /// Its sites, if it has any.
+    pub sites: Option<Arc<Sites>>,
+    /// Set if it stands for a site. What concerns the connection, such as TLS, is then missing.
+    pub site: Option<Site>,
     /// Its name in the `Via` field of requests that it forwards.
     pub via: ViaName,
     /// What is spoken with clients.
@@ -129,6 +134,12 @@ impl VirtualServer {
             return Some((reason, format!("connection rule {number} matches {client}")));
         }
         self.connection_scripts.explain((client, 0).into())
+    }
+
+    /// The site that a `Host` header selects, or else the virtual server itself.
+    pub fn serving(&self, authority: &[u8]) -> &Self {
+        let site = self.sites.as_ref().and_then(|it| it.of_authority(authority, &mut Vec::new()));
+        site.map_or(self, Arc::as_ref)
     }
 
     /// The query parameters that carry API keys or tokens. Logs must not show their values.

@@ -8,6 +8,7 @@ mod client_auth;
 mod misfit;
 mod profile;
 mod quic;
+mod site;
 mod sni;
 pub mod tickets;
 
@@ -20,14 +21,15 @@ use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 
 use crate::slot::ClientIdentity;
 use crate::tls::quic::QuicTls;
-use crate::tls::sni::{Resolver, SniTable};
+use crate::tls::sni::Resolver;
 use crate::tls::tickets::{TicketKeys, Tickets};
 
 pub use certificate::{Certificate, CertificateError, CertificateMap, CertificateStore, Unseal};
 pub use profile::{TlsProfile, TlsProfiles};
+pub(crate) use sni::SniTable;
 
 /// The TLS of one virtual server.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct TlsSettings {
     profiles: Arc<TlsProfiles>,
     resolver: Arc<Resolver>,
@@ -48,29 +50,8 @@ impl TlsSettings {
         settings: &ServerTls,
     ) -> Result<Self, String> {
         let resolver = Arc::new(Resolver::default());
-        let asks = |settings: &ServerTls| settings.client_auth.is_some();
-        let asks_some = asks(settings) || settings.by_name.iter().any(|named| asks(&named.tls));
-        let profiles = TlsProfiles::new(settings, Arc::clone(&resolver), |settings| {
-            let (mut config, clients) = server_config(settings, Arc::<Resolver>::clone(&resolver))?;
-            if settings.alpn_protocols.is_empty() {
-                config.alpn_protocols.clone_from(&alpn_protocols);
-            }
-            let mut identity = ClientIdentity::from(settings);
-            if identity == ClientIdentity::Unasked && asks_some {
-                // Members can't tell by which name a request has come: no client may say who it is by itself.
-                identity = ClientIdentity::Withheld;
-            }
-            if asks(settings) {
-                // A session is resumed with the certificate that it began with: who has renewed it since would be known
-                // by the old one, and locked out once that expires, for each refusal comes with a new ticket.
-                config.send_tls13_tickets = 0;
-            } else {
-                config.ticketer = Arc::new(Tickets::new(Arc::clone(keys), uid.as_bytes()));
-            }
-            let accepts_unverified = client_auth::accepts_unverified(settings.client_auth.as_ref());
-            let clients = asks(settings).then_some(clients);
-            let quic = (settings.max_version == TlsVersion::Tls13).then(|| QuicTls::new(keys));
-            Ok(TlsProfile::new(config, quic, clients, accepts_unverified, identity))
+        let profiles = TlsProfiles::new(settings, Arc::clone(&resolver), |own| {
+            profile(own, (keys, uid), &alpn_protocols, &resolver, asks_some(settings))
         })?;
         let (profiles, settings) = (Arc::new(profiles), settings.clone());
         Ok(Self { profiles, resolver, alpn_protocols, settings })
@@ -112,6 +93,41 @@ impl TlsSettings {
     pub fn profiles(&self) -> &Arc<TlsProfiles> {
         &self.profiles
     }
+}
+
+/// Whether clients are asked for a certificate under any name.
+fn asks_some(settings: &ServerTls) -> bool {
+    settings.client_auth.is_some() || settings.by_name.iter().any(|it| it.tls.client_auth.is_some())
+}
+
+/// The profile for `settings`, on the virtual server `uid`.
+fn profile(
+    settings: &ServerTls,
+    (keys, uid): (&Arc<TicketKeys>, &str),
+    alpn_protocols: &[Vec<u8>],
+    resolver: &Arc<Resolver>,
+    asks_some: bool,
+) -> Result<TlsProfile, String> {
+    let (mut config, clients) = server_config(settings, Arc::<Resolver>::clone(resolver))?;
+    if settings.alpn_protocols.is_empty() {
+        config.alpn_protocols = alpn_protocols.to_vec();
+    }
+    let mut identity = ClientIdentity::from(settings);
+    if identity == ClientIdentity::Unasked && asks_some {
+        // Members can't tell by which name a request has come: no client may say who it is by itself.
+        identity = ClientIdentity::Withheld;
+    }
+    if settings.client_auth.is_some() {
+        // A session is resumed with the certificate that it began with: who has renewed it since would be known
+        // by the old one, and locked out once that expires, for each refusal comes with a new ticket.
+        config.send_tls13_tickets = 0;
+    } else {
+        config.ticketer = Arc::new(Tickets::new(Arc::clone(keys), uid.as_bytes()));
+    }
+    let accepts_unverified = client_auth::accepts_unverified(settings.client_auth.as_ref());
+    let clients = settings.client_auth.is_some().then_some(clients);
+    let quic = (settings.max_version == TlsVersion::Tls13).then(|| QuicTls::new(keys));
+    Ok(TlsProfile::new(config, quic, clients, accepts_unverified, identity))
 }
 
 /// The versions, suites and certificates that are agreed on, and who verifies the certificates of clients.

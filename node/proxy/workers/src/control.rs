@@ -83,6 +83,7 @@ pub(crate) struct Control {
     error_indexes: BTreeMap<String, u64>,
     /// Every address of every virtual server.
     listeners: Arc<Vec<ListenerStatus>>,
+    site_faults: Arc<BTreeMap<String, ballast_virtual_servers::compile::SiteFault>>,
 }
 
 /// A listener that is open; on every worker, unless it is among the failures too.
@@ -122,6 +123,7 @@ impl Control {
             errors: Vec::new(),
             error_indexes: BTreeMap::new(),
             listeners: Arc::default(),
+            site_faults: Arc::default(),
         }
     }
 
@@ -131,6 +133,9 @@ impl Control {
         self.compiler.set_challenges(&snapshot.state);
         let outcome = self.compiler.compile(&snapshot.state.config, now_ms());
         self.snapshot = Arc::clone(snapshot);
+        if outcome.has_changed {
+            self.site_faults = Arc::new(self.compiler.site_faults());
+        }
         if outcome.has_changed || self.has_failures() {
             self.reconcile().await;
         }
@@ -179,7 +184,12 @@ impl Control {
         let mut ours = ByPort::default();
         let closing = self.closing.keys().chain(self.replaced.iter().map(|(listener, _)| listener));
         self.open.keys().chain(closing).for_each(|listener| ours.add(*listener));
-        for (address, owner) in diff.open.into_iter().chain(incomplete) {
+        let mut opening: Vec<_> = diff.open.into_iter().chain(incomplete).collect();
+        // If descriptors run out, the virtual servers with the most listeners lose some, and no others.
+        let mut counts = BTreeMap::<GroupId, usize>::new();
+        desired.values().for_each(|owner| *counts.entry(*owner).or_default() += 1);
+        opening.sort_by_key(|(_, owner)| counts.get(owner).copied());
+        for (address, owner) in opening {
             self.unwanted.leave(address).await;
             ours.add(address);
             if let Err(error) = self.open(address, owner, &ours).await {
@@ -279,6 +289,10 @@ impl Control {
         let Some(slot) = self.slots.get(&owner) else {
             return Err("the listener's virtual server is not compiled".into());
         };
+        let is_full = self.open.len() >= crate::descriptors::listener_max_count(self.workers.len());
+        if is_full && !self.open.contains_key(&listener) {
+            return Err(ListenError::NoDescriptors { address: listener.1 }.message());
+        }
         let open = self.open.remove(&listener).map(|open| open.binding);
         let binding = match open.or_else(|| self.closing.remove(&listener)) {
             None => Arc::new(Binding::new(slot)),
@@ -446,12 +460,14 @@ impl Control {
         let port = request.port.or_else(|| declared.spec.port_numbers().next());
         let request = &ExplainRequest { port, ..request.clone() };
         let report = self.handlers.of(server.protocol)?.explain(&server, request, pressure)?;
-        let report = match server.explain_refusal(request.source) {
+        let site = || server.serving(report.host.as_bytes()).explain_refusal(request.source);
+        let report = match server.explain_refusal(request.source).or_else(site) {
             Some((reason, why)) => ExplainReport {
                 verdict: format!("rejected: {why}"),
                 reason: Some(reason.code().to_owned()),
                 host: report.host,
                 path: report.path,
+                site: report.site,
                 ..ExplainReport::default()
             },
             None => report,
@@ -478,7 +494,15 @@ impl Control {
             resource: ResourceRef { kind: Kind::Pool, name: name.to_owned() },
             revision: pools.get(name).map_or(0, |pool| pool.revision),
         });
-        let errors: Vec<_> = self.errors.iter().cloned().chain(pool_errors).collect();
+        let site_errors = self.site_faults.iter().filter_map(|(name, fault)| {
+            Some(Refusal {
+                error: format!("site {name}: {}", fault.error.as_ref()?),
+                resource: ResourceRef { kind: Kind::Site, name: name.clone() },
+                revision: self.snapshot.state.config.sites.get(name)?.revision,
+            })
+        });
+        let errors: Vec<_> =
+            self.errors.iter().cloned().chain(pool_errors).chain(site_errors).collect();
         let before = std::mem::take(&mut self.error_indexes);
         let appeared_at = |error: &String| before.get(error).copied().unwrap_or(index);
         self.error_indexes =
@@ -491,6 +515,7 @@ impl Control {
             refused: errors.iter().map(|it| it.resource.clone()).collect(),
             errors: errors.into_iter().map(|it| it.error).collect(),
             listeners: Arc::clone(&self.listeners),
+            site_faults: Arc::clone(&self.site_faults),
         }
     }
 

@@ -29,3 +29,9 @@ pub fn within_limit<T: AsFd>(opened: T) -> io::Result<T> {
     }
     Err(rustix::io::Errno::MFILE.into())
 }
+
+/// The most listeners that a node opens. Each has a socket for every worker, and an eighth of the descriptors is left
+/// for connections.
+pub fn listener_max_count(worker_count: usize) -> usize {
+    usize::try_from(*END).unwrap_or(0) / 8 * 7 / worker_count.max(1)
+}

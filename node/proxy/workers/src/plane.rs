@@ -3,6 +3,7 @@
 //! Invariant: `applied().index` is reached only when every slot holds what that snapshot says and
 //! every listener is open, closed, or reported with the reason why not.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use ballast_balance::{Observed, PersistenceKey, PoolMap};
 use ballast_model::explain::{ExplainReport, ExplainRequest};
-use ballast_model::status::{ListenerStatus, VirtualServerStatus};
+use ballast_model::status::{ListenerStatus, SiteStatus, VirtualServerStatus};
 use ballast_model::{ResourceRef, Snapshot, Transport};
 use ballast_telemetry::CounterRegistry;
 use ballast_virtual_servers::Services;
@@ -100,6 +101,8 @@ pub struct Applied {
     pub refused: Vec<ResourceRef>,
     /// Every address of every virtual server.
     pub listeners: Arc<Vec<ListenerStatus>>,
+    /// The sites that have a fault, by name.
+    pub site_faults: Arc<BTreeMap<String, ballast_virtual_servers::compile::SiteFault>>,
 }
 
 impl Applied {
@@ -290,6 +293,26 @@ impl DataPlane {
     /// The traffic of every virtual server.
     pub fn virtual_server_statuses(&self) -> Vec<VirtualServerStatus> {
         self.counters.statuses()
+    }
+
+    /// How many listeners fit the file descriptor limit.
+    pub fn listener_max_count(&self) -> u64 {
+        crate::descriptors::listener_max_count(self.counters.worker_count()) as u64
+    }
+
+    /// The sites that have had requests, or that have a fault.
+    pub fn site_statuses(&self) -> Vec<SiteStatus> {
+        let faults = Arc::clone(&self.applied().borrow().site_faults);
+        let used = self.counters.used_sites();
+        let mut all: BTreeMap<_, _> =
+            used.iter().map(|site| (site.name(), site.status())).collect();
+        for (name, fault) in faults.iter() {
+            let status = all.entry(name).or_default();
+            status.name.clone_from(name);
+            status.error.clone_from(&fault.error);
+            status.uncovered_domains.clone_from(&fault.uncovered_domains);
+        }
+        all.into_values().collect()
     }
 
     /// Rare events since the start.

@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::scenario::{HOSTS, ROOT, SCRIPTS, Scenario};
 
 mod requests;
+mod sites;
 
 /// The filters that decide who gets access.
 pub(crate) const GUARDS: [&str; 5] = ["basic_auth", "api_key", "forward_auth", "challenge", "waf"];
@@ -59,7 +60,7 @@ impl Generator {
         let rules = rules[..self.below(6)].to_vec();
         let persistence = self.chance(30).then(|| self.persistence());
         let http = Map::from_iter([("filters".to_owned(), filters.into())]);
-        Scenario { http, persistence, rules, requests: self.requests() }
+        Scenario { http, persistence, rules, sites: Vec::new(), requests: self.requests() }
     }
 
     fn filters(&mut self, names: &[&str], percent: usize) -> Map<String, Value> {

@@ -20,4 +20,5 @@ mod round_trips;
 mod runner;
 mod scenario;
 mod site;
+mod sites;
 mod teams;

@@ -3,8 +3,9 @@
 use anyhow::{Result, ensure};
 
 use crate::client::Version;
+use crate::generate::Generator;
 use crate::runner;
-use crate::scenario::Scenario;
+use crate::scenario::{HOSTS, Scenario};
 use crate::site::{Bench, Exchange};
 
 /// They describe the connection. The age of a stored response is in `Cache-Status` too.
@@ -41,6 +42,16 @@ async fn holds(bench: &Bench, scenario: &Scenario) -> Result<usize> {
         }
     }
     Ok(first.iter().filter(|it| !it.received.is_empty()).count())
+}
+
+#[tokio::test]
+async fn protocols_agree_on_sites() -> Result<()> {
+    let bench = Bench::start().await?;
+    let generate = |it: &mut Generator| Scenario {
+        sites: vec![it.site("shop", &[HOSTS[0]])],
+        ..it.scenario(&[])
+    };
+    runner::check("protocols of sites", 0..30, generate, async |it| holds(&bench, it).await).await
 }
 
 #[tokio::test]

@@ -57,6 +57,8 @@ pub(crate) struct Scenario {
     pub(crate) http: serde_json::Map<String, Value>,
     pub(crate) persistence: Option<Value>,
     pub(crate) rules: Vec<Value>,
+    /// The sites on the virtual server, as in a declaration.
+    pub(crate) sites: Vec<Value>,
     pub(crate) requests: Vec<Request>,
 }
 
@@ -89,9 +91,10 @@ impl Scenario {
         of_rules.chain(self.http.get_mut("filters")).filter_map(Value::as_object_mut)
     }
 
-    /// Whether the virtual server or a rule configures the filter `name`.
+    /// Whether the virtual server, a rule or a site configures the filter `name`.
     pub(crate) fn has_filter(&self, name: &str) -> bool {
         self.clone().filters_mut().any(|filters| filters.contains_key(name))
+            || json!(self.sites).to_string().contains(&format!("\"{name}\":"))
     }
 
     /// The same without `Range` if there is a cache. After a range, the cache fetches the whole response in the
@@ -117,6 +120,9 @@ impl Scenario {
         });
         declaration["policies"] = json!([named("site", &json!({"rules": self.rules}))]);
         declaration["virtual_servers"] = json!([named("site", &server)]);
+        if !self.sites.is_empty() {
+            declaration["sites"] = json!(self.sites);
+        }
     }
 }
 

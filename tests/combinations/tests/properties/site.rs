@@ -41,6 +41,7 @@ pub(crate) struct Site<'a> {
     plane: DataPlane,
     client: Client,
     tail: TailReader,
+    index: u64,
 }
 
 /// A request, and all that it caused.
@@ -85,16 +86,23 @@ impl Bench {
         let server = &mut declaration["virtual_servers"][0]["spec"];
         (server["protocol"], server["certificates"]) = ("https".into(), json!(["site"]));
         server["http"]["http3"] = true.into();
-        let text = declaration.to_string().replace(ROOT, &self.files.path().to_string_lossy());
-        let (config, mut plan) =
-            applied(&self.base, &serde_json::from_str(&text)?).context(Invalid)?;
+        let (config, mut plan) = self.edit(&self.base, &declaration)?;
         plan.warn(plan::unreachable_across_policies(&config, &["site"].into(), &BTreeSet::new()));
         Ok((config, plan.diagnostics.into_iter().map(|it| it.code).collect()))
     }
 
+    /// `config` with `declaration` applied.
+    pub(crate) fn edit(&self, config: &Config, declaration: &Value) -> Result<(Config, Plan)> {
+        let text = declaration.to_string().replace(ROOT, &self.files.path().to_string_lossy());
+        applied(config, &serde_json::from_str(&text)?).context(Invalid)
+    }
+
     /// Starts a new data plane, so that nothing is left of earlier scenarios. Stop it before the next one starts.
     pub(crate) async fn deploy(&self, scenario: &Scenario, version: Version) -> Result<Site<'_>> {
-        let (config, _) = self.configure(scenario)?;
+        self.serve(self.configure(scenario)?.0, version).await
+    }
+
+    async fn serve(&self, config: Config, version: Version) -> Result<Site<'_>> {
         let directories = Arc::new(Directories::new([self.files.path().to_owned()]));
         let services = Arc::new(Services { directories, ..Services::default() });
         let (limits, tail) = (Arc::new(RateLimits::new(&[7; 16], 1_024)), Tail::default());
@@ -115,7 +123,7 @@ impl Bench {
         let errors = plane.applied().wait_for(|it| it.index == 2).await?.errors.clone();
         let tail = tail.watch(TailFilter { rate_max_per_s: 10_000, ..TailFilter::default() })?;
         let client = Client::new(version, self.address, Some(self.ca.pem()));
-        let site = Site { bench: self, plane, client, tail };
+        let site = Site { bench: self, plane, client, tail, index: 2 };
         if !errors.is_empty() {
             site.stop().await;
             anyhow::bail!("the data plane refuses a valid configuration: {errors:?}");
@@ -125,9 +133,19 @@ impl Bench {
 
     /// Sends the scenario's requests to a new data plane.
     pub(crate) async fn run(&self, scenario: &Scenario, version: Version) -> Result<Vec<Exchange>> {
-        let mut site = self.deploy(scenario, version).await?;
+        self.run_with(self.configure(scenario)?.0, &scenario.requests, version).await
+    }
+
+    /// Sends `requests` to a new data plane with `config`.
+    pub(crate) async fn run_with(
+        &self,
+        config: Config,
+        requests: &[Request],
+        version: Version,
+    ) -> Result<Vec<Exchange>> {
+        let mut site = self.serve(config, version).await?;
         let mut exchanges = Vec::new();
-        for request in &scenario.requests {
+        for request in requests {
             exchanges.push(site.send(request).await);
         }
         site.stop().await;
@@ -143,7 +161,14 @@ fn applied(config: &Config, declaration: &Value) -> Result<(Config, Plan)> {
         let uid = format!("{}-{}", draft.kind().singular(), draft.name());
         Edit::put(draft, uid)
     });
-    let edited = config.edited(&edits.collect::<Vec<_>>(), 1, 0);
+    // A changed site needs a new revision.
+    let index = config
+        .sites
+        .iter()
+        .map(|it| it.revision)
+        .chain(config.policies.iter().map(|it| it.revision))
+        .max();
+    let edited = config.edited(&edits.collect::<Vec<_>>(), index.unwrap_or(0) + 1, 0);
     Ok((edited.map_err(|rejection| anyhow::anyhow!(rejection.in_full()))?, plan))
 }
 
@@ -160,6 +185,19 @@ impl Site<'_> {
         let mut received = self.bench.members.take(&case);
         received.iter_mut().for_each(|it| drop(it.headers.remove(CASE)));
         Ok(Exchange { response, received, record })
+    }
+
+    /// Replaces the configuration while the client stays connected.
+    pub(crate) async fn change(&mut self, config: Config) -> Result<()> {
+        self.index += 1;
+        self.plane.apply(Arc::new(Snapshot {
+            index: self.index,
+            state: State { config, ..State::default() },
+        }));
+        let errors =
+            self.plane.applied().wait_for(|it| it.index == self.index).await?.errors.clone();
+        ensure!(errors.is_empty(), "the data plane refuses a valid configuration: {errors:?}");
+        Ok(())
     }
 
     pub(crate) async fn explain(&self, request: &Request) -> Result<ExplainReport> {

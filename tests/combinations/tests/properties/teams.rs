@@ -14,12 +14,14 @@ use crate::client::{Client, Version};
 use crate::generate::Generator;
 use crate::member::Members;
 use crate::runner::{self, Invalid};
-use crate::scenario::{self, Request, Scenario, named};
+use crate::scenario::{self, HOSTS, Request, Scenario, named};
 
 /// Every name and value that team web must not see contains this.
 const HIDDEN: &str = "classified";
 /// The name of a rate limit zone that both teams think of.
 const ZONE: &str = "login";
+/// The domain of team db's site.
+const DB_HOST: &str = "classified.test";
 const OPENAPI: &str = include_str!("../../../../api/server/openapi.json");
 
 /// What team web does.
@@ -27,6 +29,8 @@ const OPENAPI: &str = include_str!("../../../../api/server/openapi.json");
 #[serde(default)]
 struct Case {
     site: Scenario,
+    /// A site resource on the port that both teams share.
+    tenant: Value,
     /// Filters that an administrator adds to the team's virtual server.
     attached: serde_json::Map<String, Value>,
     /// Declarations that collide with what the other team has. They may be refused.
@@ -36,8 +40,8 @@ struct Case {
 struct World {
     cluster: Cluster,
     web: Api,
-    /// The listeners of team web, team db and the mesh.
-    addresses: [SocketAddr; 3],
+    /// The listeners of team web, team db and the mesh, and the one for both teams' sites.
+    addresses: [SocketAddr; 4],
     probe_count: AtomicU64,
 }
 
@@ -65,8 +69,9 @@ impl World {
     async fn start(lab: &Lab, members: &Members) -> Result<Self> {
         let cluster = Cluster::one_node(lab).await?;
         let host = cluster.nodes[0].host();
-        let addresses = [host.free_port()?, host.free_port()?, host.free_port()?]
-            .map(|port| (host.ip(), port).into());
+        let addresses =
+            [host.free_port()?, host.free_port()?, host.free_port()?, host.free_port()?]
+                .map(|port| (host.ip(), port).into());
         let resources = scenario::resources(members);
         cluster.apply(&of_team(resources.clone(), "web")).await?;
         let name = |kind: &str| format!("{HIDDEN}-{kind}");
@@ -79,11 +84,30 @@ impl World {
         let shared =
             |name, spec: &Value| json!({"name": name, "labels": {"shared": "true"}, "spec": spec});
         cluster.apply(&json!({"dns_zones": [shared("g", &zone)], "global_sites": [shared("here", &json!({}))]})).await?;
+        let team = |name: &str, domains: &[&str]| {
+            named(
+                name,
+                &json!({"label": format!("team={name}"), "domains": domains, "virtual_servers": ["front"]}),
+            )
+        };
+        let front = named("front", &listener(addresses[3], json!({"sites_only": true})));
+        let mut teams = [team("web", &HOSTS), team("db", &[DB_HOST, "db.g.test"])];
+        // Team web may use the ports that are taken, so that it runs into the conflicts.
+        (teams[0]["spec"]["addresses"], teams[0]["spec"]["port_ranges"]) =
+            (json!(["0.0.0.0/0"]), json!(["1-65535"]));
+        cluster.apply(&json!({"virtual_servers": [front], "teams": teams})).await?;
+        let mut own_limit = limit();
+        own_limit["across_policies"] = json!(false);
+        let site = json!({
+            "domains": [DB_HOST], "virtual_servers": ["front"], "pool": name("pool"), "filters": {"cache": {}},
+            "protections": [{"name": name("protection"), "rate_limits": [own_limit]}],
+        });
         let target = json!({"site": "here", "pool": name("pool")});
         let other = json!({
             "pools": [named(&name("pool"), &resources["pools"][1]["spec"])],
             "policies": [named(&name("policy"), &json!({"rules": [{"name": name("rule"), "rate_limits": [limit()]}]}))],
             "virtual_servers": [named(&name("server"), &listener(addresses[1], server))],
+            "sites": [named(&name("site"), &site)],
             "scripts": [named("attached", &json!({"source": script, "limits": {"time_max_us": 10_000}}))],
             "waf_rule_sets": [named("attached", &json!({"files": {"own.conf": waf}}))],
             "global_names": [named(&name("name"), &json!({"zone": "g", "domain": "db.g.test", "targets": [target]}))],
@@ -118,7 +142,10 @@ impl World {
         let mut attached = attached.as_object().cloned().unwrap_or_default();
         attached.retain(|_, _| generator.chance(50));
         let attempts = attempts.into_iter().filter(|_| generator.chance(50)).collect();
-        Case { site: generator.scenario(&[]), attached, attempts }
+        let site = generator.scenario(&[]);
+        let mut tenant = generator.site("tenant", &HOSTS);
+        tenant["spec"]["virtual_servers"] = json!(["front"]);
+        Case { site, tenant, attached, attempts }
     }
 
     /// Makes a call as team web, and checks what it reads. Returns whether the call succeeded.
@@ -148,6 +175,7 @@ impl World {
     async fn holds(&self, case: &Case) -> Result<usize> {
         let mut site = json!({});
         case.site.add_to(&mut site, self.addresses[0]);
+        site["sites"] = json!([case.tenant]);
         self.apply(site.clone()).await?.then_some(()).context(Invalid)?;
         for (name, settings) in &case.attached {
             site["virtual_servers"][0]["spec"]["http"]["filters"][name] = settings.clone();
@@ -158,8 +186,8 @@ impl World {
                 .await?;
             self.apply(attempt.clone()).await?;
         }
-        let [mut web, mut db] =
-            [0, 1].map(|team| Client::new(Version::Http1, self.addresses[team], None));
+        let [mut web, mut db, mut front] =
+            [0, 1, 3].map(|team| Client::new(Version::Http1, self.addresses[team], None));
         for request in &case.site.requests {
             let probe = self.probe_count.fetch_add(1, Ordering::Relaxed).to_string();
             let Request { method, host, target, headers, .. } = request;
@@ -169,16 +197,26 @@ impl World {
                 "explain fails for {asked}"
             );
             web.send(&request.with("x-probe", &probe)).await?;
+            front.send(&request.with("x-probe", &format!("{probe}-site"))).await?;
             // The same URL and the same key, which would share a cached response or a rate limit.
-            let headers = [("x-probe".to_owned(), probe)].into();
-            let same =
-                Request { method: "GET".into(), headers, body: String::new(), ..request.clone() };
-            let response = db.send(&same).await?;
-            let expected = format!("<p>{:?}", ["b", host, target, ""]);
-            ensure!(
-                response.text()?.starts_with(expected.trim_end_matches(']')),
-                "team db gets {response:?}"
-            );
+            for (db, host, probe) in
+                [(&mut front, DB_HOST, format!("{probe}-site")), (&mut db, host.as_str(), probe)]
+            {
+                let (host, headers) = (host.to_owned(), [("x-probe".to_owned(), probe)].into());
+                let expected = format!("<p>{:?}", ["b", &host, target, ""]);
+                let same = Request {
+                    method: "GET".into(),
+                    host,
+                    headers,
+                    body: String::new(),
+                    ..request.clone()
+                };
+                let response = db.send(&same).await?;
+                ensure!(
+                    response.text()?.starts_with(expected.trim_end_matches(']')),
+                    "team db gets {response:?}"
+                );
+            }
         }
         let attack = serde_json::from_value(
             json!({"method": "GET", "host": "shop.test", "target": "/?q=attack"}),

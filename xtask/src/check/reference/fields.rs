@@ -12,6 +12,8 @@ const KINDS: &[(&str, &str)] = &[
     ("VirtualServer", "Virtual server"),
     ("Pool", "Pool"),
     ("Monitor", "Monitor"),
+    ("Site", "Site"),
+    ("Team", "Team"),
     ("Policy", "Policy"),
     ("Certificate", "Certificate"),
     ("AcmeAccount", "ACME account"),

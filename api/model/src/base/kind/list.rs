@@ -109,6 +109,18 @@ macro_rules! for_each_kind {
                 since: OPERATIONS,
                 declared: [60, "Scripts. Omitted when empty, for compatibility with older clients."],
             }
+            /// Host names with their own certificate, protection and routes.
+            Site(site::SiteSpec) {
+                names: [sites, "site", "sites"],
+                since: SITES,
+                declared: [152, "Sites. Omitted when empty, for compatibility with older clients."],
+            }
+            /// What the accounts with one scope label may use.
+            Team(team::TeamSpec) {
+                names: [teams, "team", "teams"],
+                since: SITES,
+                declared: [154, "Teams. Omitted when empty, for compatibility with older clients."],
+            }
             /// An API token.
             Token(token::TokenSpec) {
                 names: [tokens, "token", "tokens"],

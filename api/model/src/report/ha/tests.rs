@@ -78,6 +78,8 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
     });
     let ha = HaStatus { groups: groups.collect(), ..HaStatus::default() };
     NodeStatus {
+        sites: Vec::new(),
+        listener_max_count: None,
         dns: Vec::new(),
         jwt_providers: Vec::new(),
         certificates: Vec::new(),

@@ -150,15 +150,7 @@ impl AcmeSource {
         errors.within("names", |errors| {
             let mut seen = BTreeSet::new();
             for (i, name) in self.names.iter().enumerate().take(ACME_NAME_MAX_COUNT) {
-                errors.require(is_name(name), i, "invalid_name", || {
-                    message!(
-                        "certificate.invalid_name",
-                        "must be an IP address or a DNS name such as example.com or \
-                         *.example.com (got {name:?}); use Punycode (xn--…) for international \
-                         names",
-                        name
-                    )
-                });
+                validate_name(errors, i, name);
                 errors.require(seen.insert(name), i, "duplicate", || {
                     message!(
                         "field.duplicate_value",
@@ -169,6 +161,18 @@ impl AcmeSource {
             }
         });
     }
+}
+
+pub(crate) fn validate_name(errors: &mut FieldErrors, position: usize, name: &str) {
+    errors.require(is_name(name), position, "invalid_name", || {
+        message!(
+            "certificate.invalid_name",
+            "must be an IP address or a DNS name such as example.com or \
+             *.example.com (got {name:?}); use Punycode (xn--…) for international \
+             names",
+            name
+        )
+    });
 }
 
 /// Whether a CA can issue a certificate for `name`. Nobody owns a single-label name.

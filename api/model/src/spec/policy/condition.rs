@@ -249,7 +249,7 @@ impl Condition {
         }
     }
 
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
         let mut count = 0;
         self.validate_nested(errors, 1, &mut count);
         if count > POLICY_CONDITION_MAX_COUNT {

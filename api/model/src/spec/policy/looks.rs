@@ -14,7 +14,7 @@ impl PolicySpec {
 }
 
 impl PolicyRule {
-    fn looks_at_path(&self) -> bool {
+    pub(crate) fn looks_at_path(&self) -> bool {
         let redirects =
             matches!(&self.action, Action::Redirect(redirect) if redirect.path.is_some());
         let rewrite = self.rewrite.as_ref();
@@ -38,6 +38,26 @@ impl PolicyRule {
 
     fn has_key(&self, is_it: impl Fn(&KeyPart) -> bool) -> bool {
         self.rate_limits.iter().flat_map(|limit| &limit.key).any(is_it)
+    }
+}
+
+impl Condition {
+    /// Whether it tests the path or the query string.
+    pub(crate) fn tests_target(&self) -> bool {
+        let mut is_found = false;
+        self.visit("", &mut |_, it| {
+            is_found |= matches!(it, Self::Path(_) | Self::Uri(_) | Self::Query(_));
+        });
+        is_found
+    }
+
+    /// Whether it negates a test of the path or the query string.
+    pub(crate) fn exempts_target(&self) -> bool {
+        let mut is_found = false;
+        self.visit("", &mut |_, it| {
+            is_found |= matches!(it, Self::Not(inner) if inner.tests_target());
+        });
+        is_found
     }
 }
 

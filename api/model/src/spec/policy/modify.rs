@@ -224,7 +224,7 @@ impl RateLimit {
 }
 
 /// Checks that the limits of each zone count in the same way.
-pub(super) fn validate_zones(rules: &[PolicyRule], errors: &mut FieldErrors) {
+pub(super) fn validate_zones(rules: &[PolicyRule], field: &str, errors: &mut FieldErrors) {
     let mut zones = BTreeMap::new();
     for (i, rule) in rules.iter().enumerate() {
         for (j, limit) in rule.rate_limits.iter().enumerate() {
@@ -232,7 +232,7 @@ pub(super) fn validate_zones(rules: &[PolicyRule], errors: &mut FieldErrors) {
             let counter = (&limit.key, limit.requests, limit.interval_s, limit.burst());
             let (first, name) = *zones.entry(zone).or_insert((counter, &rule.name));
             if first != counter {
-                errors.at(&format!("/rules/{i}/rate_limits/{j}/zone"), "conflict", || {
+                errors.at(&format!("/{field}/{i}/rate_limits/{j}/zone"), "conflict", || {
                     message!(
                         "policy.zone_differs",
                         "is also used by rule {name}, with a different key, rate or burst",

@@ -12,8 +12,12 @@ impl PolicyRule {
     /// Makes `exact` conditions that name a script also match the paths below it, if that only adds protection.
     pub fn cover_path_info(&mut self) {
         if self.only_protects() {
-            self.when.iter_mut().for_each(widen);
+            self.widen_script_paths();
         }
+    }
+
+    pub(crate) fn widen_script_paths(&mut self) {
+        self.when.iter_mut().for_each(widen);
     }
 
     /// If the rule protects what it matches: each path that it matches exactly, and whether
@@ -24,7 +28,8 @@ impl PolicyRule {
         paths.into_iter().map(|path| (path, self.only_protects() && is_script(path))).collect()
     }
 
-    fn protects(&self) -> bool {
+    /// Whether it [is a guard](Self::is_guard), or has a WAF or a challenge.
+    pub fn protects(&self) -> bool {
         self.is_guard() || self.filters.challenge.is_some() || self.filters.waf.is_some()
     }
 

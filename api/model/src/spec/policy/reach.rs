@@ -34,7 +34,7 @@ impl<'a> Outline<'a> {
 
 impl<'a> From<&'a PolicyRule> for Outline<'a> {
     fn from(rule: &'a PolicyRule) -> Self {
-        Self::new(rule.when.as_ref(), !rule.action.is_continue(), rule.is_guard())
+        Self::new(rule.when.as_ref(), !rule.action.is_continue(), rule.protects())
     }
 }
 

@@ -102,14 +102,14 @@ impl PolicySpec {
         rules
     }
 
-    pub(super) fn validate_secrets(&self, errors: &mut FieldErrors) {
+    pub(super) fn validate_secrets(&self, field: &str, errors: &mut FieldErrors) {
         self.validate_given_secrets(errors);
         errors.count("secrets", self.secret_names().len(), 0, POLICY_LIST_MAX_COUNT);
         for (i, rule) in self.rules.iter().enumerate() {
             for (edit, header, template) in values(&rule.response_headers) {
                 if names_in(template).next().is_some() {
                     let header = header.replace('~', "~0").replace('/', "~1");
-                    let pointer = format!("/rules/{i}/response_headers/{edit}/{header}");
+                    let pointer = format!("/{field}/{i}/response_headers/{edit}/{header}");
                     errors.at(&pointer, "not_allowed", || {
                         message!(
                             "policy.secret_in_response",

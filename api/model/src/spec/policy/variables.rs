@@ -7,7 +7,7 @@ use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// Maximum number of variables that one rule sets.
-pub(super) const VARIABLE_MAX_COUNT: usize = 16;
+pub(crate) const VARIABLE_MAX_COUNT: usize = 16;
 
 /// A variable assignment. The steps run in the order `value`, `extract`, `divide_by`. If a step has no result, the
 /// variable is empty.

@@ -122,7 +122,7 @@ impl PoolSpec {
 }
 
 impl FastCgiSettings {
-    fn validate(&self, errors: &mut FieldErrors) {
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
         let runs_scripts = !self.script_extensions.is_empty() || self.front_controller.is_some();
         match &self.root {
             Some(root) => {

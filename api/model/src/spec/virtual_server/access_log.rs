@@ -47,7 +47,7 @@ impl From<bool> for AccessLogSettings {
 }
 
 impl AccessLogSettings {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
         for (segment, names) in [
             ("request_headers", &self.request_headers),
             ("response_headers", &self.response_headers),

@@ -37,7 +37,7 @@ impl ErrorPage {
     }
 }
 
-pub(super) fn validate(errors: &mut FieldErrors, pages: &[ErrorPage]) {
+pub(crate) fn validate(errors: &mut FieldErrors, pages: &[ErrorPage]) {
     let mut taken = BTreeSet::new();
     errors.within("error_pages", |errors| {
         for (i, page) in pages.iter().enumerate().take(ERROR_PAGE_MAX_COUNT) {

@@ -53,7 +53,7 @@ pub struct Hsts {
 }
 
 impl Hsts {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
         let may_preload = self.include_subdomains && self.max_age_s >= PRELOAD_MAX_AGE_MIN_S;
         errors.require(!self.preload || may_preload, "preload", "not_allowed", || {
             message!(

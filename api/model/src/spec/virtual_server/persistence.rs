@@ -99,7 +99,7 @@ impl Persistence {
     }
 
     /// Notes every fault that can be seen without knowing who uses it.
-    pub(in crate::spec) fn validate(&self, errors: &mut FieldErrors) {
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
         let token = |errors: &mut FieldErrors, name: &str, code: &'static str| {
             errors.require(is_token(name), "name", code, || {
                 message!(

@@ -34,7 +34,7 @@ pub enum CacheableResponses {
 }
 
 impl PersistenceCookie {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
         let Some(domain) = &self.domain else { return };
         let is_name = is_server_name(domain) && domain.parse::<std::net::IpAddr>().is_err();
         errors.require(is_name, "domain", "invalid_host", || {

@@ -114,12 +114,7 @@ impl ServerTls {
     pub(super) fn tidy(&mut self) {
         // Deeper ones are refused.
         let of_names = self.by_name.iter_mut().map(|named| &mut named.tls.client_auth);
-        for auth in of_names.chain([&mut self.client_auth]).flatten() {
-            tidy_pem(&mut auth.ca_pem, Content::Certificate);
-            if let Some(pem) = &mut auth.crl_pem {
-                tidy_pem(pem, Content::RevocationList);
-            }
-        }
+        of_names.chain([&mut self.client_auth]).flatten().for_each(ClientAuth::tidy);
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors, protocol: Protocol) {
@@ -162,13 +157,25 @@ impl ServerTls {
                 }
             });
         }
-        let Some(auth) = &self.client_auth else { return };
-        errors.within("client_auth", |errors| {
-            validate_ca_pem(errors, "ca_pem", &auth.ca_pem);
-            if let Some(pem) = &auth.crl_pem {
-                validate_pem(errors, "crl_pem", pem, Content::RevocationList);
-            }
-        });
+        if let Some(auth) = &self.client_auth {
+            errors.within("client_auth", |errors| auth.validate(errors));
+        }
+    }
+}
+
+impl ClientAuth {
+    pub(crate) fn tidy(&mut self) {
+        tidy_pem(&mut self.ca_pem, Content::Certificate);
+        if let Some(pem) = &mut self.crl_pem {
+            tidy_pem(pem, Content::RevocationList);
+        }
+    }
+
+    pub(crate) fn validate(&self, errors: &mut FieldErrors) {
+        validate_ca_pem(errors, "ca_pem", &self.ca_pem);
+        if let Some(pem) = &self.crl_pem {
+            validate_pem(errors, "crl_pem", pem, Content::RevocationList);
+        }
     }
 }
 

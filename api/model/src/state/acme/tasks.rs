@@ -34,7 +34,10 @@ impl State {
     pub fn lacks_certificate(&self, server: &VirtualServerSpec) -> bool {
         let mut certificates =
             server.certificates.iter().filter_map(|name| self.config.certificates.get(name));
-        server.enabled && server.protocol.ends_tls() && certificates.all(|it| it.spec.is_awaited())
+        server.enabled
+            && !server.sites_only
+            && server.protocol.ends_tls()
+            && certificates.all(|it| it.spec.is_awaited())
     }
 
     /// When a task is due, in ms since the Unix epoch. 0 means immediately.

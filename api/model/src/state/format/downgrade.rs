@@ -15,6 +15,7 @@ use crate::state::State;
 mod authentication;
 mod identities;
 mod monitors;
+mod sites;
 
 /// Not a valid resource name, so it cannot collide with one.
 const PLACEHOLDER: &str = "(upgrade)";
@@ -30,6 +31,7 @@ impl State {
         Arc::make_mut(&mut state.cluster).provisional.clear();
         let mut document = serde_json::to_value(state)?;
         if format < IDENTITIES {
+            sites::fail_closed(&self.config, &mut document);
             resources(&mut document, "policies")
                 .into_iter()
                 .flatten()

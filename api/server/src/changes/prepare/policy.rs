@@ -1,22 +1,18 @@
-//! Encrypts the secrets of a policy, all in one value.
+//! Encrypts the secrets of a policy or site, all in one value.
 
+use ballast_model::Sealed;
 use ballast_model::spec::policy::Secrets;
-use ballast_model::{FieldErrors, PolicySpec};
 use ballast_raft_store::ClusterKey;
 
 use crate::changes::prepare::seal_if_changed;
 
-/// Replaces the given secrets by the encrypted values of all that the rules refer to.
+/// Encrypts the secrets that `take` returns. It gets the stored ones, which are in `sealed`.
 pub(super) fn seal_secrets(
     keys: &ClusterKey,
-    previous: Option<&PolicySpec>,
-    spec: &mut PolicySpec,
-    errors: &mut FieldErrors,
-) {
-    let sealed = previous.and_then(|previous| previous.secrets_sealed.clone());
+    sealed: Option<Sealed>,
+    take: impl FnOnce(&Secrets) -> Secrets,
+) -> Option<Sealed> {
     let opened = sealed.as_ref().and_then(|sealed| keys.open(sealed).ok());
-    let stored = opened.and_then(|opened| Secrets::from_bytes(&opened)).unwrap_or_default();
-    let needed = spec.take_secrets(&stored, errors);
-    spec.secrets_sealed =
-        (!needed.is_empty()).then(|| seal_if_changed(keys, &needed.to_bytes(), sealed));
+    let needed = take(&opened.and_then(|opened| Secrets::from_bytes(&opened)).unwrap_or_default());
+    (!needed.is_empty()).then(|| seal_if_changed(keys, &needed.to_bytes(), sealed))
 }

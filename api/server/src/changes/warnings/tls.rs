@@ -89,7 +89,7 @@ pub(super) fn of_client_certificates(
 
 fn has_only_unissued(config: &Config, spec: &VirtualServerSpec) -> bool {
     let mut certificates = spec.certificates.iter().filter_map(|it| config.certificates.get(it));
-    spec.enabled && spec.protocol.ends_tls() && certificates.all(|it| it.spec.is_awaited())
+    spec.enabled && !spec.certificates.is_empty() && certificates.all(|it| it.spec.is_awaited())
 }
 
 fn crl_mismatches(spec: &VirtualServerSpec) -> Vec<CrlMismatch> {

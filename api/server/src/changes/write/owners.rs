@@ -70,13 +70,18 @@ pub(super) fn check_updated(
     ))
 }
 
-/// The traffic groups with an address of a virtual server that uses the pool, directly or through a policy.
+/// The traffic groups with an address of a virtual server that uses the pool, directly or through a policy or site.
 fn groups_of<'a>(config: &'a Config, pool: &str) -> Vec<&'a Group> {
     let direct = config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() });
     let policies = direct.iter().filter(|it| it.kind == Kind::Policy);
     let indirect: Vec<_> = policies.flat_map(|policy| config.referrers(policy)).collect();
     let servers = direct.iter().chain(&indirect).filter(|it| it.kind == Kind::VirtualServer);
     let servers = servers.filter_map(|it| config.virtual_servers.get(&it.name));
+    let sites = direct
+        .iter()
+        .filter(|it| it.kind == Kind::Site)
+        .filter_map(|it| config.sites.get(&it.name));
+    let servers = servers.chain(sites.flat_map(|site| config.servers_of(&site.spec)));
     let addresses: BTreeSet<_> =
         servers.filter(|it| it.spec.enabled).flat_map(|it| &it.spec.addresses).collect();
     let groups = config.traffic_groups.iter().filter(|group| {

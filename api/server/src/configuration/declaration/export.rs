@@ -32,7 +32,10 @@ pub(crate) async fn export(call: &Call) -> Answer {
     };
     let snapshot = call.app.snapshot();
     let config = &snapshot.state.config;
-    let resource_count = config.virtual_servers.len() + config.pools.len() + config.policies.len();
+    let resource_count = config.virtual_servers.len()
+        + config.pools.len()
+        + config.policies.len()
+        + config.sites.len();
     let scope = call.scope().clone();
     let document = heavy(resource_count * RESOURCE_BYTES, move || {
         let owned = scope::owned_config(&scope, &snapshot.state.config);

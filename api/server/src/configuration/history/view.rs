@@ -81,6 +81,7 @@ impl View {
         let (config, name) = (&self.now.state.config, &resource.name);
         let created_at_ms = match resource.kind {
             Kind::Pool => config.pools.get(name).map(|it| it.created_at_ms),
+            Kind::Site => config.sites.get(name).map(|it| it.created_at_ms),
             Kind::VirtualServer => config.virtual_servers.get(name).map(|it| it.created_at_ms),
             _ => None,
         };

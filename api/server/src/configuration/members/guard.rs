@@ -175,7 +175,7 @@ fn by_name(seen: &[MemberStatus]) -> HashMap<&str, &MemberStatus> {
     seen.iter().map(|seen| (seen.member.as_str(), seen)).collect()
 }
 
-/// The enabled virtual servers that send clients to the pool, directly or through a policy.
+/// The enabled virtual servers and sites that send clients to the pool, directly or through a policy.
 fn servers_of(config: &Config, pool: &str) -> Vec<String> {
     let names_it = |references: Vec<Reference>| {
         references.iter().any(|it| it.target.kind == Kind::Pool && it.target.name == pool)
@@ -186,7 +186,12 @@ fn servers_of(config: &Config, pool: &str) -> Vec<String> {
         let spec = &server.spec;
         spec.enabled
             && spec.http.force_https.is_none()
-            && (names_it(spec.references()) || spec.policies.iter().any(|it| policies.contains(it)))
+            && (names_it(spec.references()) || spec.all_policies().any(|it| policies.contains(it)))
     });
-    servers.map(|server| server.name.clone()).collect()
+    let sites = config
+        .sites
+        .iter()
+        .filter(|site| site.spec.is_serving() && names_it(site.spec.references()));
+    let sites = sites.map(|site| ballast_model::spec::site::key(&site.name));
+    servers.map(|server| server.name.clone()).chain(sites).collect()
 }

@@ -15,6 +15,7 @@ pub(super) fn of(resource: &AnyResource) -> Vec<String> {
     let names = match resource {
         AnyResource::Certificate(certificate) => covered(&certificate.spec),
         AnyResource::Policy(policy) => matched(&policy.spec),
+        AnyResource::Site(site) => site.spec.domains.clone(),
         AnyResource::VirtualServer(server) => selected_by_sni(&server.spec),
         _ => Vec::new(),
     };

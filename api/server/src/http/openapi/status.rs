@@ -66,6 +66,8 @@ fn status_of(kind: Kind, features: &Features) -> Option<Value> {
         Kind::Pool => {
             per_node(json!({ "members": list("MemberStatus"), "dns": list("DnsStatus") }))
         }
+        Kind::Site => per_node(json!({ "traffic": nullable(schema("SiteStatus")) })),
+        Kind::Team => json!({ "type": "object", "properties": { "usage": schema("TeamUsage") } }),
         Kind::Token => per_node(json!({
             "answers": { "type": "boolean", "description": "Whether the node responded." },
             "last_use": nullable(json!({

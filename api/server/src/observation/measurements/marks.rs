@@ -34,7 +34,12 @@ impl Related {
         while let Some(ResourceRef { kind, name }) = open.pop() {
             let references = config.resource(kind, &name).map(|it| it.references());
             for reference in references.unwrap_or_default() {
-                if found.insert(reference.target.clone()) {
+                // The pools and policies of a site's virtual server play no part in the site.
+                let is_host = kind == Kind::Site && reference.target.kind == Kind::VirtualServer;
+                if is_host {
+                    found.extend(groups_of(config, &reference.target.name));
+                }
+                if found.insert(reference.target.clone()) && !is_host {
                     open.push(reference.target);
                 }
             }

@@ -41,6 +41,8 @@ fn report(name: &str, state: GroupState) -> NodeReport {
     let part = GroupStatus { group: "blue".to_owned(), state, ..GroupStatus::default() };
     let ha = HaStatus { groups: vec![part], ..HaStatus::default() };
     let status = NodeStatus {
+        sites: Vec::new(),
+        listener_max_count: None,
         dns: Vec::new(),
         jwt_providers: Vec::new(),
         certificates: Vec::new(),

@@ -25,6 +25,7 @@ fn describe(policy: &CompiledPolicy, request: &Request<'_>, scratch: &mut Scratc
         Verdict::Redirect(_) => "redirect".to_owned(),
         Verdict::Respond(respond) => respond.status.to_string(),
         Verdict::Close => "close".to_owned(),
+        Verdict::Denied { cause: Exclusion::Site(refusal), .. } => refusal.as_str().to_owned(),
         Verdict::Denied { rule, cause: Exclusion::Region(region) } => {
             format!("{rule} denies {region}")
         }

@@ -28,18 +28,7 @@ fn pool(split: &Split, source: u32, cookie: Option<&str>, random: u64) -> PoolIn
         request_id: b"",
         headers: &headers,
     };
-    split
-        .pool(
-            &Subject {
-                request: &request,
-                host: b"a",
-                path: b"/",
-                claims: None,
-                variables: crate::variables::Variables::none(),
-            },
-            random,
-        )
-        .unwrap()
+    split.pool(&Subject::new(&request, b"a", b"/"), random).unwrap()
 }
 
 #[test]

@@ -6,7 +6,8 @@
 use ballast_model::diagnostic::Severity::{self, Critical, Warning};
 use ballast_telemetry::FailureReason::{
     self, AuthUnavailable, CircuitOpen, ConcurrencyLimit, ConnectionLimit, Internal, NoMember,
-    Overload, PoolTlsUnusable, QueueFull, QueueTimeout, RequestLoop, Shed, TokenKeysMissing,
+    Overload, PoolTlsUnusable, QueueFull, QueueTimeout, RequestLoop, RewriteLoop, Shed, SiteFailed,
+    TokenKeysMissing,
 };
 
 /// Failure reasons that are neither caused by the client nor intended by a rule. Queries use them as `$turned_away`.
@@ -22,7 +23,9 @@ pub(crate) const REJECTION_REASONS: &[FailureReason] = &[
     QueueFull,
     QueueTimeout,
     RequestLoop,
+    RewriteLoop,
     Shed,
+    SiteFailed,
     TokenKeysMissing,
 ];
 

@@ -104,6 +104,8 @@ plain! {
     TimeMs, "time_ms";
     /// Name of the virtual server.
     VirtualServer, "virtual_server";
+    /// Name of the site, if the request belongs to one.
+    Site, "site";
     /// Client IP address and port.
     Client, "client";
     /// Client IP address. Text formats only.
@@ -303,6 +305,7 @@ impl RecordWriter<'_> {
             Plain::TraceId if record.trace_id == 0 => self.raw(ABSENT),
             Plain::TraceId => drop(write!(self.out, "{:032x}", record.trace_id)),
             Plain::Uri => self.value(Some(record.uri)),
+            Plain::Site => self.value(Some(record.site.as_bytes())),
             Plain::VirtualServer => self.value(Some(record.virtual_server.as_bytes())),
         }
     }

@@ -15,6 +15,8 @@ pub struct AccessRecord<'a> {
     pub time_ms: u64,
     /// The virtual server.
     pub virtual_server: &'a str,
+    /// The site; empty if the request belongs to none.
+    pub site: &'a str,
     /// The client's address and port.
     pub client: SocketAddr,
     /// Identifies the request across logs; empty where there is none.
@@ -76,6 +78,7 @@ impl<'a> AccessRecord<'a> {
         Self {
             time_ms,
             virtual_server,
+            site: "",
             client,
             request_id: b"",
             trace_id: 0,
@@ -184,6 +187,7 @@ impl<'a> RecordWriter<'a> {
         self.time(record.time_ms);
         self.raw(b"\",\"virtual_server\":");
         self.text(record.virtual_server.as_bytes());
+        self.optional_text(b",\"site\":", record.site.as_bytes());
         self.raw(b",\"client\":\"");
         crate::address::push_socket(self.out, record.client);
         self.raw(b"\"");

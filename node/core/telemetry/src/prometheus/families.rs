@@ -90,6 +90,21 @@ families! {
         /// Client connections accepted without per-source limits because the table of sources was full.
         UNTRACKED_SOURCES_TOTAL = Counter "ballast_untracked_sources_total" [];
     }
+    "Sites" {
+        /// Requests by status class, such as `2xx`, or `none` without a response. A series appears with its first
+        /// request. At most 10,000 sites have series, in the order of their names.
+        SITE_REQUESTS_TOTAL = Counter "ballast_site_requests_total" ["site", "class"];
+        /// Failed requests, by reason. A series appears once its reason has occurred.
+        SITE_FAILURES_TOTAL = Counter "ballast_site_failures_total" ["site", "reason"];
+        /// Time from the first byte of a request to the last byte of its response, for at most 1,000 sites.
+        SITE_REQUEST_DURATION = Histogram "ballast_site_request_duration_seconds" ["site"];
+        /// Bytes received from clients.
+        SITE_RECEIVED_BYTES_TOTAL = Counter "ballast_site_received_bytes_total" ["site"];
+        /// Bytes sent to clients.
+        SITE_SENT_BYTES_TOTAL = Counter "ballast_site_sent_bytes_total" ["site"];
+        /// Number of sites, including those without series.
+        SITES = Gauge "ballast_sites" [];
+    }
     "Cache" {
         /// Requests that reached the cache filter, by result: `hit`, `stale`, `revalidated`, `miss`, `expired` or
         /// `bypass`.

@@ -14,10 +14,12 @@ use ballast_api::context::route::{Access, Route};
 use ballast_api::peers::reports::reports;
 use ballast_api::scope::limit_matches;
 use ballast_model::diagnostic::ServingProblem;
+use ballast_model::diagnostic::SiteProblem;
 use ballast_model::packets::DropReason;
 use ballast_model::security::{WafEvent, WafEventList, WafProposalList};
+use ballast_model::spec::site;
 use ballast_model::status::NodeReport;
-use ballast_model::{Diagnostic, Kind, Role};
+use ballast_model::{Diagnostic, Role};
 use serde_json::json;
 
 use self::peer::Query;
@@ -79,15 +81,15 @@ pub(crate) fn routes() -> Vec<Route> {
     reads.into_iter().map(describe).chain([bans::route()]).collect()
 }
 
-/// The caller's virtual servers, or the one called `name`.
+/// The caller's virtual servers and sites, or the one called `name`. A site is called `site:NAME`.
 fn query(call: &Call, name: Option<&str>) -> Answer<Query> {
     let snapshot = call.snapshot();
-    let all = snapshot.state.config.virtual_servers.iter();
-    let own =
-        all.filter(|it| name.is_none_or(|name| it.name == name) && call.scope().owns(&it.labels));
-    let servers: BTreeMap<_, _> = own.map(|it| (it.uid.clone(), it.name.clone())).collect();
-    match name {
-        Some(name) if servers.is_empty() => Err(Failure::missing(Kind::VirtualServer, name)),
+    let own = snapshot.state.config.frontends().filter(|it| call.scope().owns(it.labels));
+    let own = own.map(|it| (it.uid.to_owned(), it.key()));
+    let servers: BTreeMap<_, _> =
+        own.filter(|(_, key)| name.is_none_or(|name| key == name)).collect();
+    match name.map(site::resolve) {
+        Some((kind, name)) if servers.is_empty() => Err(Failure::missing(kind, name)),
         _ => Ok(Query { servers, search: call.parameter("search").map(|it| it.trim().to_owned()) }),
     }
 }
@@ -152,8 +154,12 @@ async fn proposals(call: &Call) -> Answer {
         by_server.entry(name).or_default().push(group);
     }
     let propose = move |(name, groups): (String, _)| {
-        let server = snapshot.state.config.virtual_servers.get(&name)?;
-        Some(ballast_security::propose(&name, groups, &server.spec.security.waf_exclusions))
+        let config = &snapshot.state.config;
+        let exclusions = match site::of_key(&name) {
+            Some(site) => &config.sites.get(site)?.spec.waf_exclusions,
+            None => &config.virtual_servers.get(&name)?.spec.security.waf_exclusions,
+        };
+        Some(ballast_security::propose(&name, groups, exclusions))
     };
     let mut proposals: Vec<_> =
         off_runtime(|| by_server.into_iter().filter_map(propose).flatten().collect()).await;
@@ -175,22 +181,37 @@ pub(crate) fn problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
         for defense in &status.defenses {
             // Without a WAF, only refused requests are counted there.
             let server = status.virtual_servers.iter().find(|it| it.name == defense.virtual_server);
+            let site = site::of_key(&defense.virtual_server);
+            let of_site = site.and_then(|name| status.sites.iter().find(|it| it.name == name));
+            let count = server
+                .map(|it| it.recent_response_count)
+                .or(of_site.map(|it| it.recent_response_count));
             let sum = sums.entry(&defense.virtual_server).or_default();
-            sum.0 +=
-                defense.recent_request_count.max(server.map_or(0, |it| it.recent_response_count));
+            sum.0 += defense.recent_request_count.max(count.unwrap_or(0));
             sum.1 += defense.recent_blocked_count;
             if defense.is_challenging {
                 let (virtual_server, node) = (defense.virtual_server.clone(), node.name.clone());
-                problems.push(ServingProblem::ChallengeActive { virtual_server, node }.into());
+                problems.push(match site {
+                    Some(site) => {
+                        SiteProblem::ChallengeActive { site: site.to_owned(), node }.into()
+                    }
+                    None => ServingProblem::ChallengeActive { virtual_server, node }.into(),
+                });
             }
         }
     }
     for (name, (request_count, blocked_count)) in sums {
         let percent = (100 * blocked_count / request_count.max(1)).min(100);
         if blocked_count >= BLOCKED_MIN_COUNT && percent >= BLOCKED_MIN_PERCENT {
-            problems.push(
-                ServingProblem::ManyRequestsBlocked { virtual_server: name.into(), percent }.into(),
-            );
+            problems.push(match site::of_key(name) {
+                Some(site) => {
+                    SiteProblem::ManyRequestsBlocked { site: site.into(), percent }.into()
+                }
+                None => {
+                    ServingProblem::ManyRequestsBlocked { virtual_server: name.into(), percent }
+                        .into()
+                }
+            });
         }
     }
     problems

@@ -75,7 +75,12 @@ impl Feature for Security {
             match draft {
                 AnyDraft::WafRuleSet(draft) => rule_sets::prepare(config, draft, errors).await,
                 AnyDraft::VirtualServer(draft) => in_spec(draft, errors, |spec, errors| {
-                    errors.within("security", |it| rule_sets::check_exclusions(&spec.security, it));
+                    errors.within("security", |it| {
+                        rule_sets::check_exclusions(&spec.security.waf_exclusions, it);
+                    });
+                }),
+                AnyDraft::Site(draft) => in_spec(draft, errors, |spec, errors| {
+                    rule_sets::check_exclusions(&spec.waf_exclusions, errors);
                 }),
                 _ => {}
             }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use ballast_model::security::{WafEvent, WafOutcome};
-use ballast_model::spec::security::path_matches;
+use ballast_model::spec::security::{WafExclusion, path_matches};
+use ballast_model::spec::site::SiteSpec;
 use ballast_model::{AutoBan, Cidr, VirtualServerSpec};
 use ballast_policy::ClusterLimiter;
 use ballast_policy::limiter::{Admission, Rate};
@@ -51,9 +52,11 @@ struct PlacedExclusion {
     exclusion: Arc<Exclusion>,
 }
 
-/// A virtual server's security settings, with its state on this node.
+/// The security settings of a virtual server or site, with its state on this node.
 #[derive(Default)]
 pub struct Guard {
+    /// For a site, the virtual server's guard. Its bans, exclusions and exemptions apply too.
+    shared: Option<Arc<Self>>,
     server: Arc<Server>,
     auto_ban: Option<(Box<AutoBan>, ClusterLimiter, Arc<Bans>)>,
     exclusions: Vec<PlacedExclusion>,
@@ -70,28 +73,63 @@ impl Guard {
         bans: &Arc<Bans>,
     ) -> Self {
         let (security, filters) = (&spec.security, &spec.http.filters);
+        let own = (&*security.waf_exclusions, security.auto_ban.clone());
+        let mut guard = Self::with(server, own, limiter, bans);
+        guard.is_configured |= filters.waf.is_some() || filters.challenge.is_some();
+        Self {
+            exempt: security.exempt_sources.clone(),
+            never_banned: spec.never_banned().collect(),
+            ..guard
+        }
+    }
+
+    /// The guard of a site on the virtual server with the settings `host` and the guard `shared`.
+    pub(crate) fn of_site(
+        server: Arc<Server>,
+        site: &SiteSpec,
+        (host, shared): (&VirtualServerSpec, &Arc<Self>),
+        limiter: Option<&ClusterLimiter>,
+        bans: &Arc<Bans>,
+    ) -> Self {
+        let auto_ban = site.auto_ban.as_ref().or(host.security.auto_ban.as_ref()).cloned();
+        let mut guard = Self::with(server, (&site.waf_exclusions, auto_ban), limiter, bans);
+        guard.is_configured |= site.filters.waf.is_some()
+            || site.filters.challenge.is_some()
+            || site.protections.iter().any(|it| it.waf.is_some() || it.challenge.is_some());
+        Self { shared: Some(Arc::clone(shared)), ..guard }
+    }
+
+    fn with(
+        server: Arc<Server>,
+        (exclusions, mut auto_ban): (&[WafExclusion], Option<Box<AutoBan>>),
+        limiter: Option<&ClusterLimiter>,
+        bans: &Arc<Bans>,
+    ) -> Self {
         // The API has checked the targets. One that this version cannot read excludes nothing.
-        let exclusions = security.waf_exclusions.iter().filter_map(|it| {
+        let exclusions = exclusions.iter().filter_map(|it| {
             let exclusion = Arc::new(Exclusion::new(&it.rule_ids, it.target.as_deref()).ok()?);
             let path = it.path.as_deref().map(normalized_pattern);
             Some(PlacedExclusion { host: it.host.clone(), path, exclusion })
         });
-        let mut auto_ban = security.auto_ban.clone();
         for paths in auto_ban.iter_mut().map(|it| &mut it.login_paths) {
             *paths = paths.iter().flat_map(|it| login_patterns(it)).collect();
         }
         Self {
             server,
-            is_configured: auto_ban.is_some()
-                || filters.waf.is_some()
-                || filters.challenge.is_some(),
+            is_configured: auto_ban.is_some(),
             auto_ban: auto_ban
                 .zip(limiter)
                 .map(|(it, limiter)| (it, Arc::clone(limiter), Arc::clone(bans))),
             exclusions: exclusions.collect(),
-            exempt: security.exempt_sources.clone(),
-            never_banned: spec.never_banned().collect(),
+            shared: None,
+            exempt: Vec::new(),
+            never_banned: Vec::new(),
         }
+    }
+
+    /// The virtual server's guard.
+    fn outermost(&self) -> &Self {
+        self.shared.as_deref().unwrap_or(self)
     }
 
     /// Whether paths and fingerprints are worth collecting: defenses are configured, or clients were refused recently.
@@ -110,21 +148,20 @@ impl Guard {
     /// The cause of the client's ban and the seconds that are left, if it is banned.
     #[inline]
     pub fn ban(&self, client: IpAddr, now_ms: impl FnOnce() -> u64) -> Option<(&'static str, u64)> {
-        if self.server.bans.count.load(Relaxed) == 0 {
+        let has_bans = |guard: &Self| guard.server.bans.count.load(Relaxed) > 0;
+        if !has_bans(self) && !self.shared.as_deref().is_some_and(has_bans) {
             return None;
         }
         let now_ms = now_ms();
-        let term = self
-            .server
-            .bans
-            .find(client.to_canonical(), now_ms)
-            .filter(|_| self.can_ban(client))?;
+        let guards = std::iter::once(self).chain(self.shared.as_deref());
+        let terms = guards.filter_map(|it| it.server.bans.find(client.to_canonical(), now_ms));
+        let term = terms.max_by_key(|term| term.until_ms).filter(|_| self.can_ban(client))?;
         Some((term.cause, (term.until_ms - now_ms).div_ceil(1_000)))
     }
 
     /// Whether the client is in `security.exempt_sources`.
     pub fn is_exempt(&self, client: IpAddr) -> bool {
-        self.exempt.iter().any(|network| network.contains(client.to_canonical()))
+        self.outermost().exempt.iter().any(|network| network.contains(client.to_canonical()))
     }
 
     /// Counts a failure if one of the defenses caused it, and bans a repeat offender. `status` is 0 for a connection.
@@ -183,9 +220,16 @@ impl Guard {
         lock(&self.server.activity().matches).add(event, groups.unwrap_or_default());
     }
 
-    /// The exclusions for a request. `host` has no port.
-    pub fn exclusions(&self, host: &[u8], path: &[u8]) -> impl Iterator<Item = &Arc<Exclusion>> {
-        let path = if self.exclusions.is_empty() { None } else { unambiguous_path(path) };
+    /// The exclusions for a request. `host` has no port. Those of a site apply only if the WAF is the site's own.
+    pub fn exclusions(
+        &self,
+        host: &[u8],
+        path: &[u8],
+        is_of_site: bool,
+    ) -> impl Iterator<Item = &Arc<Exclusion>> {
+        let of_site = if is_of_site && self.shared.is_some() { &self.exclusions[..] } else { &[] };
+        let all = self.outermost().exclusions.iter().chain(of_site);
+        let path = all.clone().next().and_then(|_| unambiguous_path(path));
         let applies = move |it: &&PlacedExclusion| {
             let has_path = |pattern: &String| {
                 pattern == "/**"
@@ -194,7 +238,7 @@ impl Guard {
             it.host.as_ref().is_none_or(|it| it.as_bytes().eq_ignore_ascii_case(host))
                 && it.path.as_ref().is_none_or(has_path)
         };
-        self.exclusions.iter().filter(applies).map(|it| &it.exclusion)
+        all.filter(applies).map(|it| &it.exclusion)
     }
 
     /// Whether the virtual server is overloaded now, or was within the last minute.
@@ -207,7 +251,7 @@ impl Guard {
     }
 
     fn can_ban(&self, client: IpAddr) -> bool {
-        !self.never_banned.iter().any(|network| network.contains(client.to_canonical()))
+        !self.outermost().never_banned.iter().any(|network| network.contains(client.to_canonical()))
     }
 
     fn record(&self, counter: Counter, refusal: &Refusal<'_>) {

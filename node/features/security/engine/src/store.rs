@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use aws_lc_rs::hmac;
 use ballast_model::security::{DefenseStatus, SecurityReport, WafEvent};
+use ballast_model::spec::site::{self, SiteSpec};
 use ballast_model::{Resource, VirtualServerSpec};
 use ballast_policy::ClusterLimiter;
 use ballast_telemetry::prometheus::{Metrics, families};
@@ -62,19 +63,28 @@ impl SecurityStore {
 
     /// Compiles a virtual server's settings.
     pub fn guard(&self, Resource { uid, name, spec, .. }: &Resource<VirtualServerSpec>) -> Guard {
-        let new = || Server {
-            uid: uid.clone(),
-            name: name.clone(),
-            bans: self.bans.of(uid),
-            ..Server::default()
-        };
-        let server =
-            Arc::clone(lock(&self.servers).entry(uid.clone()).or_insert_with(|| new().into()));
+        let server = self.server(uid, name);
         server.exports_top_lists.store(spec.security.export_top_lists, Relaxed);
         Guard::new(server, spec, self.cluster.get().map(|it| &it.0), &self.bans)
     }
 
-    /// Forgets the virtual servers whose UIDs `keep` rejects.
+    /// Compiles the settings of a site on a virtual server, whose settings and guard are `host`.
+    pub fn site_guard(
+        &self,
+        site: &Resource<SiteSpec>,
+        host: (&VirtualServerSpec, &Arc<Guard>),
+    ) -> Guard {
+        let server = self.server(&site.uid, &site::key(&site.name));
+        Guard::of_site(server, &site.spec, host, self.cluster.get().map(|it| &it.0), &self.bans)
+    }
+
+    fn server(&self, uid: &str, name: &str) -> Arc<Server> {
+        let (bans, name) = (|| self.bans.of(uid), name.to_owned());
+        let new = || Server { uid: uid.to_owned(), name, bans: bans(), ..Server::default() }.into();
+        Arc::clone(lock(&self.servers).entry(uid.to_owned()).or_insert_with(new))
+    }
+
+    /// Forgets the virtual servers and sites whose UIDs `keep` rejects.
     pub fn retain(&self, keep: impl Fn(&str) -> bool) {
         lock(&self.servers).retain(|uid, _| keep(uid));
         self.bans.forget_unused();

@@ -13,6 +13,7 @@ fn request(head: &RequestHead) -> Request<'_> {
         is_secure: true,
         protocol: "HTTP/2.0",
         overrides: &[],
+        fastcgi: None,
         is_health_check: false,
     }
 }

@@ -47,7 +47,8 @@ fn staff() -> Config {
 }
 
 fn compile_with(services: &Services, settings: Value) -> FilterSet {
-    let environment = Environment { config: &staff(), services, unseal: &|_| None };
+    let environment =
+        Environment { config: &staff(), services, unseal: &|_| None, layer: crate::Layer::Server };
     FilterSet::compile(&serde_json::from_value(settings).unwrap(), &environment).unwrap()
 }
 

@@ -1,15 +1,16 @@
-//! One virtual server's share of the cache: its counters, its memory and its recent purges.
+//! One virtual server's or site's share of the cache: its counters, its memory and its recent purges.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_model::cache::CacheStats;
 
 use super::entry::Entry;
 use super::purge::Purge;
+use super::quota::Quota;
 
 /// Threads count in separate cache lines, up to this many.
 const STRIPE_COUNT: usize = 16;
@@ -62,6 +63,9 @@ pub(super) struct Partition {
     node_used_bytes: Arc<AtomicUsize>,
     results: [Stripe; STRIPE_COUNT],
     purges: ArcSwap<Purges>,
+    pub(super) quota: ArcSwapOption<Quota>,
+    /// The shard and the last key that an eviction for the quota has passed.
+    pub(super) hand: Mutex<(usize, Option<Arc<[u8]>>)>,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +90,8 @@ impl Partition {
             node_used_bytes: Arc::clone(node_used_bytes),
             results: Default::default(),
             purges: ArcSwap::default(),
+            quota: ArcSwapOption::empty(),
+            hand: Mutex::default(),
         }
     }
 
@@ -97,6 +103,10 @@ impl Partition {
 
     pub(super) fn total(&self, result: CacheResult) -> u64 {
         self.results.iter().map(|stripe| stripe.0[result as usize].load(Relaxed)).sum()
+    }
+
+    pub(super) fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Relaxed)
     }
 
     pub(super) fn stats(&self) -> CacheStats {

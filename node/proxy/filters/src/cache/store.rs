@@ -19,6 +19,7 @@ use super::hints::Hints;
 use super::key::Key;
 use super::partition::{CacheResult, Charge, Partition};
 use super::purge::Purge;
+use super::quota::Quota;
 use super::request::RequestFacts;
 
 const SHARD_COUNT: usize = 64;
@@ -32,6 +33,8 @@ const BATCH_COUNT: usize = 64;
 const SPARED_MAX_COUNT: usize = 1_024;
 /// How many turns of the clock a frequently used key survives.
 const USE_MAX_COUNT: u8 = 3;
+/// From how many partitions one response may evict to stay within a quota.
+const QUOTA_TURN_MAX_COUNT: usize = 8;
 /// An entry's share of map nodes, reference counts and allocator rounding, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 384;
 
@@ -152,6 +155,27 @@ impl CacheStore {
         self.partitions.store(Arc::new(new));
         for partition in old.values() {
             self.purge_partition(partition, Purge::all());
+        }
+    }
+
+    /// Sets the limits in bytes that groups of virtual servers and sites share. One that is in several groups counts
+    /// toward all of them, and is limited by the smallest. Call it after [`Self::set_virtual_servers`].
+    pub fn set_quotas(&self, mut quotas: Vec<(usize, Vec<String>)>) {
+        let (partitions, mut chosen) = (self.partitions.load(), HashMap::new());
+        quotas.sort();
+        for (max_bytes, names) in &quotas {
+            let members: Vec<_> =
+                names.iter().filter_map(|name| partitions.get(name.as_str())).collect();
+            let quota = Arc::new(Quota::new(*max_bytes, &members));
+            members
+                .iter()
+                .for_each(|it| _ = chosen.entry(it.id).or_insert_with(|| Arc::clone(&quota)));
+        }
+        for partition in partitions.values() {
+            let quota = chosen.remove(&partition.id);
+            if quota.is_some() || partition.quota.load().is_some() {
+                partition.quota.store(quota);
+            }
         }
     }
 
@@ -290,6 +314,10 @@ impl CacheStore {
 
     /// Adds `bytes` to `charge`, evicting as needed. Fails if responses that are being received or sent hold the memory.
     pub(super) fn reserve(&self, charge: &mut Charge, bytes: usize) -> bool {
+        if charge.partition.quota.load().as_ref().is_some_and(|quota| !self.make_room(quota, bytes))
+        {
+            return false;
+        }
         let max_bytes = self.max_bytes.saturating_sub(self.hints.max_bytes());
         // Other workers can take the memory that an eviction frees.
         for _ in 0..3 {
@@ -307,16 +335,43 @@ impl CacheStore {
         let mut shard_count = SHARD_COUNT * (usize::from(USE_MAX_COUNT) + 2);
         while sweep.missing_bytes > 0 && shard_count > 0 {
             let hand = self.hand.load(Relaxed);
-            let is_at_end = self.shards[hand % SHARD_COUNT].write().sweep(&mut sweep);
+            let mut table = self.shards[hand % SHARD_COUNT].write();
+            let mut last = table.hand.take();
+            let is_at_end = table.sweep(b"", &mut last, &mut sweep);
+            table.hand = last;
+            drop(table);
             if is_at_end {
                 // If this fails, another worker has moved the hand.
                 let _ = self.hand.compare_exchange(hand, hand.wrapping_add(1), Relaxed, Relaxed);
                 shard_count -= 1;
             }
-            for victim in sweep.victims.drain(..) {
-                victim.charge.partition.eviction_count.fetch_add(1, Relaxed);
+            sweep.free_victims();
+        }
+    }
+
+    /// Evicts a team's own responses until `bytes` more fit its quota. Returns whether they do.
+    fn make_room(&self, quota: &Quota, bytes: usize) -> bool {
+        // Each turn takes from the largest partition, which alone may not hold enough.
+        for _ in 0..QUOTA_TURN_MAX_COUNT {
+            let Some((missing_bytes, partition)) = quota.excess(bytes) else { return true };
+            if bytes > quota.max_bytes {
+                return false;
+            }
+            let mut sweep = Sweep { missing_bytes, spared_count: 0, victims: Vec::new() };
+            let mut shard_count = SHARD_COUNT * (usize::from(USE_MAX_COUNT) + 2);
+            while sweep.missing_bytes > 0 && shard_count > 0 {
+                let mut hand = partition.hand.lock().unwrap_or_else(PoisonError::into_inner);
+                let (shard, last) = &mut *hand;
+                if self.shards[*shard].write().sweep(&partition.id.to_be_bytes(), last, &mut sweep)
+                {
+                    *shard = (*shard + 1) % SHARD_COUNT;
+                    shard_count -= 1;
+                }
+                drop(hand);
+                sweep.free_victims();
             }
         }
+        quota.excess(bytes).is_none()
     }
 
     fn purge_partition(&self, partition: &Partition, purge: Purge) -> u64 {
@@ -390,6 +445,14 @@ struct Sweep {
     victims: Vec<Variant>,
 }
 
+impl Sweep {
+    fn free_victims(&mut self) {
+        for victim in self.victims.drain(..) {
+            victim.charge.partition.eviction_count.fetch_add(1, Relaxed);
+        }
+    }
+}
+
 impl Table {
     fn remove(&mut self, key: &[u8], matches: impl Fn(&Arc<Entry>) -> bool) -> Vec<Variant> {
         let Some(slot) = self.slots.get_mut(key) else { return Vec::new() };
@@ -400,12 +463,13 @@ impl Table {
         removed
     }
 
-    /// Moves the clock hand by one batch. Returns whether it has passed the last key.
-    fn sweep(&mut self, sweep: &mut Sweep) -> bool {
+    /// Moves `hand` by one batch of the keys that start with `prefix`. Returns whether it has passed the last one.
+    fn sweep(&mut self, prefix: &[u8], hand: &mut Option<Arc<[u8]>>, sweep: &mut Sweep) -> bool {
         for _ in 0..BATCH_COUNT {
-            let start = self.hand.as_deref().map_or(Unbounded, Excluded);
-            let Some((key, slot)) = self.slots.range::<[u8], _>((start, Unbounded)).next() else {
-                self.hand = None;
+            let start = hand.as_deref().map_or(Included(prefix), Excluded);
+            let next = self.slots.range::<[u8], _>((start, Unbounded)).next();
+            let Some((key, slot)) = next.filter(|(key, _)| key.starts_with(prefix)) else {
+                *hand = None;
                 return true;
             };
             let (key, use_count) = (Arc::clone(key), slot.use_count.load(Relaxed));
@@ -419,7 +483,7 @@ impl Table {
                     sweep.victims.push(victim);
                 }
             }
-            self.hand = Some(key);
+            *hand = Some(key);
             if sweep.missing_bytes == 0 {
                 break;
             }

@@ -60,6 +60,7 @@ fn encode(pool: &PoolSpec, question: &Question<'_>) -> Result<Vec<u8>, Fault> {
         is_secure: false,
         protocol: "HTTP/1.1",
         overrides: &[],
+        fastcgi: None,
         is_health_check: true,
     };
     ballast_cgi::encode_head(pool, &request).map_err(|refusal| {

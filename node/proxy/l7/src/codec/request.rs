@@ -72,9 +72,10 @@ impl From<&VirtualServer> for RequestLimits {
     #[inline]
     fn from(server: &VirtualServer) -> Self {
         let http = &server.http;
-        // Rules can raise the limit, and filters can change the error page, so it is checked later for them.
-        let body_max_bytes =
-            http.body_max_bytes.filter(|_| server.policies.is_none() && server.filters.is_none());
+        // Rules and sites can raise the limit, and filters can change the error page, so it is checked later for them.
+        let is_plain =
+            || server.policies.is_none() && server.filters.is_none() && server.sites.is_none();
+        let body_max_bytes = http.body_max_bytes.filter(|_| is_plain() && server.site.is_none());
         Self {
             header_max_count: usize::from(http.header_max_count),
             uri_max_bytes: http.uri_max_bytes as usize,

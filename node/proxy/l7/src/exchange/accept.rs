@@ -148,7 +148,9 @@ pub(crate) fn accept<'a>(
     if server.gate.is_some() && !super::mesh::authorize(session, &parsed, raw) {
         return Err(refuse(FailureReason::MeshDenied.into()));
     }
-    let inbound = Inbound { server, client: facts, source: peer.ip(), raw, head: &parsed, fields };
+    let listener = session.listener();
+    let inbound =
+        Inbound { server, listener, client: facts, source: peer.ip(), raw, head: &parsed, fields };
     let traffic = Traffic { session, record };
     stages::admit(&inbound, &traffic).map_err(refuse)?;
     let mut routing = RoutingSlot::default();
@@ -199,9 +201,10 @@ pub(crate) fn accept<'a>(
         name if name.eq_ignore_ascii_case(b"websocket") => b"websocket".as_slice().into(),
         name => name.into(),
     });
-    let cgi = pool
-        .is_cgi()
-        .then(|| super::cgi::context(session, parsed.origin_target(raw), parsed.is_http_10));
+    let cgi = pool.is_cgi().then(|| {
+        let fastcgi = routing.as_ref().and_then(|it| it.fastcgi).cloned();
+        super::cgi::context(session, parsed.origin_target(raw), parsed.is_http_10, fastcgi)
+    });
     Ok(Request {
         cgi,
         head,

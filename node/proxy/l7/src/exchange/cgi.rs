@@ -5,8 +5,10 @@
 use std::cell::OnceCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use ballast_model::spec::pool::cgi::FastCgiSettings;
 use ballast_telemetry::FailureReason;
 
 use super::hold::Hold;
@@ -25,6 +27,7 @@ pub(super) fn context(
     session: &Session,
     original_target: &[u8],
     is_http_10: bool,
+    fastcgi: Option<Arc<FastCgiSettings>>,
 ) -> Rc<CgiContext> {
     let port = session.facts.port;
     Rc::new(CgiContext {
@@ -39,6 +42,7 @@ pub(super) fn context(
             Version::Http3 => "HTTP/3.0",
         },
         parameters: OnceCell::new(),
+        fastcgi,
     })
 }
 

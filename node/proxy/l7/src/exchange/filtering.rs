@@ -333,7 +333,7 @@ impl Exchange<'_> {
             request.cgi = request
                 .pool
                 .is_cgi()
-                .then(|| super::cgi::context(self.session, target, is_http_10));
+                .then(|| super::cgi::context(self.session, target, is_http_10, None));
         }
         if selection.pool.is_some() || selection.member.is_some() || selection.persistence.is_some()
         {

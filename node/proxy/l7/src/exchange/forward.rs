@@ -203,7 +203,12 @@ impl Exchange<'_> {
         if let (Some(mut copy), Some(pool)) = (request.body.copy.take(), pool) {
             if pool.is_cgi() {
                 let own = || {
-                    super::cgi::context(self.session, &copy.head.target, request.parsed.is_http_10)
+                    super::cgi::context(
+                        self.session,
+                        &copy.head.target,
+                        request.parsed.is_http_10,
+                        None,
+                    )
                 };
                 copy.cgi = Some(request.cgi.clone().unwrap_or_else(own));
             }

@@ -112,7 +112,14 @@ impl LocalResponse {
                 super::mesh::undelivered_response()
             }
             Some(form) => form.response(failure),
-            None => failure.response(&session.server.http.error_pages, headers),
+            None => {
+                let own = &session.server.http.error_pages;
+                let has_own = ballast_model::ErrorPage::of(own, failure.status).is_some();
+                failure.response(
+                    if has_own { own } else { &session.listener().http.error_pages },
+                    headers,
+                )
+            }
         };
         Self { response, failure: Some(failure), is_filtered: false }
     }

@@ -84,7 +84,7 @@ impl Host for WorkerHost<'_> {
         // A fetch on the client's behalf must reach the same script, with the same REQUEST_URI.
         let cgi = self.cgi.clone().filter(|_| upstream == Upstream::Same).or_else(|| {
             let is_cgi = pool.as_ref().is_some_and(|pool| pool.is_cgi());
-            is_cgi.then(|| super::cgi::context(self.session, &request.head.target, false))
+            is_cgi.then(|| super::cgi::context(self.session, &request.head.target, false, None))
         });
         let session = self.session.of_stream();
         Box::pin(async move {

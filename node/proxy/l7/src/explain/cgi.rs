@@ -4,13 +4,14 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use ballast_http::RequestHead;
 use ballast_model::explain::ExplainReport;
+use ballast_model::spec::pool::cgi::FastCgiSettings;
 use ballast_virtual_servers::PoolSlot;
 
 use crate::session::failure::Failure;
 
 /// Adds the variables that select the script to `report`, or fails as the request would.
 pub(super) fn explain(
-    pool: &PoolSlot,
+    (pool, fastcgi): (&PoolSlot, Option<&FastCgiSettings>),
     head: &RequestHead,
     overrides: &[(&'static str, Vec<u8>)],
     report: &mut ExplainReport,
@@ -31,6 +32,7 @@ pub(super) fn explain(
         is_secure: false,
         protocol: "HTTP/1.1",
         overrides,
+        fastcgi,
         is_health_check: false,
     };
     let script = ballast_cgi::describe_script(pool.spec(), &request).map_err(|refusal| {

@@ -76,6 +76,7 @@ pub(super) struct DryRun<'a> {
     tls: Option<ballast_filters::Tls>,
     claims: Option<Rc<Claims>>,
     dependencies: Dependencies,
+    fastcgi: Option<&'a ballast_model::spec::pool::cgi::FastCgiSettings>,
 }
 
 impl<'a> DryRun<'a> {
@@ -106,8 +107,9 @@ impl<'a> DryRun<'a> {
             client,
             head,
             route: Route::default(),
-            tls: inbound.client.tls(if server.tls.is_some() { "1.3" } else { "" }),
+            tls: inbound.client.tls(if inbound.listener.tls.is_some() { "1.3" } else { "" }),
             claims: None,
+            fastcgi: None,
         }
     }
 
@@ -120,6 +122,7 @@ impl<'a> DryRun<'a> {
         decision.defer_edits(Side::Request, &mut edits);
         ruling.policies.policy().apply_edits(&edits, None, &mut head.headers, &mut Vec::new());
         self.route = prefixes(decision);
+        self.fastcgi = decision.fastcgi().map(AsRef::as_ref);
         let (mut target, mut host) = (Vec::new(), Vec::new());
         if decision.rewrites() {
             decision.rewritten_target(&mut target);
@@ -145,13 +148,14 @@ impl<'a> DryRun<'a> {
         choice: &mut super::Route<'a>,
         report: &mut ExplainReport,
     ) -> Result<Option<u16>, Failure> {
-        let Self { server, sets, mut dependencies, client, head, mut route, tls, claims } = self;
+        let Self { server, sets, mut dependencies, client, head, mut route, tls, claims, fastcgi } =
+            self;
         let pool = &mut choice.slot;
         route.member_has_tls = member_has_tls(pool.current().load().spec(), client.scheme);
         let is_forwarded = matches!(destination, Destination::Pool(_));
         let Some(mut chain) = FilterSet::chain(sets.iter().map(|it| &it.set), &destination) else {
             if is_forwarded {
-                super::cgi::explain(pool, &head, &[], report)?;
+                super::cgi::explain((pool, fastcgi), &head, &[], report)?;
             }
             return Ok(None);
         };
@@ -179,7 +183,8 @@ impl<'a> DryRun<'a> {
         match outcome {
             Some(Outcome::Continue) if is_forwarded => {
                 let parameters = &choice.selection.parameters;
-                super::cgi::explain(pool, &request.head, parameters, report).map(|()| None)
+                super::cgi::explain((pool, fastcgi), &request.head, parameters, report)
+                    .map(|()| None)
             }
             None | Some(Outcome::Continue) => Ok(None),
             Some(Outcome::Respond(response)) => {

@@ -3,7 +3,7 @@
 use ballast_http::{Headers, Response};
 use ballast_model::spec::policy::{RequireJwt, Respond};
 use ballast_policy::jwt::JwtError;
-use ballast_policy::{Decision, RequestView, Verdict};
+use ballast_policy::{Decision, Exclusion, RequestView, SiteRefusal, Verdict};
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::PolicySet;
 use ballast_virtual_servers::policy::Denied;
@@ -53,6 +53,10 @@ impl<'a> Refusal<'a> {
     pub(super) fn of(denied: &Denied<'a>, policies: &PolicySet) -> Self {
         let refusal = Self::from(Failure::from(denied));
         match *denied {
+            Denied::Address {
+                cause: Exclusion::Site(SiteRefusal::Maintenance { retry_after_s }),
+                ..
+            } => Self { retry_after_s: retry_after_s.map(u64::from), ..refusal },
             Denied::Address { .. } | Denied::KeysMissing { .. } => refusal,
             Denied::RateLimited { retry_after_s, .. } => {
                 Self { retry_after_s: Some(retry_after_s), ..refusal }

@@ -20,6 +20,9 @@ pub(crate) fn add_client(record: &mut Dependencies, client: &ClientFacts) {
 pub(crate) fn of_ruling(ruling: &PolicyRuling<'_, '_>) -> Dependencies {
     let mut record = Dependencies::default();
     record.choose("rules", ruling.decision.request_variant());
+    if let Some(settings) = ruling.decision.fastcgi() {
+        record.choose("fastcgi", format!("{settings:?}").into_bytes());
+    }
     // Without `token_from`, the token is in `Authorization`, which the cache records itself.
     for source in ruling.decision.gates().filter_map(|gate| gate.require_jwt?.token_from.as_ref()) {
         let name = source.header.as_deref().unwrap_or("jwt");

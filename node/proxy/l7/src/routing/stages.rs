@@ -218,7 +218,7 @@ fn is_answered_preflight(
 
 /// The response to an http-01 validation request for a pending certificate order.
 fn acme_response<'a>(inbound: &Inbound<'a, '_>) -> Option<&'a Respond> {
-    let challenges = inbound.server.challenges.as_deref()?;
+    let challenges = inbound.listener.challenges.as_deref()?;
     let Inbound { raw, head, .. } = inbound;
     let is_read = matches!(head.method, Method::Get | Method::Head);
     challenges.response(head.target.of_head(raw)).filter(|_| is_read)

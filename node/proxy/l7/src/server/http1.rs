@@ -348,7 +348,8 @@ fn parse<S: Stream>(
 ) -> Result<ParsedRequest, RequestError> {
     let worker = Rc::clone(&session.worker);
     let (input, fields) = (&mut client.peer.input, &mut *worker.fields.borrow_mut());
-    let parsed = parse_request(input, length, field_count, &session.server, fields);
+    let parsed = parse_request(input, length, field_count, session.listener(), fields);
+    session.select_site(|| Some(parsed.as_ref().ok()?.host?.of_head(input.data())));
     session.hear_proxy(HeadersRef { bytes: input.data(), fields });
     parsed
 }

@@ -1,7 +1,7 @@
 //! The memory in which a worker buffers, compresses and inspects bodies, and the limits on its use.
 //!
 //! Work that has a fallback gets at most half, so the other half is there for work that would otherwise fail. Within
-//! each kind, a virtual server gets at most three times what it leaves free: alone it can use three quarters, and the
+//! each kind, a site or virtual server gets at most three times what it leaves free: alone it can use three quarters, and the
 //! others always find room.
 //!
 //! Invariant: every byte that is held belongs to a [`Lease`], which returns it when it is dropped.
@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use ballast_filters::Need;
-use ballast_telemetry::CounterShard;
+use ballast_telemetry::memory::MemoryUse;
+use ballast_telemetry::{CounterShard, SiteCounters};
 
 use super::worker::HttpWorker;
 use super::{Session, Shared};
@@ -111,6 +112,8 @@ pub(crate) struct Lease {
     worker: Rc<HttpWorker>,
     /// The virtual server's counters on this worker.
     server: Arc<CounterShard>,
+    /// The site that holds the memory instead.
+    site: Option<Arc<SiteCounters>>,
     /// The connection whose limit also applies, and that limit in bytes.
     connection: Option<(Rc<Shared>, usize)>,
     need: Need,
@@ -122,7 +125,8 @@ impl Lease {
     /// A lease against the limits of the worker and the virtual server.
     pub(crate) fn of_worker(session: &Session, need: Need) -> Self {
         let (worker, server) = (Rc::clone(&session.worker), Arc::clone(&session.counters));
-        Self { worker, server, connection: None, need, held_bytes: 0, was_refused: false }
+        let site = session.server.site.as_ref().map(|site| Arc::clone(&site.counters));
+        Self { worker, server, site, connection: None, need, held_bytes: 0, was_refused: false }
     }
 
     /// A lease against the limit of the client's connection too.
@@ -135,7 +139,7 @@ impl Lease {
 
     /// Adds `bytes`. Returns false if that would exceed a limit.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
-        let (budget, memory) = (&self.worker.budget, self.server.memory());
+        let (budget, memory) = (&self.worker.budget, self.memory());
         let is_required = self.need == Need::Required;
         let fits_worker = budget.has_room(self.need, memory.held_bytes(is_required), bytes);
         let fits_connection = self
@@ -143,11 +147,11 @@ impl Lease {
             .iter()
             .all(|(it, max)| bytes <= max.saturating_sub(it.held_bytes.get()));
         if !fits_worker || !fits_connection {
-            if !std::mem::replace(&mut self.was_refused, true) {
-                budget.totals.refused.fetch_add(1, Relaxed);
-            }
             if is_required && !fits_worker {
                 memory.note_shortage();
+            }
+            if !std::mem::replace(&mut self.was_refused, true) {
+                budget.totals.refused.fetch_add(1, Relaxed);
             }
             return false;
         }
@@ -168,6 +172,11 @@ impl Lease {
         self.update(|held| held - bytes);
     }
 
+    fn memory(&self) -> &MemoryUse {
+        let site = self.site.as_ref().map(|site| site.shard(self.worker.context.index).memory());
+        site.unwrap_or_else(|| self.server.memory())
+    }
+
     fn update(&mut self, change: impl Fn(usize) -> usize) {
         let (budget, is_required) = (&self.worker.budget, self.need == Need::Required);
         let connection = self.connection.iter().map(|(it, _)| &it.held_bytes);
@@ -175,7 +184,7 @@ impl Lease {
         for held in connection.chain(optional).chain([&budget.held_bytes]) {
             held.set(change(held.get()));
         }
-        let memory = self.server.memory();
+        let memory = self.memory();
         memory.set_held_bytes(is_required, change(memory.held_bytes(is_required)));
         self.held_bytes = change(self.held_bytes);
     }

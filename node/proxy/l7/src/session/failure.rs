@@ -87,6 +87,7 @@ impl From<&Denied<'_>> for Failure {
     fn from(denied: &Denied<'_>) -> Self {
         match denied {
             Denied::RateLimited { status, .. } => Self::with_status(denied.reason(), *status),
+            Denied::Address { cause, .. } => Self::with_status(denied.reason(), cause.status()),
             _ => denied.reason().into(),
         }
     }
@@ -115,11 +116,17 @@ impl Failure {
     /// The error response: the page in `pages` for its status, or one line of text. It starts with `headers`.
     pub(crate) fn response(self, pages: &[ErrorPage], mut headers: Headers) -> Response {
         // The cause of a 503 has usually passed by then (RFC 9110 §10.2.3).
-        if self.status == 503 && !headers.contains("retry-after") {
+        if self.status == 503
+            && self.reason != FailureReason::SiteMaintenance
+            && !headers.contains("retry-after")
+        {
             headers.append("Retry-After", "1");
         }
         // These depend on the client, so a CDN must not serve them to others.
-        if matches!(self.reason, FailureReason::Banned | FailureReason::RateLimited) {
+        if matches!(
+            self.reason,
+            FailureReason::Banned | FailureReason::RateLimited | FailureReason::SiteMaintenance
+        ) {
             headers.append("Cache-Control", "no-store");
         }
         let (content_type, text) = match ErrorPage::of(pages, self.status) {

@@ -286,7 +286,7 @@ impl Record {
             client: session.peer,
             status: self.status,
             reason: self.reason,
-            virtual_server: &session.server.name,
+            virtual_server: &session.listener().name,
             pool: self.chosen.as_ref().map_or("", |chosen| chosen.pool.name()),
             attempts: &attempts,
         });
@@ -321,6 +321,11 @@ impl Record {
         counters.sent_bytes(self.sent_bytes);
         if let Some(reason) = self.reason {
             counters.failure(reason);
+        }
+        if let Some(site) = session.site_counters() {
+            counters.request_of_site(self.status, self.reason);
+            site.request(self.status, total_us, self.received_bytes, self.sent_bytes);
+            self.reason.into_iter().for_each(|reason| site.failure(reason));
         }
         if self.reason.is_some() || session.server.guard.bans_automatically() {
             self.notify_guard(session);
@@ -445,7 +450,8 @@ impl Record {
                 names: &settings.response_headers,
                 values: self.part(6),
             },
-            ..AccessRecord::new(start_ms, &session.server.name, session.peer)
+            site: session.server.site.as_ref().map_or("", |site| site.name()),
+            ..AccessRecord::new(start_ms, &session.listener().name, session.peer)
         };
         if self
             .access_log

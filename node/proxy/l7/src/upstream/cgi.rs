@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ballast_cgi::Refusal;
 use ballast_http::RequestHead;
+use ballast_model::spec::pool::cgi::FastCgiSettings;
 use ballast_model::{MemberProtocol, PoolSpec};
 
 use super::{Connected, MemberCodec, MemberStream, WorkerMember};
@@ -26,6 +27,8 @@ pub(crate) struct CgiContext {
     pub(crate) server: SocketAddr,
     pub(crate) is_secure: bool,
     pub(crate) protocol: &'static str,
+    /// The settings of the route, instead of the pool's.
+    pub(crate) fastcgi: Option<Arc<FastCgiSettings>>,
     /// Set by filters, once their request phases are over.
     pub(crate) parameters: OnceCell<Vec<(&'static str, Vec<u8>)>>,
 }
@@ -47,6 +50,7 @@ impl CgiContext {
             is_secure: self.is_secure,
             protocol: self.protocol,
             overrides: self.parameters.get().map_or(&[], Vec::as_slice),
+            fastcgi: self.fastcgi.as_deref(),
             is_health_check: false,
         };
         ballast_cgi::encode_head(pool, &request)

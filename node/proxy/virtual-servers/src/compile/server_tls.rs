@@ -32,7 +32,10 @@ impl Compiler {
         }
         // Keep serving the previous certificates until the first new one is issued.
         let has_former = compiled.tls.as_ref().is_some_and(TlsSettings::has_certificates);
-        if usable.is_empty() && (!is_awaited || has_former || compiled.error.is_some()) {
+        if usable.is_empty()
+            && !server.spec.certificates.is_empty()
+            && (!is_awaited || has_former || compiled.error.is_some())
+        {
             let error = compiled.error.take();
             return Err(error.unwrap_or_else(|| match is_awaited {
                 true => "its certificate has not been issued yet".to_owned(),

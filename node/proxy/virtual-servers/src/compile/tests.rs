@@ -289,7 +289,7 @@ fn certificate_is_in_use_until_the_next_one_can_be_read() {
 fn clients_are_shown_the_former_certificate_until_the_first_of_an_authority_comes() {
     let mut bench = Bench::new();
     let own = Leaf::self_signed(&["site.test"]).spec();
-    let awaited = CertificateSpec::by_acme(AcmeSource::new("ca", ["site.test"]));
+    let awaited = ballast_model::CertificateSpec::by_acme(AcmeSource::new("ca", ["site.test"]));
     let certificate = |name: &str, spec| {
         Edit::put(AnyDraft::Certificate(Draft::new(name, spec)), format!("{name}-uid"))
     };
@@ -342,4 +342,30 @@ fn nothing_is_kept_of_addresses_that_a_name_has_no_more() {
         counters.member(&pool.members()[0].name);
         assert_eq!(counters.members().len(), 1);
     }
+}
+
+fn site(name: &str, pool: &str) -> Edit {
+    let mut spec = SiteSpec::new(vec![format!("{name}.test")], vec!["a".to_owned()]);
+    spec.pool = pool.to_owned();
+    Edit::put(AnyDraft::Site(Draft::new(name, spec)), format!("{name}-site"))
+}
+
+#[test]
+fn a_change_of_one_site_compiles_no_other() {
+    let mut bench = Bench::new();
+    let sites: Vec<_> = (0..1_000).map(|n| site(&format!("s{n}"), "p")).collect();
+    assert_eq!(bench.edit(&sites).compiled_site_count, 1_000);
+    let serving = |bench: &Bench, host: &str| {
+        bench.slot("a").current().load_full().unwrap().sites.as_ref()?.of(host).cloned()
+    };
+    let other = serving(&bench, "s8.test").unwrap();
+    let outcome = bench.edit(&[pool("q"), site("s7", "q")]);
+    assert_eq!((outcome.compiled_count, outcome.compiled_site_count), (0, 1));
+    assert_eq!(serving(&bench, "s7.test").unwrap().pool.current().load().name(), "q");
+    assert_eq!(bench.edit(&[Edit::delete(Kind::Site, "s7")]).compiled_site_count, 0);
+    assert!(serving(&bench, "s7.test").is_none());
+    assert!(Arc::ptr_eq(&other, &serving(&bench, "s8.test").unwrap()));
+    let outcome = bench.edit(&[server("a", 80, |spec| spec.http.via = false)]);
+    assert_eq!(outcome.compiled_site_count, 999);
+    assert!(!serving(&bench, "s8.test").unwrap().http.via);
 }

@@ -3,7 +3,7 @@
 use ballast_model::spec::policy::RequireJwt;
 use ballast_policy::jwt::{Claims, JwtError, bearer, tokens};
 use ballast_policy::limiter::Admission;
-use ballast_policy::{Decision, Exclusion, Gate, Limit, RequestView, Verdict};
+use ballast_policy::{Decision, Exclusion, Gate, Limit, RequestView, SiteRefusal, Verdict};
 use ballast_telemetry::FailureReason;
 
 use super::PolicySet;
@@ -13,7 +13,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// Why a request does not pass.
 #[derive(Debug)]
 pub enum Denied<'p> {
-    /// A rule does not admit its address.
+    /// A rule does not admit its address, or its site refuses it.
     Address {
         /// The rule.
         rule: &'p str,
@@ -61,6 +61,13 @@ impl<'p> Denied<'p> {
     /// What such a request is counted under.
     pub fn reason(&self) -> FailureReason {
         match self {
+            Self::Address { cause: Exclusion::Site(refusal), .. } => match refusal {
+                SiteRefusal::Denied | SiteRefusal::NeedsTls => FailureReason::PolicyDenied,
+                SiteRefusal::Disabled => FailureReason::SiteDisabled,
+                SiteRefusal::Failed => FailureReason::SiteFailed,
+                SiteRefusal::Maintenance { .. } => FailureReason::SiteMaintenance,
+                SiteRefusal::RewriteLoop => FailureReason::RewriteLoop,
+            },
             Self::Address { .. } => FailureReason::PolicyDenied,
             Self::RateLimited { .. } => FailureReason::RateLimited,
             Self::KeysMissing { .. } => FailureReason::TokenKeysMissing,

@@ -144,6 +144,11 @@ impl Certificate {
         &self.facts.names
     }
 
+    /// When the leaf expires, in seconds since the Unix epoch.
+    pub(crate) fn not_after_s(&self) -> i64 {
+        self.facts.not_after_s
+    }
+
     /// IP addresses of the leaf.
     pub fn addresses(&self) -> &[std::net::IpAddr] {
         &self.facts.addresses

@@ -13,14 +13,17 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 
 use crate::server_names::ServerNames;
+use crate::site::Sites;
 use crate::slot::ClientIdentity;
 use crate::tls::quic::QuicTls;
 use crate::tls::sni::Resolver;
 use crate::tls::tickets::TicketKeys;
 
 /// The TLS of a virtual server with its clients.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct TlsProfiles {
+    /// Set only if a site has TLS requirements of its own.
+    sites: Option<Arc<Sites>>,
     by_name: ServerNames<Arc<TlsProfile>>,
     /// For all other names, and for clients that ask for none.
     default: Arc<TlsProfile>,
@@ -68,7 +71,7 @@ impl TlsProfiles {
             }
             made.push((tls, profile));
         }
-        Ok(Self { by_name, default, certificates })
+        Ok(Self { sites: None, by_name, default, certificates })
     }
 
     /// The mTLS of a sidecar's inbound port.
@@ -76,12 +79,22 @@ impl TlsProfiles {
         let mut config = gate.server_config();
         config.alpn_protocols = alpn_protocols;
         let default = Arc::new(TlsProfile::new(config, None, None, false, ClientIdentity::Told));
-        Self { by_name: ServerNames::default(), default, certificates: Arc::default() }
+        Self { sites: None, by_name: ServerNames::default(), default, certificates: Arc::default() }
     }
 
     /// What holds for clients that ask for that name (SNI), which is in lower case, or for none.
     pub fn of(&self, server_name: Option<&str>) -> &Arc<TlsProfile> {
-        server_name.and_then(|name| self.by_name.matching(name).next()).unwrap_or(&self.default)
+        let Some(name) = server_name else { return &self.default };
+        let shared = self.by_name.matching(name).next().unwrap_or(&self.default);
+        let site = self.sites.as_ref().and_then(|sites| sites.of(name)?.site.as_ref());
+        let own =
+            site.and_then(|it| it.profiles.iter().find(|(base, _)| Arc::ptr_eq(base, shared)));
+        own.map_or(shared, |(_, own)| own)
+    }
+
+    /// The same for a virtual server whose `sites` have TLS requirements of their own.
+    pub(crate) fn with_sites(&self, sites: Arc<Sites>) -> Self {
+        Self { sites: Some(sites), ..self.clone() }
     }
 
     /// `config` for a client that connected to `local`. If it asks for no name, it gets that address's certificate.
@@ -104,7 +117,7 @@ impl TlsProfiles {
 
     /// Whether the same holds for all clients.
     pub fn is_uniform(&self) -> bool {
-        self.by_name.is_empty()
+        self.by_name.is_empty() && self.sites.is_none()
     }
 
     /// What holds for clients that ask for what an authority names (`Host`). `buffer` is for the name.

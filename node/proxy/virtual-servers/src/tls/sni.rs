@@ -18,7 +18,7 @@ use crate::tls::certificate::Certificate;
 
 /// The certificates of a virtual server, by name.
 #[derive(Debug, Default)]
-pub(super) struct SniTable {
+pub(crate) struct SniTable {
     exact: HashMap<Box<str>, Choice>,
     /// By what follows the `*.`; RFC 6125 §6.4.3 lets the star stand for one label.
     wildcard: HashMap<Box<str>, Choice>,
@@ -40,7 +40,7 @@ pub(super) struct Choice {
 impl SniTable {
     /// The first certificate is the default; of several for one name, the first counts whose key the
     /// client can use.
-    pub(super) fn new(certificates: &[Arc<Certificate>], unknown_name: UnknownName) -> Self {
+    pub(crate) fn new(certificates: &[Arc<Certificate>], unknown_name: UnknownName) -> Self {
         let mut table = Self {
             is_for_unknown: unknown_name == UnknownName::Default,
             exact: HashMap::with_capacity(certificates.len()),
@@ -82,8 +82,13 @@ impl SniTable {
     }
 
     /// Whether there is any certificate: the first is the default.
-    pub(super) fn has_default(&self) -> bool {
+    pub(crate) fn has_default(&self) -> bool {
         self.default.is_some()
+    }
+
+    /// Whether a certificate is for `name`, which is in lower case and may be a wildcard.
+    pub(crate) fn covers(&self, name: &str) -> bool {
+        self.find_known(name).is_some()
     }
 
     /// The certificates for `name`, which is in lower case.
@@ -157,20 +162,24 @@ impl Choice {
 
 /// Has handshakes look into the table of now.
 #[derive(Debug, Default)]
-pub(super) struct Resolver(ArcSwap<SniTable>);
+pub(super) struct Resolver {
+    own: ArcSwap<SniTable>,
+    /// The certificates of each site, by its domains. They are never served for another site's.
+    pub(super) sites: ArcSwap<ServerNames<Arc<SniTable>>>,
+}
 
 impl Resolver {
     pub(super) fn replace(&self, table: SniTable) {
-        self.0.store(Arc::new(table));
+        self.own.store(Arc::new(table));
     }
 
     pub(super) fn table(&self) -> Arc<SniTable> {
-        self.0.load_full()
+        self.own.load_full()
     }
 
     /// The resolver for a client that connected to `address`, if a certificate is for that address.
     pub(super) fn at(self: &Arc<Self>, address: IpAddr) -> Option<Arc<dyn ResolvesServerCert>> {
-        let own = self.0.load().by_address.get(&address.to_canonical())?.clone();
+        let own = self.own.load().by_address.get(&address.to_canonical())?.clone();
         Some(Arc::new(AtAddress { own, by_name: Arc::clone(self) }))
     }
 }
@@ -193,10 +202,16 @@ impl ResolvesServerCert for AtAddress {
 
 impl ResolvesServerCert for Resolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let table = self.0.load();
+        let (table, sites) = (self.own.load(), self.sites.load());
         // rustls tells names in lower case.
         let choice = match hello.server_name() {
-            Some(name) => table.find(name),
+            Some(name) => match sites.matching(name).next() {
+                Some(site) => {
+                    let known = site.find_known(name).or_else(|| table.find_known(name));
+                    known.or(site.default.as_ref()).or_else(|| table.find(name))
+                }
+                None => table.find(name),
+            },
             None => table.default.as_ref(),
         };
         Some(choice?.of(hello.signature_schemes()).key())

@@ -1,4 +1,4 @@
-//! Finds requests that reach what an authentication or deny rule protects without passing that rule.
+//! Finds requests that reach what a rule protects without passing that rule.
 //!
 //! ```text
 //! routing:  host a.test → pool      then   /admin → JWT       a.test/admin is routed first
@@ -58,13 +58,13 @@ impl Analysis {
         list: &[&PolicyRule],
         default_pool: Option<&str>,
     ) -> Vec<Bypass> {
-        if !self.spend(list.len()) || !list.iter().any(|rule| is_access_control(rule)) {
+        if !self.spend(list.len()) || !list.iter().any(|rule| protects(rule)) {
             return Vec::new();
         }
         let rules = Rules { list, default_pool };
         let terms: Vec<_> = list.iter().map(|rule| terms_of(rule.when.as_ref())).collect();
         let mut found = Vec::new();
-        for guard in (0..list.len()).filter(|at| is_access_control(list[*at])) {
+        for guard in (0..list.len()).filter(|at| protects(list[*at])) {
             for cause in [Cause::Routing, Cause::Rewrite, Cause::Replacement] {
                 if !self.spend(list.len()) {
                     return found;
@@ -254,6 +254,15 @@ impl Analysis {
     }
 }
 
+fn protects(rule: &PolicyRule) -> bool {
+    is_access_control(rule) || defenses(rule).contains(&true)
+}
+
+/// Whether the rule has a rate limit, a WAF and a challenge.
+fn defenses(rule: &PolicyRule) -> [bool; 3] {
+    [!rule.rate_limits.is_empty(), rule.filters.waf.is_some(), rule.filters.challenge.is_some()]
+}
+
 /// Whether the rule decides who gets access. A rate limit does not.
 fn is_access_control(rule: &PolicyRule) -> bool {
     rule.require_jwt.is_some()
@@ -297,6 +306,9 @@ fn drops_allow_list(rule: &PolicyRule, guard: &PolicyRule) -> bool {
 
 /// Whether `rule` checks requests well enough that they need not pass `guard`.
 fn replaces(rule: &PolicyRule, guard: &PolicyRule) -> bool {
+    if !is_access_control(guard) {
+        return defenses(guard).into_iter().zip(defenses(rule)).all(|(wanted, has)| has || !wanted);
+    }
     if !guard.allow_sources.is_empty() {
         return !rule.allow_sources.is_empty();
     }

@@ -40,6 +40,7 @@ fn every_variable_is_a_dash_or_its_value() {
     HeaderValues::keep(&mut values, Some(b"7"));
     full.request_id = b"id";
     full.trace_id = 1;
+    full.site = "shop";
     full.protocol = "HTTP/1.1";
     full.tls_version = "1.3";
     (full.method, full.uri, full.host) = (b"GET", b"/", b"a");

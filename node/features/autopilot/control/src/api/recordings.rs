@@ -141,6 +141,12 @@ fn with_timeouts(setup: Setup, config: &Config, name: &str, pool: &PoolSpec) -> 
         config.virtual_servers.iter().filter(|it| it.spec.enabled && it.spec.protocol.is_http());
     let servers = servers.filter(|it| {
         it.spec.pool == name
+            || config.sites_on(&it.name).any(|site| {
+                let named = ballast_model::Spec::references(&site.spec);
+                named
+                    .iter()
+                    .any(|it| it.target.kind == ballast_model::Kind::Pool && it.target.name == name)
+            })
             || (!it.spec.policies.is_empty() && config.pools_behind(&it.spec).contains(name))
     });
     // The shortest would cut off responses that other virtual servers have recorded.

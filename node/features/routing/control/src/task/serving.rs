@@ -133,8 +133,11 @@ impl Serving {
         if !spec.enabled || state.not_listening.contains(name) {
             return Some(ServerState::Down);
         }
-        let names =
-            state.pools.entry(name.to_owned()).or_insert_with(|| serving_pools(config, spec));
+        let names = state.pools.entry(name.to_owned()).or_insert_with(|| {
+            // One team's pool must not decide whether the address of many sites is announced.
+            let has_sites = spec.sites_only || config.sites_on(name).next().is_some();
+            if has_sites { BTreeSet::new() } else { serving_pools(config, spec) }
+        });
         let (pools, now_ms) = (Arc::clone(&self.traffic.plane.pools().borrow()), now_ms());
         let has_member =
             |name: &String| pools.get(name).is_some_and(|pool| pool.why_unserved(now_ms).is_none());

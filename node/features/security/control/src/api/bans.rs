@@ -9,7 +9,7 @@ use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
 use ballast_model::limits::BAN_MAX_S;
 use ballast_model::security::{BanList, BanReport, BanRequest};
-use ballast_model::{Cidr, FieldErrors, Kind, Message, Role, VirtualServerSpec, message};
+use ballast_model::{Cidr, FieldErrors, Kind, Message, Role, message};
 
 use super::peer::{self, Query};
 
@@ -46,15 +46,23 @@ async fn read(call: &Call, query: Query) -> BanList {
 async fn write(call: &Call) -> Answer {
     let (snapshot, name) = (call.snapshot(), call.name());
     let query = super::query(call, Some(name))?;
-    let server = snapshot.state.config.virtual_servers.get(name);
-    let server = server.ok_or_else(|| Failure::missing(Kind::VirtualServer, name))?;
+    let config = &snapshot.state.config;
+    let missing = || Failure::missing(Kind::VirtualServer, name);
+    let uid = config.frontend(name).ok_or_else(missing)?.uid.to_owned();
+    // A site has the exemptions of its virtual servers.
+    let site = ballast_model::spec::site::of_key(name).and_then(|name| config.sites.get(name));
+    let hosts = site.into_iter().flat_map(|site| config.servers_of(&site.spec));
+    let exempt: Vec<_> = hosts
+        .chain(config.virtual_servers.get(name))
+        .flat_map(|it| it.spec.never_banned())
+        .collect();
     let request: BanRequest = call.json()?;
     let BanRequest { network, duration_s, .. } = request;
     let overlapping = read(call, Query { search: Some(network.to_string()), ..query }).await.bans;
     let banned: Vec<Cidr> = overlapping.iter().filter_map(|ban| ban.network.parse().ok()).collect();
     let mut errors = FieldErrors::default();
     errors.range("duration_s", duration_s, 0, BAN_MAX_S);
-    if let Some(why) = objection(&request, &server.spec, &banned) {
+    if let Some(why) = objection(&request, &exempt, &banned) {
         errors.push("network", "not_allowed", why);
     }
     if !errors.is_empty() {
@@ -62,7 +70,7 @@ async fn write(call: &Call) -> Answer {
     }
     accesses::banned(call, &accesses::with_note(call, format!("{name}: {network}"))?, duration_s)
         .await;
-    let (results, mut pending_nodes) = peer::BAN.gather(call, &(server.uid.clone(), request)).await;
+    let (results, mut pending_nodes) = peer::BAN.gather(call, &(uid, request)).await;
     let failures = results.iter().filter_map(|(node, result)| Some((node, result.as_ref().err()?)));
     if results.iter().all(|(_, result)| result.is_err()) {
         let silent = pending_nodes.iter().map(|node| format!("{node}: no response"));
@@ -83,7 +91,7 @@ async fn write(call: &Call) -> Answer {
 }
 
 /// Why the request would not do what it says.
-fn objection(request: &BanRequest, server: &VirtualServerSpec, banned: &[Cidr]) -> Option<Message> {
+fn objection(request: &BanRequest, exempt: &[Cidr], banned: &[Cidr]) -> Option<Message> {
     let wanted = request.network;
     if request.duration_s == 0 {
         let network =
@@ -100,7 +108,7 @@ fn objection(request: &BanRequest, server: &VirtualServerSpec, banned: &[Cidr]) 
             "is too large; the limit is /8 for IPv4 and /16 for IPv6"
         ));
     }
-    let network = server.never_banned().find(|it| it.covers(wanted))?.to_string();
+    let network = exempt.iter().find(|it| it.covers(wanted))?.to_string();
     Some(message!(
         "security.ban_exempt",
         "is in {network}, a trusted proxy or exempt source, which is never banned",

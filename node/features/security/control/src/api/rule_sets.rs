@@ -6,8 +6,7 @@ use std::io::{self, Read};
 use ballast_api::base::blocking::off_runtime;
 use ballast_model::limits::{WAF_FILE_MAX_COUNT, WAF_RULE_SET_MAX_BYTES};
 use ballast_model::{
-    Config, Draft, FieldErrors, Kind, ResourceRef, SecuritySettings, Spec as _, WafRuleSetSpec,
-    message,
+    Config, Draft, FieldErrors, Kind, ResourceRef, Spec as _, WafExclusion, WafRuleSetSpec, message,
 };
 use ballast_waf::{Diagnostic, Exclusion};
 use base64::Engine;
@@ -51,9 +50,8 @@ pub(crate) async fn prepare(
     }
 }
 
-pub(crate) fn check_exclusions(security: &SecuritySettings, errors: &mut FieldErrors) {
-    let exclusions =
-        security.waf_exclusions.iter().take(ballast_model::limits::WAF_EXCLUSION_MAX_COUNT);
+pub(crate) fn check_exclusions(exclusions: &[WafExclusion], errors: &mut FieldErrors) {
+    let exclusions = exclusions.iter().take(ballast_model::limits::WAF_EXCLUSION_MAX_COUNT);
     for (index, exclusion) in exclusions.enumerate() {
         // Validation reports the longer ones.
         if let Err(why) =

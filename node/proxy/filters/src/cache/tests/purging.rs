@@ -126,3 +126,23 @@ async fn a_purge_request_for_all_nodes_succeeds_only_if_they_confirm() {
         assert_eq!(site.stats().entry_count, 0);
     }
 }
+
+#[tokio::test]
+async fn a_quota_evicts_only_the_teams_own_responses() {
+    const QUOTA_BYTES: usize = 8 << 10;
+    let site = Site::new(json!({}));
+    let cache = &site.services.cache;
+    cache.set_virtual_servers([("blog", "uid-2"), ("shop", "uid-1")].into_iter());
+    let mut blog = TestHost::default();
+    blog.virtual_server = "blog".into();
+    blog.respond(|_, _| async { Ok(fresh("blog")) });
+    read(blog.run(&site.filters, get("/", &[])).await.0.body).await.unwrap();
+    cache.set_quotas(vec![(QUOTA_BYTES, vec!["shop".to_owned()])]);
+    for number in 0..200 {
+        site.get(&format!("/{number}"), &[]).await;
+    }
+    let stats = site.stats();
+    assert!(stats.used_bytes <= QUOTA_BYTES as u64 && stats.eviction_count > 100, "{stats:?}");
+    assert_eq!(site.result("/199", &[]).await, "hit");
+    assert_eq!(cache.stats("blog").entry_count, 1);
+}

@@ -141,6 +141,7 @@ async fn run(
     let mut request = accept(&session, &mut record, Received { parsed, headers }).unwrap();
     let inbound = Inbound {
         server,
+        listener: server,
         client: &session.facts,
         source: session.peer.ip(),
         raw,

@@ -15,7 +15,10 @@ use crate::session::client::ClientFacts;
 /// A parsed request and its client.
 #[derive(Clone, Copy)]
 pub(crate) struct Inbound<'a, 'r> {
+    /// The request's site, or else `listener`.
     pub(crate) server: &'a VirtualServer,
+    /// The virtual server that has accepted the connection.
+    pub(crate) listener: &'a VirtualServer,
     /// The client information that is forwarded to members.
     pub(crate) client: &'r ClientFacts,
     /// The client's address.
@@ -85,7 +88,7 @@ pub(crate) struct HeadView<'r> {
 
 impl<'r> HeadView<'r> {
     pub(super) fn new(inbound: &Inbound<'r, 'r>, lazy: &'r dyn Lazy) -> Self {
-        let Inbound { server, client, source, raw, head, fields } = *inbound;
+        let Inbound { server, client, source, raw, head, fields, .. } = *inbound;
         let target = head.target.of_head(raw);
         let (path, query) = match memchr::memchr(b'?', target) {
             Some(at) => (&target[..at], Some(&target[at + 1..])),

@@ -26,6 +26,8 @@ fn server(members: Vec<ballast_model::MemberSpec>) -> VirtualServer {
         name: "a".into(),
         via: ViaName::new("uid"),
         gate: None,
+        sites: None,
+        site: None,
         protocol: Protocol::Http,
         http: HttpSettings::default(),
         tcp: TcpSettings::default(),

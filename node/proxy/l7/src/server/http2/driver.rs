@@ -222,6 +222,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         };
         let mut session = self.session.of_stream();
         session.hear_proxy(head.headers());
+        session.select_site(|| head.headers().get("host"));
         let body = match is_end {
             true => IncomingBody::default(),
             false => IncomingBody::new(Inflow::new(&self.inflows, body), head.body, Sender::Client),

@@ -58,6 +58,7 @@ pub(super) fn run(mut start: Start) -> impl Future<Output = ()> {
             Err(why) => return Box::pin(reject(session, stream, *start_us, why)).await,
         };
         session.hear_proxy(head.headers());
+        session.select_site(|| head.headers().get("host"));
         let mut record = Record::new(*start_us, session.worker.context.clock.coarse_us());
         let refusal = refusal(session, &head);
         let ending = match &mut accept(session, &mut record, head, refusal) {

@@ -1,0 +1,249 @@
+//! Plan warnings about sites.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use super::{Warning, auth, cache, rules, scripts};
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::Resource;
+use crate::config::{AnyDraft, Config, Table};
+use crate::message;
+use crate::spec::policy::{PolicyRule, PolicySpec};
+use crate::spec::site::{self, RuleRole, SiteSpec};
+use crate::spec::team::TeamSpec;
+use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
+
+/// Warnings about the order of rules, which does not matter to protections.
+const ABOUT_ORDER: [&str; 2] = ["guard_bypassed", "rule_unreachable"];
+
+/// Warnings about the sites, teams and virtual servers that are `is_edited`. `before` is the configuration without the edits.
+pub fn site_warnings(
+    before: &Config,
+    config: &Config,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for site in config.sites.iter().filter(|it| is_edited(Kind::Site, &it.name)) {
+        warnings.extend(of_rules(config, site));
+        warnings.extend(unencrypted(config, site));
+        warnings.extend(without_certificate(config, site));
+        warnings.extend(taken_domains(before, config, site));
+    }
+    let teams = config.teams.iter().filter(|it| is_edited(Kind::Team, &it.name));
+    warnings.extend(teams.filter_map(|team| domain_held_by_others(config, team)));
+    let had_sites = before.sites_by_server();
+    for server in
+        config.sites_by_server().into_keys().filter_map(|it| config.virtual_servers.get(it))
+    {
+        if is_edited(Kind::VirtualServer, &server.name)
+            || server.spec.policies.iter().any(|it| is_edited(Kind::Policy, it))
+            || !had_sites.contains_key(server.name.as_str())
+        {
+            warnings.extend(skipped_protection(config, server));
+        }
+        let is_new = |policy: &str| {
+            let had = before.virtual_servers.get(&server.name);
+            is_edited(Kind::Policy, policy)
+                || had.is_none_or(|it| it.spec.policies.iter().all(|it| it != policy))
+        };
+        let policies = server.spec.policies.iter().filter(|it| is_new(it));
+        let mut policies = policies.filter_map(|it| config.policies.get(it));
+        warnings.extend(policies.find_map(|policy| shadowed_rule(config, server, policy)));
+    }
+    warnings
+}
+
+/// The warnings for policies and virtual servers that also hold for a site.
+fn of_rules(config: &Config, site: &Resource<SiteSpec>) -> Vec<Warning> {
+    let site::SiteRules { policy, roles } = site.spec.rules();
+    let secure_first =
+        config.servers_of(&site.spec).min_by_key(|it| it.spec.protocol != Protocol::Https);
+    let Some(server) = secure_first.filter(|_| !roles.is_empty()) else { return Vec::new() };
+    let is_route = |(_, role): &(&PolicyRule, &RuleRole)| matches!(role, RuleRole::Route { .. });
+    let routes = policy.rules.iter().zip(&roles).filter(is_route).map(|(rule, _)| rule.clone());
+    let mut found = rules::unreachable_in_policy(&site.name, &PolicySpec::new(routes.collect()));
+
+    // A configuration in which the site is the only virtual server, with one policy.
+    let mut spec =
+        VirtualServerSpec::new(Protocol::Https, ([0, 0, 0, 0], 443).into(), &site.spec.pool);
+    let shared = server.spec.site_policies.iter().filter(|name| **name != site.name);
+    let shared: Vec<_> = shared.filter_map(|name| config.policies.get(name)).cloned().collect();
+    spec.policies = shared.iter().map(|it| it.name.clone()).chain([site.name.clone()]).collect();
+    spec.persistence = site.spec.persistence.clone();
+    spec.http.trusted_proxies.clone_from(&server.spec.http.trusted_proxies);
+    spec.http.persistence_cookie.clone_from(&site.spec.persistence_cookie);
+    let (policy, spec) = (like(site, policy), like(site, spec));
+    let drafts = [AnyDraft::Policy(policy.to_draft()), AnyDraft::VirtualServer(spec.to_draft())];
+    let alone = Config {
+        policies: shared.into_iter().fold(Table::default().with(policy), Table::with),
+        virtual_servers: Table::default().with(spec),
+        ..config.clone()
+    };
+    let own = BTreeSet::from([site.name.as_str()]);
+    let others = rules::unreachable_across_policies(&alone, &own, &BTreeSet::new());
+    found.extend(others.into_iter().filter(|it| !ABOUT_ORDER.contains(&it.code())));
+    found.extend(auth::warnings(&alone, &drafts));
+    found.extend(scripts::warnings(&alone, &drafts));
+    found.extend(cache::warnings(&drafts[0]));
+    found.iter().filter_map(|warning| warning.moved_to(Kind::Site, &site.name)).collect()
+}
+
+fn like<S>(site: &Resource<SiteSpec>, spec: S) -> Arc<Resource<S>> {
+    Arc::new(Resource {
+        name: site.name.clone(),
+        labels: site.labels.clone(),
+        description: String::new(),
+        spec,
+        uid: site.uid.clone(),
+        revision: site.revision,
+        created_at_ms: site.created_at_ms,
+        updated_at_ms: site.updated_at_ms,
+    })
+}
+
+fn unencrypted(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let spec = &site.spec;
+    let mut servers = config.servers_of(spec).map(|it| &it.spec);
+    let about = |code, message| Some(Warning::about(code, Kind::Site, &site.name, message));
+    let has_tls_settings = site.certificate_names().next().is_some() || spec.client_auth.is_some();
+    if has_tls_settings && servers.clone().all(|it| it.protocol != Protocol::Https) {
+        let message = message!(
+            "plan.site_without_https",
+            "it has TLS settings, but is not on an https virtual server; add one to virtual_servers"
+        );
+        return about("site_without_https", message);
+    }
+    let protections = spec.protections.iter();
+    let has_passwords = protections
+        .map(site::Protection::filters)
+        .chain([spec.filters.clone()])
+        .any(|it| it.basic_auth.is_some() || it.api_key.is_some());
+    let is_plain = servers.any(|it| {
+        it.protocol == Protocol::Http
+            && it.http.force_https.is_none()
+            && it.http.trusted_proxies.is_empty()
+    });
+    if !has_passwords || !is_plain || config.https_port_of(spec).is_some() {
+        return None;
+    }
+    let message = message!(
+        "plan.credentials_without_tls",
+        "clients would send passwords or API keys unencrypted; use protocol https"
+    );
+    about("credentials_without_tls", message)
+}
+
+/// Warns if a new domain takes requests from a virtual server's host rules.
+fn taken_domains(before: &Config, config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let had = before.sites.get(&site.name).map(|it| &it.spec);
+    config.servers_of(&site.spec).find_map(|server| {
+        let had = had.filter(|it| it.virtual_servers.contains(&server.name));
+        let is_new = |domain: &&String| had.is_none_or(|it| !it.domains.contains(domain));
+        let new: Vec<_> = site.spec.domains.iter().filter(is_new).collect();
+        let policies = server.spec.policies.iter().filter_map(|name| config.policies.get(name));
+        let mut rules = policies.flat_map(|it| it.spec.rules.iter().map(move |rule| (it, rule)));
+        let (policy, rule, host) = rules.find_map(|(policy, rule)| {
+            let hosts = super::conversion::hosts_in(rule);
+            let host = hosts.into_iter().find(|host| new.iter().any(|it| site::covers(it, host)))?;
+            Some((policy, rule, host))
+        })?;
+        let message = message!(
+            "plan.site_takes_host",
+            "it takes the requests for {host} from {server}, so rule {rule} no longer applies to them",
+            host,
+            server = Message::resource(Kind::VirtualServer, &server.name),
+            rule = format!("{}/{}", policy.name, rule.name)
+        );
+        let warning = Warning::about("site_takes_host", Kind::Site, &site.name, message);
+        Some(warning.naming(Kind::VirtualServer, &server.name).naming(Kind::Policy, &policy.name))
+    })
+}
+
+/// Warns if a rule of a virtual server names a host whose requests go to a site.
+fn shadowed_rule(
+    config: &Config,
+    server: &Resource<VirtualServerSpec>,
+    policy: &Resource<PolicySpec>,
+) -> Option<Warning> {
+    let sites = config.sites_on(&server.name);
+    let sites: HashMap<_, _> = sites
+        .flat_map(|site| site.spec.domains.iter().map(move |it| (it.as_str(), &site.name)))
+        .collect();
+    let site_of = |host: &str| {
+        let mut wildcards = host.match_indices('.').map(|(at, _)| format!("*{}", &host[at..]));
+        sites.get(host).or_else(|| wildcards.find_map(|it| sites.get(it.as_str())))
+    };
+    let (rule, host, site) = policy.spec.rules.iter().find_map(|rule| {
+        let mut hosts = super::conversion::hosts_in(rule).into_iter();
+        hosts.find_map(|host| site_of(&host).map(|site| (rule, host, site)))
+    })?;
+    let message = message!(
+        "plan.host_rule_shadowed",
+        "rule {rule} has no effect on {host} on {server}, because {site} gets those requests; change the site instead",
+        rule = &rule.name,
+        host,
+        server = Message::resource(Kind::VirtualServer, &server.name),
+        site = Message::resource(Kind::Site, site)
+    );
+    let warning = Warning::about("host_rule_shadowed", Kind::Policy, &policy.name, message);
+    Some(warning.naming(Kind::VirtualServer, &server.name).naming(Kind::Site, site))
+}
+
+/// Warns if another team's site serves a domain of `team`, because a grant takes nothing away that exists.
+fn domain_held_by_others(config: &Config, team: &Resource<TeamSpec>) -> Option<Warning> {
+    let is_of_others = |site: &&Arc<Resource<SiteSpec>>| {
+        !team.spec.label.matches(&site.labels)
+            && config.teams.iter().any(|it| it.spec.label.matches(&site.labels))
+    };
+    let (site, domain) = config.sites.iter().filter(is_of_others).find_map(|site| {
+        let is_held = |domain: &&String| {
+            team.spec.domains.iter().any(|own| site::covers(domain, own))
+                || config.team_of_domain(domain).is_some_and(|it| it.name == team.name)
+        };
+        Some((site, site.spec.domains.iter().find(is_held)?))
+    })?;
+    let message = message!(
+        "plan.team_domain_in_use",
+        "{site} of another team serves {domain}, and keeps getting requests for this team's domains; change that site",
+        site = Message::resource(Kind::Site, &site.name),
+        domain
+    );
+    Some(
+        Warning::about("team_domain_in_use", Kind::Team, &team.name, message)
+            .naming(Kind::Site, &site.name),
+    )
+}
+
+fn without_certificate(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let mut secure = config.servers_of(&site.spec).filter(|it| it.spec.protocol == Protocol::Https);
+    (site.certificate_names().next().is_none() && secure.any(|it| it.spec.certificates.is_empty())).then(|| {
+        let message = message!(
+            "plan.site_needs_certificate",
+            "neither it nor its https virtual server has a certificate, so TLS handshakes fail; set acme or certificates"
+        );
+        Warning::about("site_needs_certificate", Kind::Site, &site.name, message)
+    })
+}
+
+/// Warns if a virtual server protects all of its own hosts, and its sites have nothing in common.
+fn skipped_protection(config: &Config, server: &Resource<VirtualServerSpec>) -> Option<Warning> {
+    let spec = &server.spec;
+    let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
+    let is_general = |rule: &PolicyRule| {
+        let protects = rule.protects();
+        // A final rule for all requests says what becomes of unknown hosts.
+        let is_fallback = rule.when.is_none() && !rule.action.is_continue();
+        protects && !is_fallback && super::conversion::hosts_in(rule).is_empty()
+    };
+    let protects = spec.http.filters.configured().any(|name| name.protects())
+        || policies.flat_map(|it| &it.spec.rules).any(is_general);
+    (protects && spec.site_policies.is_empty()).then(|| {
+        let message = message!(
+            "plan.sites_skip_protection",
+            "the protection in its policies and filters does not apply to its sites; to protect all sites, \
+             use site_policies"
+        );
+        Warning::about("sites_skip_protection", Kind::VirtualServer, &server.name, message)
+    })
+}

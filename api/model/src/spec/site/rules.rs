@@ -1,0 +1,75 @@
+//! A site's protections, filters and routes as policy rules, so that one engine evaluates sites and policies.
+
+use super::{Protection, SiteSpec};
+use crate::spec::policy::{KeyPart, PolicyRule, PolicySpec};
+use crate::spec::pool::cgi::FastCgiSettings;
+
+/// The name of the rules that stand for a site's own `filters`. It is not valid as the name of a route.
+const FILTERS_RULE: &str = "(filters)";
+
+/// The rules of a site: first its protections, and then its routes.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SiteRules {
+    /// The rules.
+    pub policy: PolicySpec,
+    /// What each of them stands for.
+    pub roles: Vec<RuleRole>,
+}
+
+/// What a rule of a site stands for.
+#[derive(Clone, Debug, PartialEq)]
+pub enum RuleRole {
+    /// A protection. An action other than `continue` means that it denies.
+    Protection {
+        /// Whether its condition is a list of `when` and the negation of `except`.
+        has_exception: bool,
+    },
+    /// A route.
+    Route {
+        /// The settings that replace those of a FastCGI pool.
+        fastcgi: Option<Box<FastCgiSettings>>,
+    },
+    /// A route after which routing starts over.
+    Rematch,
+}
+
+impl SiteSpec {
+    /// Its protections and enabled routes, as rules.
+    pub fn rules(&self) -> SiteRules {
+        let mut filters = self.filters.clone();
+        let everywhere = Protection::take_from(&mut filters, FILTERS_RULE);
+        let mut protections: Vec<_> = self.protections.iter().collect();
+        protections.sort_by_key(|it| (stage(it), &it.name));
+        protections.extend(Some(&everywhere).filter(|it| !it.is_empty()));
+        let protections = protections.into_iter().map(|protection| {
+            let mut rule = protection.to_rule();
+            rule.widen_script_paths();
+            (rule, RuleRole::Protection { has_exception: protection.except.is_some() })
+        });
+        let own = (!filters.is_empty()).then(|| {
+            let rule = PolicyRule { filters, ..PolicyRule::new(FILTERS_RULE, None) };
+            (rule, RuleRole::Route { fastcgi: None })
+        });
+        let routes = self.routes.iter().filter(|route| route.enabled).map(|route| {
+            let mut rule = route.to_rule();
+            rule.cover_path_info();
+            match route.rematch {
+                true => (rule, RuleRole::Rematch),
+                false => (rule, RuleRole::Route { fastcgi: route.fastcgi.clone() }),
+            }
+        });
+        let (rules, roles) = protections.chain(own).chain(routes).unzip();
+        SiteRules { policy: PolicySpec::new(rules), roles }
+    }
+}
+
+/// Limits that count every request come before the token checks, and limits by a claim after them.
+fn stage(protection: &Protection) -> u8 {
+    let mut key = protection.rate_limits.iter().flat_map(|limit| &limit.key);
+    match protection.require_jwt {
+        Some(_) => 1,
+        None if key.any(|part| matches!(part, KeyPart::Claim(_))) => 2,
+        None => 0,
+    }
+}

@@ -1,0 +1,175 @@
+use ballast_model::spec::site::SiteSpec;
+use ballast_model::{FieldErrors, Spec};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::testing::{get, policy, regions};
+use crate::{KeyHasher, Outcome, Scratch};
+
+fn site_after(base: Option<&Value>, mut spec: Value) -> CompiledPolicy {
+    spec["domains"] = json!(["a.test"]);
+    spec["virtual_servers"] = json!(["web"]);
+    spec["pool"] = json!("app");
+    let spec: SiteSpec = serde_json::from_value(spec).unwrap();
+    let mut errors = FieldErrors::default();
+    spec.validate(&mut errors);
+    assert_eq!(errors.into_vec(), []);
+    let base = base.map(|rules| Arc::new(policy(&rules.to_string())));
+    let closure = spec.maintenance.as_ref().map(Closure::of_maintenance);
+    CompiledPolicy::compile_site("site:a", base, &spec.rules(), closure, &regions()).unwrap()
+}
+
+fn site(spec: Value) -> CompiledPolicy {
+    site_after(None, spec)
+}
+
+/// The verdict, the matching rules, and the target that the member gets.
+fn decide(site: &CompiledPolicy, target: &str) -> String {
+    let (request, mut scratch, mut sent) = (get("a.test", target), Scratch::default(), Vec::new());
+    let decision = site.evaluate(&request, &mut scratch);
+    decision.rewritten_target(&mut sent);
+    let rules = decision.rules().collect::<Vec<_>>().join(",");
+    let verdict = site.explain(&request).verdict;
+    format!("{verdict} [{rules}] {}", String::from_utf8_lossy(&sent)).trim_end().to_owned()
+}
+
+fn below(prefix: &str) -> Value {
+    json!({ "path": { "prefix": prefix } })
+}
+
+#[test]
+fn protection_applies_whichever_route_serves_the_path() {
+    let site = site(json!({
+        "protections": [
+            { "name": "login", "when": below("/admin"), "except": below("/admin/health"),
+              "basic_auth": { "credential_set": "staff" } },
+            { "name": "hidden", "when": below("/internal"), "deny": true },
+        ],
+        "routes": [
+            { "name": "old", "when": below("/old"), "rematch": true,
+              "rewrite": { "path": { "prefix": { "from": "/old", "to": "/api" } } } },
+            { "name": "api", "when": below("/api"), "action": { "pool": "api" },
+              "rewrite": { "path": { "prefix": { "from": "/api", "to": "/" } } } },
+            { "name": "all", "action": { "pool": "web" } },
+        ],
+    }));
+    for (target, expected) in [
+        ("/", "pool web [all]"),
+        ("/admin/a", "pool web [login,all]"),
+        ("/admin/health", "pool web [all]"),
+        ("/admin/health;x/a", "pool web [login,all]"),
+        ("/api/a?b", "pool api [api] /a?b"),
+        ("/api/admin", "pool api [login,api] /admin"),
+        ("/old/admin?b", "pool api [login,api] /admin?b"),
+        ("/old/admin/health", "pool api [api] /admin/health"),
+    ] {
+        assert_eq!(decide(&site, target), expected, "{target}");
+    }
+    assert!(decide(&site, "/old/internal").starts_with("403 by hidden"));
+    let told = site.explain(&get("a.test", "/old/admin"));
+    let names: Vec<_> = told.steps.iter().map(|step| step.rule.as_str()).collect();
+    assert_eq!(names, ["hidden", "login", "old", "old", "api"]);
+    assert!(
+        matches!(&told.steps[1].outcome, Outcome::Matched { does } if does[0].contains("member"))
+    );
+    let told = site.explain(&get("a.test", "/admin/health"));
+    assert!(
+        matches!(&told.steps[1].outcome, Outcome::Failed { condition, .. } if condition == "/except")
+    );
+}
+
+#[test]
+fn a_rematch_keeps_only_its_own_rewrite_and_variables() {
+    let site = site(json!({ "routes": [
+        { "name": "php", "when": { "path": { "exact": "/index.php" } }, "action": { "pool": "php" },
+          "rewrite": { "query": { "set": "${query}&page=${var.page}&lost=${var.lost}" } } },
+        { "name": "mark", "variables": [{ "name": "lost", "value": "x" }] },
+        { "name": "front", "rematch": true, "variables": [{ "name": "page", "value": "${path}" }],
+          "rewrite": { "path": { "set": "/index.php" } } },
+    ] }));
+    assert_eq!(decide(&site, "/a?b=1"), "pool php [php] /index.php?b=1&page=/a&lost=");
+}
+
+#[test]
+fn a_loop_of_rewrites_ends_with_500() {
+    for to in ["/a", "${path}${path}${path}${path}${path}${path}${path}${path}"] {
+        let route = json!({ "name": "again", "rematch": true, "rewrite": { "path": { "set": format!("/{to}") } } });
+        assert!(
+            decide(&site(json!({ "routes": [route] })), "/b").starts_with("500 by again"),
+            "{to}"
+        );
+    }
+}
+
+#[test]
+fn the_virtual_servers_rules_run_first_and_do_not_remove_protection() {
+    let base = json!([
+        { "name": "blocked", "when": below("/blocked"), "action": { "respond": { "status": 451 } } },
+        { "name": "shared", "when": below("/shared"), "action": { "pool": "shared" } },
+        { "name": "done", "action": "stop" },
+    ]);
+    let site = site_after(
+        Some(&base),
+        json!({
+            "protections": [{ "name": "login", "basic_auth": { "credential_set": "staff" } }],
+            "routes": [{ "name": "all", "action": { "pool": "web" } }],
+        }),
+    );
+    assert_eq!(decide(&site, "/blocked"), "respond with 451 [blocked]");
+    assert_eq!(decide(&site, "/shared"), "pool shared [shared,login]");
+    assert_eq!(decide(&site, "/"), "pool web [done,login,all]");
+}
+
+#[test]
+fn a_site_cannot_change_the_key_of_the_virtual_servers_limit() {
+    let base = json!([{ "name": "limit", "variables": [{ "name": "who", "value": "${host}" }],
+        "rate_limits": [{ "requests": 1, "interval_s": 1, "key": ["path", { "variable": "who" }] }] }]);
+    let route = json!({ "name": "move", "when": below("/a"), "rematch": true,
+        "variables": [{ "name": "who", "value": "other" }], "rewrite": { "path": { "set": "/b" } } });
+    let hasher = KeyHasher::new(&[7; 16]);
+    let key = |routes: Value| {
+        let site = site_after(Some(&base), json!({ "routes": routes }));
+        let (request, mut scratch) = (get("a.test", "/a"), Scratch::default());
+        let decision = site.evaluate(&request, &mut scratch);
+        decision.limit_key(&decision.gates().next().unwrap().limits[0], &hasher, &mut Vec::new())
+    };
+    assert_eq!(key(json!([route])), key(json!([])));
+}
+
+#[test]
+fn maintenance_admits_only_the_listed_clients() {
+    let with = |sources| site(json!({ "maintenance": { "allow_sources": sources } }));
+    assert_eq!(decide(&with(json!([])), "/"), "503 by site:a: the site is in maintenance []");
+    assert_eq!(decide(&with(json!(["192.0.2.0/24"])), "/"), "default pool []");
+}
+
+#[test]
+fn the_virtual_servers_protection_applies_after_a_sites_rewrite() {
+    let strip = |from: &str, to: &str| json!({ "path": { "prefix": { "from": from, "to": to } } });
+    let base = json!([
+        { "name": "hidden", "when": below("/internal"), "action": { "respond": { "status": 403 } } },
+        { "name": "login", "when": below("/admin"), "filters": { "basic_auth": { "credential_set": "staff" } } },
+        { "name": "mark", "when": below("/a"), "response_headers": { "set": { "X-Mark": "1" } } },
+        { "name": "own", "when": below("/public"), "rewrite": strip("/public", "/internal") },
+    ]);
+    let routes = json!([
+        { "name": "old", "when": below("/old"), "rematch": true, "rewrite": strip("/old", "/") },
+        { "name": "api", "when": below("/api"), "rewrite": strip("/api", "/"), "action": { "pool": "api" } },
+        { "name": "rest", "action": { "pool": "web" } },
+    ]);
+    let site = site_after(Some(&base), json!({ "routes": routes }));
+    for (target, expected) in [
+        ("/api/a", "pool api [api] /a"),
+        ("/api/admin", "pool api [login,api] /admin"),
+        ("/old/admin", "pool web [login,rest] /admin"),
+        ("/public/a", "pool web [own,rest] /internal/a"),
+    ] {
+        assert_eq!(decide(&site, target), expected, "{target}");
+    }
+    for target in ["/api/internal/a", "/old/internal"] {
+        assert!(
+            site.evaluate(&get("a.test", target), &mut Scratch::default()).verdict().is_denial(),
+            "{target}"
+        );
+    }
+}

@@ -1,0 +1,156 @@
+//! Counters of a site. They are smaller than a virtual server's, and take memory only on workers that serve the site.
+//!
+//! Invariant: a shard is written by one worker only.
+
+use std::array;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
+
+use ballast_model::status::SiteStatus;
+
+use crate::counters::{Counter, STATUS_CLASS_COUNT, status_class};
+use crate::histogram::{Histogram, HistogramShard};
+use crate::memory::MemoryUse;
+use crate::reason::FailureReason;
+use crate::recent::{ResponseWindow, Responses};
+
+/// Counters of one site, on all its virtual servers.
+#[derive(Debug)]
+pub struct SiteCounters {
+    name: String,
+    shards: Box<[OnceLock<Box<SiteShard>>]>,
+    /// Locked by sampling and status reports only.
+    window: Mutex<ResponseWindow>,
+}
+
+/// What one worker counts for one site.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+pub struct SiteShard {
+    /// 1xx to 5xx, and then requests without a response.
+    responses: [Counter; STATUS_CLASS_COUNT + 1],
+    received_bytes: Counter,
+    sent_bytes: Counter,
+    latency: HistogramShard,
+    failures: OnceLock<Box<[Counter; FailureReason::COUNT]>>,
+    memory: MemoryUse,
+}
+
+/// The sums of a site's counters.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SiteTotals {
+    /// Requests by status class: 1xx to 5xx, and then those without a response.
+    pub responses: [u64; STATUS_CLASS_COUNT + 1],
+    /// Failures, in the order of [`FailureReason::ALL`]. Empty if there were none.
+    pub failures: Vec<u64>,
+    /// Bytes received from clients.
+    pub received_bytes_total: u64,
+    /// Bytes sent to clients.
+    pub sent_bytes_total: u64,
+    /// Time from first byte to last.
+    pub latency: Histogram,
+}
+
+impl SiteShard {
+    /// Counts a request that took `total_us`. A `status` of 0 means no response.
+    pub fn request(&self, status: u16, total_us: u64, received_bytes: u64, sent_bytes: u64) {
+        self.responses[status_class(status).unwrap_or(STATUS_CLASS_COUNT)].add(1);
+        self.latency.record(total_us);
+        self.received_bytes.add(received_bytes);
+        self.sent_bytes.add(sent_bytes);
+    }
+
+    /// Counts why a request failed.
+    pub fn failure(&self, reason: FailureReason) {
+        let failures =
+            self.failures.get_or_init(|| Box::new(array::from_fn(|_| Counter::default())));
+        failures[reason.index()].add(1);
+    }
+
+    /// The site's use of this worker's buffering memory.
+    pub fn memory(&self) -> &MemoryUse {
+        &self.memory
+    }
+}
+
+impl SiteCounters {
+    pub(crate) fn new(name: &str, worker_count: usize) -> Self {
+        let shards = (0..worker_count.max(1)).map(|_| OnceLock::new()).collect();
+        Self { name: name.to_owned(), shards, window: ResponseWindow::new(Instant::now()).into() }
+    }
+
+    /// The site's name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// What `worker` counts in.
+    #[inline]
+    pub fn shard(&self, worker: usize) -> &SiteShard {
+        self.shards.get(worker).unwrap_or(&self.shards[0]).get_or_init(Box::default)
+    }
+
+    /// Whether the site has had a request.
+    pub fn is_used(&self) -> bool {
+        self.used_shards().next().is_some()
+    }
+
+    /// Everything that was counted, of all workers.
+    pub fn totals(&self) -> SiteTotals {
+        let add = |sums: &mut [u64], counters: &[Counter]| {
+            sums.iter_mut().zip(counters).for_each(|(sum, it)| *sum = sum.wrapping_add(it.value()));
+        };
+        let mut totals = SiteTotals::default();
+        for shard in self.used_shards() {
+            add(&mut totals.responses, &shard.responses);
+            if let Some(failures) = shard.failures.get() {
+                totals.failures.resize(FailureReason::COUNT, 0);
+                add(&mut totals.failures, &**failures);
+            }
+            totals.received_bytes_total += shard.received_bytes.value();
+            totals.sent_bytes_total += shard.sent_bytes.value();
+            totals.latency.add(&shard.latency);
+        }
+        totals
+    }
+
+    /// The traffic that this node reports of the site.
+    pub fn status(&self) -> SiteStatus {
+        let (totals, mut status) = (self.totals(), SiteStatus::default());
+        let recent = self.window().recent(Instant::now(), totals.judged_responses());
+        status.name.clone_from(&self.name);
+        status.requests_total = totals.responses.iter().sum();
+        status.failures_total = totals.failures.iter().sum();
+        status.received_bytes_total = totals.received_bytes_total;
+        status.sent_bytes_total = totals.sent_bytes_total;
+        (status.recent_response_count, status.recent_5xx_count) =
+            (recent.count, recent.error_count);
+        status.is_short_of_memory = self.used_shards().any(|shard| shard.memory.is_short());
+        status
+    }
+
+    /// Like [`VirtualServerCounters::sample`](crate::VirtualServerCounters::sample).
+    pub fn sample(&self) {
+        self.window().sample(Instant::now(), self.totals().judged_responses());
+    }
+
+    fn used_shards(&self) -> impl Iterator<Item = &SiteShard> {
+        self.shards.iter().filter_map(|shard| shard.get().map(Box::as_ref))
+    }
+
+    fn window(&self) -> MutexGuard<'_, ResponseWindow> {
+        self.window.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl SiteTotals {
+    /// Without the 503s that the status reports as problems of their own, and only while they last.
+    fn judged_responses(&self) -> Responses {
+        let reasons =
+            [FailureReason::NoMember, FailureReason::SiteFailed, FailureReason::SiteMaintenance];
+        let explained: u64 = reasons.iter().filter_map(|it| self.failures.get(it.index())).sum();
+        let [others @ .., errors, _unanswered] = self.responses;
+        let error_count = errors.saturating_sub(explained);
+        Responses { count: others.into_iter().fold(error_count, u64::wrapping_add), error_count }
+    }
+}

@@ -1,0 +1,190 @@
+//! Sites: several hosts with their own settings on one virtual server.
+
+use std::sync::Arc;
+
+use ballast_model::explain::ExplainRequest;
+use ballast_model::{AnyDraft, ClientAuthMode, Draft, Edit, Kind, Protocol};
+use rustls::ALL_VERSIONS;
+use rustls::pki_types::ServerName;
+use rustls::version::TLS12;
+use serde_json::{Value, json};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::client_auth::{asking, connector};
+use crate::harness::{Site as Plane, *};
+use crate::http2_client::Client;
+use crate::pki::*;
+
+/// The name of the harness's virtual server.
+const SERVER: &str = "site";
+
+/// Puts the site `NAME` for `NAME.test`, unless `spec` has domains, on the harness's virtual server and pool.
+fn site(plane: &Plane, name: &str, mut spec: Value) -> Edit {
+    if spec["domains"].is_null() {
+        spec["domains"] = json!([format!("{name}.test")]);
+    }
+    (spec["virtual_servers"], spec["pool"]) = (json!([SERVER]), json!(plane.server.pool));
+    Edit::put(
+        AnyDraft::Site(Draft::new(name, serde_json::from_value(spec).unwrap())),
+        format!("{name}-site"),
+    )
+}
+
+fn get(host: &str, target: &str) -> String {
+    format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n\r\n")
+}
+
+fn tagged(tag: &str) -> Value {
+    json!([{"name": "tag", "response_headers": {"set": {"X-Site": tag}}}])
+}
+
+async fn connect(
+    plane: &Plane,
+    connector: &TlsConnector,
+    name: &str,
+) -> Option<TlsStream<TcpStream>> {
+    let stream = TcpStream::connect(plane.address).await.unwrap();
+    soon(connector.connect(ServerName::try_from(name.to_owned()).unwrap(), stream)).await.ok()
+}
+
+#[tokio::test]
+async fn each_request_of_a_connection_belongs_to_the_most_specific_site() {
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    plane.edit(&[
+        site(&plane, "exact", json!({"domains": ["a.b.test"], "routes": tagged("exact")})),
+        site(&plane, "near", json!({"domains": ["*.b.test"], "routes": tagged("near")})),
+        site(&plane, "far", json!({"domains": ["*.test"], "routes": tagged("far")})),
+    ]);
+    plane.apply().await;
+    let mut client = plane.connect().await;
+    for (host, expected) in [
+        ("A.b.test.:80", Some("exact")),
+        ("x.a.b.test", Some("near")),
+        ("other.example", None),
+        ("b.test", Some("far")),
+    ] {
+        let answer = client.ask(&get(host, "/")).await;
+        assert_eq!((answer.status(), answer.field("X-Site")), (200, expected), "{host}");
+        let report = plane.explain(ExplainRequest::new(SERVER, host, "/")).await.unwrap();
+        assert_eq!(report.site.as_deref(), expected);
+    }
+    plane.edit(&[Edit::delete(Kind::Site, "far")]);
+    plane.apply().await;
+    assert_eq!(client.ask(&get("b.test", "/")).await.field("X-Site"), None);
+}
+
+#[tokio::test]
+async fn limits_pages_and_path_strictness_are_a_sites_own() {
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    plane.server.http.body_max_bytes = Some(4);
+    let hidden = json!([{"name": "admin", "when": {"path": {"prefix": "/admin"}}, "deny": true}]);
+    let pages = json!([{"statuses": [503], "body": "back soon"}]);
+    plane.edit(&[
+        site(&plane, "strict", json!({"protections": hidden})),
+        site(&plane, "plain", json!({"body_max_bytes": 100})),
+        site(&plane, "off", json!({"enabled": false})),
+        site(&plane, "busy", json!({"maintenance": {"retry_after_s": 60}, "error_pages": pages})),
+    ]);
+    plane.apply().await;
+    let ask = async |request: String| plane.connect().await.ask(&request).await;
+    let post =
+        |host: &str| format!("POST / HTTP/1.1\r\nHost: {host}\r\nContent-Length: 5\r\n\r\nhello");
+    for (request, status) in [
+        (get("strict.test", "/admin"), 403),
+        (get("strict.test", "/a%2Fb"), 400),
+        (get("plain.test", "/admin/a%2Fb"), 200),
+        (post("plain.test"), 200),
+        (post("strict.test"), 413),
+        (post("unknown.test"), 413),
+        (get("off.test", "/"), 404),
+    ] {
+        assert_eq!(ask(request.clone()).await.status(), status, "{request}");
+    }
+    let answer = ask(get("busy.test", "/")).await;
+    assert_eq!(
+        (answer.status(), answer.field("Retry-After"), &*answer.text()),
+        (503, Some("60"), "back soon")
+    );
+}
+
+#[tokio::test]
+async fn certificates_and_tls_requirements_are_a_sites_own() {
+    let (ca, clients) = (Ca::new("sites"), Ca::new("clients"));
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    let client_auth = asking(&clients, ClientAuthMode::Required).client_auth;
+    plane.edit(&[
+        ca.issue(&["default.test"]).put("default"),
+        ca.issue(&["a.test", "bare.test"]).put("a"),
+        ca.issue(&["admin.test", "new.test"]).put("admin"),
+        site(&plane, "a", json!({"certificates": ["a"]})),
+        site(&plane, "bare", json!({})),
+        site(&plane, "admin", json!({"certificates": ["admin"], "client_auth": client_auth})),
+        site(&plane, "new", json!({"certificates": ["admin"], "min_tls_version": "1.3"})),
+    ]);
+    (plane.server.protocol, plane.server.certificates) =
+        (Protocol::Https, vec!["default".to_owned()]);
+    plane.apply().await;
+    let anybody = connector(&ca, None, ALL_VERSIONS);
+    assert!(
+        connect(&plane, &anybody, "bare.test").await.is_none(),
+        "it does not get another site's certificate"
+    );
+    let old = connector(&ca, None, &[&TLS12]);
+    assert!(
+        connect(&plane, &old, "a.test").await.is_some()
+            && connect(&plane, &old, "new.test").await.is_none()
+    );
+
+    let known = connector(&ca, Some(&clients.issue(&["me"])), ALL_VERSIONS);
+    let mut admin = Io::new(connect(&plane, &known, "admin.test").await.unwrap());
+    assert!(admin.ask(&get("admin.test", "/")).await.text().contains("X-Client-Verify: SUCCESS"));
+
+    let mut config = (**anybody.config()).clone();
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    let stream = connect(&plane, &Arc::new(config).into(), "a.test").await.unwrap();
+    let mut client = Client::on(stream, h2::client::Builder::new()).await;
+    for (host, status) in
+        [("a.test", 200), ("admin.test", 421), ("new.test", 421), ("bare.test", 200)]
+    {
+        let request = http::Request::get(format!("https://{host}/")).body(()).unwrap();
+        assert_eq!(client.ask(request, b"").await.unwrap().status, status, "{host}");
+    }
+}
+
+#[tokio::test]
+async fn a_site_that_requires_a_client_certificate_is_not_served_over_plain_http() {
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    let client_auth = asking(&Ca::new("clients"), ClientAuthMode::Required).client_auth;
+    plane.edit(&[site(&plane, "admin", json!({"client_auth": client_auth}))]);
+    plane.apply().await;
+    assert_eq!(plane.connect().await.ask(&get("admin.test", "/")).await.status(), 403);
+}
+
+#[tokio::test]
+async fn a_site_that_cannot_be_compiled_fails_alone() {
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    let routes = json!([{"name": "key", "request_headers": {"set": {"X-Key": "${secret.key}"}}}]);
+    let broken =
+        json!({"routes": routes, "secrets_sealed": {"key_id": 9, "nonce": "", "ciphertext": ""}});
+    plane.edit(&[
+        site(&plane, "good", json!({})),
+        site(&plane, "old", json!({"routes": tagged("old")})),
+    ]);
+    plane.apply().await;
+    plane.edit(&[site(&plane, "old", broken.clone()), site(&plane, "new", broken)]);
+    plane.publish();
+    let applied =
+        soon(plane.plane.applied().wait_for(|it| it.errors.len() == 2)).await.unwrap().clone();
+    assert!(applied.refused.iter().all(|it| it.kind == Kind::Site), "{applied:?}");
+    let ask = async |host| plane.connect().await.ask(&get(host, "/")).await;
+    assert_eq!(ask("good.test").await.status(), 200);
+    assert_eq!(ask("old.test").await.field("X-Site"), Some("old"));
+    assert_eq!(ask("new.test").await.status(), 503);
+}

@@ -25,34 +25,32 @@ pools:
         - {name: pay-1, address: 10.0.0.21, port: 8080}
         - {name: pay-2, address: 10.0.0.22, port: 8080}
 
-policies:
+virtual_servers:
+  - name: https
+    spec: {protocol: https, addresses: [192.0.2.10], ports: [443], sites_only: true}
+
+sites:
   - name: payments
     spec:
-      secrets:
-        gateway: !file gateway.secret
-      rules:
-        - name: block-admin
+      domains: [pay.example.com]
+      virtual_servers: [https]
+      certificates: [payments]
+      min_tls_version: "1.3"
+      client_auth:
+        mode: required
+        ca_pem: !file merchants-ca.pem
+      pool: payments
+      protections:
+        - name: admin
           when: {path: {prefix_ignore_case: /admin}}
-          action: {respond: {status: 403}}
-        - name: limit-refunds
+          deny: true
+        - name: refunds
           when: {path: {prefix_ignore_case: /v1/refunds}}
           rate_limits:
             - {key: [{header: X-Client-Subject}], requests: 10, interval_s: 60}
+      secrets:
+        gateway: !file gateway.secret
+      routes:
         - name: authenticate-gateway
           request_headers:
             set: {X-Gateway-Secret: "${secret.gateway}"}
-
-virtual_servers:
-  - name: payments
-    spec:
-      protocol: https
-      addresses: [192.0.2.10]
-      ports: [443]
-      certificates: [payments]
-      policies: [payments]
-      pool: payments
-      tls:
-        min_version: "1.3"
-        client_auth:
-          mode: required
-          ca_pem: !file merchants-ca.pem

@@ -16,7 +16,7 @@ monitors:
     spec: {type: tcp, interval_ms: 1000, timeout_ms: 1000}
 
 pools:
-  # Each pool prefers its own site, and falls back to the other one.
+  # Each pool prefers its own location, and falls back to the other one.
   - name: europe
     spec:
       monitors: [listening]

@@ -36,10 +36,19 @@ scripts:
           if not ok then respond(429, "Please try again\n", {["Retry-After"] = tostring(wait)}) end
         end
 
-policies:
-  - name: paths
+virtual_servers:
+  - name: https
+    spec: {protocol: https, addresses: [0.0.0.0], ports: [443], sites_only: true}
+
+sites:
+  - name: shop
     spec:
-      rules:
+      domains: [shop.example.com]
+      virtual_servers: [https]
+      certificates: [shop]
+      pool: storefront
+      persistence: {type: cookie}
+      routes:
         - name: checkout
           when: {path: {prefix: /checkout}}
           filters:
@@ -52,14 +61,3 @@ policies:
           response_headers:
             set: {Cache-Control: "public, max-age=86400"}
           action: {pool: assets}
-
-virtual_servers:
-  - name: shop
-    spec:
-      protocol: https
-      addresses: [0.0.0.0]
-      ports: [443]
-      certificates: [shop]
-      policies: [paths]
-      pool: storefront
-      persistence: {type: cookie}

@@ -78,6 +78,8 @@ async fn every_protocol(topology: &Topology, set: &Set, stage: &Stage) -> Result
             (topology.cluster.nodes[node].name(), String::from_utf8_lossy(&response.body));
         let text = format!("HTTP/3 through {name}: {} from {}", response.status, origin.trim());
         stage.expect(response.status == 200, &text);
+        let status = client.get("/admin").await?.status;
+        stage.expect(status == 403, &format!("site shop protects /admin on {name}: {status}"));
     }
     Ok(())
 }

@@ -11,22 +11,21 @@ use ballast_test_support::{Ctl, Host, Node, NodeOptions, TestCa, process, wait_f
 use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, World};
 
-const NAME: &str = "www.example.test";
-
-/// A folder with a certificate for [`NAME`], in which examples are applied.
+/// A folder with a certificate for `domain`, in which examples are applied.
 struct Folder {
+    domain: &'static str,
     path: PathBuf,
     ca: TestCa,
 }
 
 impl Folder {
-    fn new(world: &World) -> Result<Self> {
+    fn new(world: &World, domain: &'static str) -> Result<Self> {
         let (path, ca) = (world.cluster.operator().dir()?, TestCa::new()?);
-        let server = ca.issue(&[NAME])?;
+        let server = ca.issue(&[domain])?;
         fs::write(path.join("server.pem"), server.chain_pem)?;
         fs::write(path.join("server.key"), server.key_pem)?;
         ca.write_pem(&path.join("ca.pem"))?;
-        Ok(Self { path, ca })
+        Ok(Self { domain, path, ca })
     }
 
     /// Applies a file of `docs/examples`, with each text of `replaced` changed.
@@ -46,8 +45,8 @@ impl Folder {
     async fn get(&self, client: &Host, vip: Ipv4Addr, path: &str, more: &[&str]) -> Result<String> {
         let mut curl = client.command("curl");
         curl.current_dir(&self.path).args(["--silent", "--show-error", "--max-time", "5"]);
-        curl.args(["--cacert", "ca.pem", "--resolve", &format!("{NAME}:443:{vip}")]);
-        curl.args(more).arg(format!("https://{NAME}{path}"));
+        curl.args(["--cacert", "ca.pem", "--resolve", &format!("{}:443:{vip}", self.domain)]);
+        curl.args(more).arg(format!("https://{}{path}", self.domain));
         Ok(String::from_utf8(process::run(curl, LIMIT).await?.stdout)?)
     }
 }
@@ -76,7 +75,7 @@ async fn site(world: &World, folder: &Folder, name: &str, last: u8) -> Result<No
 async fn the_shop_routes_by_region_then_by_path_and_survives_a_site() -> Result<()> {
     let packets = PacketWorld::of_one_node(KernelDriver::Generic).await?;
     let world = &packets.world;
-    let folder = Folder::new(world)?;
+    let folder = Folder::new(world, "shop.example.com")?;
     let (_eu, mut asia) =
         tokio::try_join!(site(world, &folder, "eu", 41), site(world, &folder, "asia", 42))?;
     let (vip, at) = (world.address(GATEWAY), |last| world.address(last).to_string());
@@ -113,7 +112,7 @@ async fn the_shop_routes_by_region_then_by_path_and_survives_a_site() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_payment_gateway_admits_merchants_only_and_limits_each() -> Result<()> {
     let world = World::with_nodes(&[("node-1", NodeOptions::new(NodeRole::Traffic))], 2).await?;
-    let (folder, vip) = (Folder::new(&world)?, world.address(GATEWAY));
+    let (folder, vip) = (Folder::new(&world, "pay.example.com")?, world.address(GATEWAY));
     folder.ca.write_pem(&folder.path.join("merchants-ca.pem"))?;
     fs::write(folder.path.join("gateway.secret"), "from-the-gateway")?;
     for merchant in ["ann", "bob"] {
@@ -159,7 +158,9 @@ async fn video_goes_directly_to_a_viewer_who_stays_on_one_cache_until_it_fails()
     let replaced =
         [("443", "8080".to_owned()), ("192.0.2.20", vip.to_string()), network(world, "192.0.2.2")];
     world.cluster.use_node(0).await?;
-    Folder::new(world)?.apply(world.cluster.ctl(), "video.yaml", &replaced).await?;
+    Folder::new(world, "live.example.com")?
+        .apply(world.cluster.ctl(), "video.yaml", &replaced)
+        .await?;
     packets.wait_until_served_by("live", ServedBy::Kernel).await?;
     world.wait_for_one_holder(vip).await?;
     world.cluster.wait_for_health(&["cache-1", "cache-2", "cache-3"], Health::Up, LIMIT).await?;

@@ -35,6 +35,7 @@ mod program;
 mod references;
 mod scenario;
 mod script;
+pub(crate) mod sites;
 mod strace;
 mod subject;
 pub(crate) mod waf;

@@ -82,6 +82,8 @@ enum Bench {
     Console(Options),
     /// 10,000 virtual servers with 100,000 members.
     Scale(Options),
+    /// 10,000 sites on one port, beside one site.
+    Sites(Options),
     /// Durable writes a second, beside etcd.
     Write(Options),
 }
@@ -161,6 +163,9 @@ async fn measure(bench: Bench) -> Result<bool> {
         }
         Bench::Console(options) => {
             (options.clone(), console::run(options.rounds.unwrap_or(5)).await?)
+        }
+        Bench::Sites(options) => {
+            (options.clone(), l7::sites::run(options.rounds.unwrap_or(8)).await?)
         }
         Bench::Write(options) => (options.clone(), write::run(options.rounds.unwrap_or(5)).await?),
     };

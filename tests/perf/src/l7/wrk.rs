@@ -47,6 +47,18 @@ pub(super) async fn checked(
     parse(&text).filter(|_| text.contains(WRONG)).with_context(|| format!("wrk said:\n{text}"))
 }
 
+/// The same with the requests that a Lua `script` makes.
+pub(super) async fn with_script(
+    lab: &Lab,
+    url: &str,
+    script: &str,
+    seconds: u32,
+) -> Result<Outcome> {
+    let path = lab.dir().join("script.lua");
+    std::fs::write(&path, script)?;
+    send(lab, url, CONNECTION_COUNT, &[format!("--script={}", path.display())], seconds).await
+}
+
 /// The same over 8 connections: content so large that few answers end in time.
 pub(super) async fn large(lab: &Lab, url: &str, seconds: u32) -> Result<Outcome> {
     // By itself it gives an answer up after 2 s.

@@ -36,6 +36,27 @@ impl Rewritten {
         Subject { path: &self.compared, rewritten: Some(self), ..subject }
     }
 
+    /// The ways in which a member may read it: as it is, and with `%2F` and `%5C` as slashes. A rewrite escapes the
+    /// slashes in a value that it inserts, and many members decode them again. `decoded` is scratch space.
+    pub(crate) fn readings<'r>(&'r self, decoded: &'r mut Self) -> impl Iterator<Item = &'r Self> {
+        let is_slash =
+            |it: &[u8]| it.eq_ignore_ascii_case(b"%2F") || it.eq_ignore_ascii_case(b"%5C");
+        let mut rest = self.path();
+        let has_slashes = rest.windows(3).any(is_slash);
+        if has_slashes {
+            decoded.text.clear();
+            while let Some(first) = rest.first() {
+                let (byte, length) =
+                    if rest.get(..3).is_some_and(is_slash) { (b'/', 3) } else { (*first, 1) };
+                decoded.text.push(byte);
+                rest = &rest[length..];
+            }
+            decoded.text.extend(&self.text[self.path().len()..]);
+            decoded.finish(&self.requested, self.first_rule);
+        }
+        std::iter::once(self).chain(has_slashes.then_some(&*decoded))
+    }
+
     pub(crate) fn is_too_long(&self) -> bool {
         self.text.len() > MAX_BYTES
     }

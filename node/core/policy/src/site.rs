@@ -109,6 +109,7 @@ pub(crate) struct SiteScratch {
     current: Rewritten,
     next: Rewritten,
     literal: Rewritten,
+    unescaped: Rewritten,
     /// The positions of the protections that apply.
     pub(crate) protecting: Vec<u32>,
     pub(crate) shared: SharedGuards,
@@ -158,7 +159,7 @@ impl CompiledPolicy {
                 return ruling;
             }
         }
-        let SiteScratch { current, next, literal, protecting, shared } = scratch;
+        let SiteScratch { current, next, literal, unescaped, protecting, shared } = scratch;
         protecting.clear();
         shared.positions.clear();
         let (base, mut refused) = (site.base.as_deref().filter(|it| it.looks_at_paths()), None);
@@ -190,9 +191,10 @@ impl CompiledPolicy {
             progress.variables.start_over(variable_count, at, self.first_rule);
             std::mem::swap(current, next);
             rematch_count += 1;
-            protect(current.apply(requested), &mut progress.decoded);
-            refused =
-                refused.or_else(|| shared.test(base?, current.apply(requested), &progress.matched));
+            for path in current.readings(unescaped).map(|it| it.apply(requested)) {
+                protect(path, &mut progress.decoded);
+                refused = refused.or_else(|| shared.test(base?, path, &progress.matched));
+            }
         }
         if rematch_count > 0 {
             *subject = current.apply(requested);
@@ -206,8 +208,10 @@ impl CompiledPolicy {
             && is_forwarded
             && self.rewrite(matched, Subject { variables, ..*subject }, next)
         {
-            protect(next.apply(requested), decoded);
-            refused = refused.or_else(|| shared.test(base?, next.apply(requested), matched));
+            for path in next.readings(unescaped).map(|it| it.apply(requested)) {
+                protect(path, decoded);
+                refused = refused.or_else(|| shared.test(base?, path, matched));
+            }
         }
         if let Some(ruling) = refused {
             return ruling;

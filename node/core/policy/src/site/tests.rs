@@ -173,3 +173,32 @@ fn the_virtual_servers_protection_applies_after_a_sites_rewrite() {
         );
     }
 }
+
+#[test]
+fn a_slash_that_a_rewrite_escapes_does_not_hide_a_protected_path() {
+    let base = json!([{ "name": "hidden", "when": below("/internal"), "action": { "respond": { "status": 403 } } }]);
+    let rewrite = json!({ "path": { "set": "/${query.file}" } });
+    let site = site_after(
+        Some(&base),
+        json!({
+            "protections": [{ "name": "private", "when": below("/private"), "deny": true }],
+            "routes": [
+                { "name": "again", "when": below("/again"), "rewrite": rewrite, "rematch": true },
+                { "name": "get", "when": below("/get"), "rewrite": rewrite },
+            ],
+        }),
+    );
+    for route in ["get", "again"] {
+        for (file, is_denied) in
+            [("public/a", false), ("private/a", true), ("private%5Ca", true), ("internal/a", true)]
+        {
+            let target = format!("/{route}?file={file}");
+            let (request, mut scratch) = (get("a.test", &target), Scratch::default());
+            assert_eq!(
+                site.evaluate(&request, &mut scratch).verdict().is_denial(),
+                is_denied,
+                "{route} {file}"
+            );
+        }
+    }
+}

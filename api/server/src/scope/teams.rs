@@ -48,9 +48,10 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
                     "must not include the label of a team outside your scope"
                 )
             });
-            // On another virtual server, a site's domains are new.
+            // A site's domains count as new on another virtual server, and in a new automatic certificate.
             let is_extended = matches!((&was, &is), (Some(AnyResource::Site(was)), AnyResource::Site(is))
-                if is.spec.virtual_servers.iter().any(|it| !was.spec.virtual_servers.contains(it)));
+                if is.spec.virtual_servers.iter().any(|it| !was.spec.virtual_servers.contains(it))
+                    || is.spec.acme.is_some() && was.spec.acme.is_none());
             let known = was.as_ref().filter(|_| !is_extended).map(domains).unwrap_or_default();
             for (pointer, domain) in
                 domains(&is).iter().filter(|it| known.iter().all(|old| old.1 != it.1))
@@ -209,6 +210,7 @@ fn check_client_auth(
         });
     let is_same = before.sites.get(&site.name).is_some_and(|was| {
         was.spec.client_auth == site.spec.client_auth
+            && was.spec.domains == site.spec.domains
             && was.spec.virtual_servers == site.spec.virtual_servers
     });
     if is_required && site.spec.client_auth.is_some() && !is_same {

@@ -139,6 +139,7 @@ pub(crate) fn cargo(verb: &str) -> Result<Command> {
     setup::console_tools()?;
     let toolchain = Toolchain::detect()
         .context("no compiler for WebAssembly; `cargo xtask setup` brings one")?;
+    let library = library_remapping()?;
     let mut cargo = Command::new("cargo");
     cargo
         .args([verb, "--package", PACKAGE, "--features", "app"])
@@ -148,13 +149,23 @@ pub(crate) fn cargo(verb: &str) -> Result<Command> {
         .current_dir(workspace::root())
         // The section that names the module's features is for wasm-bindgen; wasm-opt drops it later.
         .env("CARGO_PROFILE_WASM_STRIP", "debuginfo")
-        .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&[ERASED_VIEWS, RELOCATIONS]))
+        .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&[ERASED_VIEWS, RELOCATIONS, &library]))
         // Every build of the same sources must make the same files.
         .env("CARGO_INCREMENTAL", "0")
         .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .env_remove("RUSTFLAGS");
     toolchain.configure(&mut cargo);
     Ok(cargo)
+}
+
+/// If `rust-src` is installed, the compiler writes that folder's path into panic messages. This flag restores the path that it
+/// writes otherwise, so that the result does not depend on the installed components or the home directory.
+fn library_remapping() -> Result<String> {
+    let version = process::output(Command::new("rustc").arg("-vV"))?;
+    let commit = version.lines().find_map(|line| line.strip_prefix("commit-hash: "));
+    let commit = commit.context("`rustc -vV` prints no commit hash")?;
+    let folder = setup::library_source()?;
+    Ok(format!("--remap-path-prefix={}=/rustc/{commit}/library", folder.display()))
 }
 
 /// Cuts the module where `admin-ui/src/parts.rs` says so: the later parts are in `into` then, with what loads them. Returns

@@ -4,6 +4,7 @@
 //! in one store.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
@@ -147,6 +148,11 @@ impl Certificate {
     /// When the leaf expires, in seconds since the Unix epoch.
     pub(crate) fn not_after_s(&self) -> i64 {
         self.facts.not_after_s
+    }
+
+    /// When the leaf is valid, in seconds since the Unix epoch.
+    pub(super) fn validity_s(&self) -> RangeInclusive<i64> {
+        self.facts.not_before_s..=self.facts.not_after_s
     }
 
     /// IP addresses of the leaf.

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use ballast_clock::now_s;
 use ballast_model::UnknownName;
 use rustls::SignatureScheme;
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -15,6 +16,9 @@ use rustls::sign::CertifiedKey;
 
 use crate::server_names::ServerNames;
 use crate::tls::certificate::Certificate;
+
+/// The maximum number of certificates for one name that are kept only because of their validity period.
+const SPARE_MAX_COUNT: usize = 8;
 
 /// The certificates of a virtual server, by name.
 #[derive(Debug, Default)]
@@ -30,7 +34,7 @@ pub(crate) struct SniTable {
     is_for_unknown: bool,
 }
 
-/// The certificates for one name: the first, and those with keys of other algorithms.
+/// The certificates for one name: the first, and those with another key algorithm or validity period.
 #[derive(Clone, Debug)]
 pub(super) struct Choice {
     first: Arc<Certificate>,
@@ -102,7 +106,13 @@ impl SniTable {
         if let Some(suffix) = name.strip_prefix("*.") {
             return self.wildcard.get(suffix);
         }
-        self.exact.get(name).or_else(|| self.wildcard.get(name.split_once('.')?.1))
+        self.covering(name).next()
+    }
+
+    /// The certificates for the exact `name`, and then those for its wildcard.
+    fn covering(&self, name: &str) -> impl Iterator<Item = &Choice> {
+        let wildcard = std::iter::once_with(move || self.wildcard.get(name.split_once('.')?.1));
+        self.exact.get(name).into_iter().chain(wildcard.flatten())
     }
 }
 
@@ -138,12 +148,22 @@ impl Choice {
         Self { first: Arc::clone(certificate), others: Vec::new() }
     }
 
-    /// Adds it unless there is one with a key of its algorithm: so there are few.
+    /// Adds it, unless a certificate with the same key algorithm is valid whenever it is.
     fn add(&mut self, certificate: &Arc<Certificate>) {
-        let algorithm = certificate.algorithm();
-        if self.all().all(|known| known.algorithm() != algorithm) {
+        let (algorithm, period) = (certificate.algorithm(), certificate.validity_s());
+        let is_full = self.others.len() >= SPARE_MAX_COUNT;
+        let is_redundant = self.all().filter(|it| it.algorithm() == algorithm).any(|known| {
+            let known = known.validity_s();
+            is_full || known.contains(period.start()) && known.contains(period.end())
+        });
+        if !is_redundant {
             self.others.push(Arc::clone(certificate));
         }
+    }
+
+    /// The first certificate that is valid at `now_s` and can make one of these signatures.
+    fn valid(&self, schemes: &[SignatureScheme], now_s: i64) -> Option<&Arc<Certificate>> {
+        self.all().find(|it| it.validity_s().contains(&now_s) && it.can_sign(schemes))
     }
 
     /// All of them.
@@ -153,10 +173,11 @@ impl Choice {
 
     /// The one for a client that understands those signatures.
     pub(super) fn of(&self, schemes: &[SignatureScheme]) -> &Arc<Certificate> {
-        if self.others.is_empty() || self.first.can_sign(schemes) {
+        if self.others.is_empty() {
             return &self.first;
         }
-        self.others.iter().find(|other| other.can_sign(schemes)).unwrap_or(&self.first)
+        let usable = || self.all().find(|it| it.can_sign(schemes));
+        self.valid(schemes, now_s()).or_else(usable).unwrap_or(&self.first)
     }
 }
 
@@ -202,20 +223,30 @@ impl ResolvesServerCert for AtAddress {
 
 impl ResolvesServerCert for Resolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let (table, sites) = (self.own.load(), self.sites.load());
-        // rustls tells names in lower case.
-        let choice = match hello.server_name() {
-            Some(name) => match sites.matching(name).next() {
-                Some(site) => {
-                    let known = site.find_known(name).or_else(|| table.find_known(name));
-                    known.or(site.default.as_ref()).or_else(|| table.find(name))
-                }
-                None => table.find(name),
-            },
-            None => table.default.as_ref(),
+        let (table, sites, schemes) =
+            (self.own.load(), self.sites.load(), hello.signature_schemes());
+        // rustls provides the name in lowercase.
+        let Some(name) = hello.server_name() else {
+            return Some(table.default.as_ref()?.of(schemes).key());
         };
-        Some(choice?.of(hello.signature_schemes()).key())
+        let site = sites.matching(name).next().map(Arc::as_ref);
+        Some(select((site, &table), name, schemes, now_s())?.key())
     }
+}
+
+/// The certificate for `name`: a site's before the virtual server's, and an exact name before a wildcard. One that is not
+/// valid at `now_s` is served only if no other covers the name.
+fn select<'t>(
+    (site, table): (Option<&'t SniTable>, &'t SniTable),
+    name: &str,
+    schemes: &[SignatureScheme],
+    now_s: i64,
+) -> Option<&'t Arc<Certificate>> {
+    let covering = || site.into_iter().chain([table]).flat_map(|it| it.covering(name));
+    covering().find_map(|it| it.valid(schemes, now_s)).or_else(|| {
+        let choice = covering().next().or_else(|| site?.default.as_ref());
+        Some(choice.or_else(|| table.find(name))?.of(schemes))
+    })
 }
 
 #[cfg(test)]

@@ -132,3 +132,35 @@ fn a_name_goes_to_the_certificate_that_lists_it_most_specifically() {
     }
     assert!(table.find("unlisted.test").is_none());
 }
+
+#[test]
+fn a_valid_certificate_is_served_before_one_that_has_expired_or_is_not_valid_yet() {
+    let valid = |name: &str, years: [i32; 2]| {
+        let (key, mut leaf) = (
+            KeyPair::generate().unwrap(),
+            rcgen::CertificateParams::new([name.to_owned()]).unwrap(),
+        );
+        [leaf.not_before, leaf.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));
+        let spec = CertificateSpec {
+            chain_pem: leaf.self_signed(&key).unwrap().pem(),
+            private_key_pem: Some(key.serialize_pem()),
+            ..CertificateSpec::default()
+        };
+        Arc::new(Certificate::read(&spec, &unseal()).unwrap())
+    };
+    let own = [
+        valid("a.x.test", [2020, 2022]),
+        valid("a.x.test", [2010, 2012]),
+        valid("*.x.test", [2010, 2032]),
+    ];
+    let shared = [valid("*.x.test", [2010, 2042]), valid("default.test", [2000, 2099])];
+    let [site, table] = [&own[..], &shared[..]].map(|it| SniTable::new(it, UnknownName::Default));
+    for (year, expected) in [(2011, &own[1]), (2021, &own[0]), (2031, &own[2]), (2041, &shared[0])]
+    {
+        let now_s = rcgen::date_time_ymd(year, 1, 1).unix_timestamp();
+        let selected = select((Some(&site), &table), "a.x.test", ALL, now_s).unwrap();
+        assert!(Arc::ptr_eq(selected, expected), "{year}");
+    }
+    let selected = select((Some(&site), &table), "a.x.test", ALL, i64::MAX).unwrap();
+    assert!(own.iter().any(|it| Arc::ptr_eq(it, selected)));
+}

@@ -21,8 +21,8 @@ use crate::tolerant;
 use crate::transport::{Answer, Client, Request};
 
 /// The fields of a resource that only the server sets.
-const SET_BY_SERVER: [&str; 6] =
-    ["created_at_ms", "revision", "secret", "status", "uid", "updated_at_ms"];
+const SET_BY_SERVER: [&str; 7] =
+    ["created_at_ms", "revision", "secret", "status", "uid", "updated_at_ms", "warnings"];
 /// Its other fields.
 const DECLARED: [&str; 4] = ["description", "labels", "name", "spec"];
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use ballast_client::{Client, Method, Request, Trust};
-use ballast_test_support::{Cluster, Lab};
+use ballast_test_support::{Cluster, Lab, TestCa};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -31,6 +31,7 @@ impl World {
             {"name": "mark", "response_headers": {"set": {"X-Platform": "yes"}}},
             {"name": "login", "when": {"path": {"prefix": "/internal"}},
              "filters": {"basic_auth": {"credential_set": "platform"}}},
+            {"name": "local", "when": {"path": {"prefix": "/local"}}, "allow_sources": ["127.0.0.0/8"]},
         ]);
         let front = json!({
             "protocol": "http", "addresses": [address.ip()], "ports": [address.port()], "sites_only": true,
@@ -43,7 +44,10 @@ impl World {
         });
         cluster.apply(&config).await?;
         cluster.use_node(0).await?;
-        let (web, db) = (account(&cluster, "web").await?, account(&cluster, "db").await?);
+        let (web, db) = (
+            account(&cluster, "web", &["team=web"]).await?,
+            account(&cluster, "db", &["team=db"]).await?,
+        );
         Ok(Self { cluster, address, web, db })
     }
 
@@ -58,9 +62,8 @@ impl World {
     }
 }
 
-async fn account(cluster: &Cluster, team: &str) -> Result<Client> {
-    let token =
-        json!({"name": team, "spec": {"role": "editor", "scope": [format!("team={team}")]}});
+async fn account(cluster: &Cluster, name: &str, scope: &[&str]) -> Result<Client> {
+    let token = json!({"name": name, "spec": {"role": "editor", "scope": scope}});
     let token: Value = cluster
         .client()
         .send(&Request::api(Method::POST, ["tokens"]).json(&token)?)
@@ -111,6 +114,7 @@ async fn a_team_gets_only_what_it_was_given() -> Result<()> {
         json!({"cache_purge": {"sources": ["10.0.0.0/8"], "virtual_server": "front"}});
     let three: Vec<_> =
         ["a", "b", "c"].iter().map(|it| site("db", it, &format!("{it}.db.test"))).collect();
+    let leaf = TestCa::new()?.issue(&["a.db.test"])?;
     let more = json!({"label": "team=db", "domains": ["*.test"]});
     for (declaration, expected) in [
         (json!({"sites": [site("db", "copy", "other.web.test")]}), "not one of the domains"),
@@ -125,6 +129,10 @@ async fn a_team_gets_only_what_it_was_given() -> Result<()> {
         (json!({"virtual_servers": [owned("db", "own", &own_port)]}), "addresses and ports"),
         (json!({"virtual_servers": [owned("db", "front", &own_port)]}), "outside_scope"),
         (json!({"teams": [owned("db", "db", &more)]}), "cannot change teams"),
+        (
+            json!({"certificates": [owned("db", "site.later", &json!({"chain_pem": leaf.chain_pem, "private_key_pem": leaf.key_pem}))]}),
+            "automatic certificates of sites",
+        ),
     ] {
         let problem = apply(db, declaration.clone()).await.expect_err(&declaration.to_string());
         ensure!(
@@ -255,5 +263,66 @@ async fn host_rules_are_converted_by_an_ordinary_plan() -> Result<()> {
     let again = Request::api(Method::POST, ["plan"]).json(&config)?;
     let again = call(world.cluster.client(), again).await.unwrap();
     ensure!(again.contains("host_rule_shadowed"), "{again}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_team_cannot_get_around_the_rules_for_all_sites() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let world = World::start(&lab).await?;
+    let World { web, cluster, .. } = &world;
+    let mut shop = site("web", "shop", "shop.web.test");
+    shop["spec"]["filters"] = json!({"lua": {"scripts": ["move"]}});
+    let source = "function on_request() request.set_path(request.query('to') or '/') end";
+    apply(
+        web,
+        json!({"sites": [shop], "scripts": [owned("web", "move", &json!({"source": source}))]}),
+    )
+    .await
+    .unwrap();
+    for (target, status) in [("/?to=/other", 200), ("/?to=/internal", 403)] {
+        let response = world.get("shop.web.test", target, "").await?;
+        ensure!(response.starts_with(&format!("HTTP/1.1 {status}")), "{target}: {response}");
+    }
+    let explain = Request::api(Method::POST, ["explain"])
+        .json(&json!({"site": "shop", "path": "/?to=/internal"}))?;
+    let explained = call(web, explain).await.unwrap();
+    ensure!(explained.contains(r#""status":403"#), "{explained}");
+
+    let test = |client, body: Value| {
+        call(
+            client,
+            Request::api(Method::POST, ["virtual-servers", "site:shop", "test"])
+                .json(&body)
+                .unwrap(),
+        )
+    };
+    ensure!(test(web, json!({"path": "/local"})).await.unwrap_err().contains("node's address"));
+    ensure!(
+        test(cluster.client(), json!({"path": "/local"}))
+            .await
+            .unwrap()
+            .contains(r#""status":200"#)
+    );
+    ensure!(test(web, json!({"port": 1})).await.unwrap_err().contains("must be a port"));
+
+    let wider = account(cluster, "wider", &["team=web", "env=dev"]).await?;
+    let far = json!({"name": "far", "labels": {"env": "dev"}, "spec": {"members": [{"address": "198.51.100.1", "port": 80}]}});
+    ensure!(apply(&wider, json!({"pools": [far]})).await.unwrap_err().contains("member_addresses"));
+
+    let grant = json!({"teams": [{"name": "db", "spec": {"label": "team=db", "domains": ["shop.web.test"]}}]});
+    let account = json!({"name": "ca", "labels": {"shared": "true"}, "spec": {
+        "directory_url": format!("https://{}/", world.address), "terms_of_service_agreed": true}});
+    cluster.apply(&grant).await?;
+    cluster.apply(&json!({"acme_accounts": [account]})).await?;
+    let mut automatic = site("web", "shop", "shop.web.test");
+    apply(web, json!({"sites": [automatic.clone()]})).await.unwrap();
+    automatic["spec"]["acme"] = json!({"account": "ca"});
+    ensure!(
+        apply(web, json!({"sites": [automatic]}))
+            .await
+            .unwrap_err()
+            .contains("not one of the domains")
+    );
     Ok(())
 }

@@ -125,8 +125,8 @@ impl Tester {
         self.busy.set(true);
         let client = self.session.client();
         spawn_local(async move {
-            let ExplainRequest { virtual_server, method, host, path, headers, .. } = request;
-            let wanted = ServerTestRequest { method, host, path, headers };
+            let ExplainRequest { virtual_server, method, host, path, headers, port, .. } = request;
+            let wanted = ServerTestRequest { method, host, path, headers, port };
             let sent = client.test_virtual_server(&virtual_server, &wanted).await;
             self.busy.try_set(false);
             match sent {

@@ -50,6 +50,11 @@ impl Delete {
                 client.delete_provisionally(self.kind, name, &options, within_ms).await?
             }
         };
+        if self.kind == Kind::Team {
+            crate::output::note(
+                "note: the team's accounts keep their resources, and its quotas and member_addresses no longer limit them",
+            );
+        }
         print_written(context.output, &written, &sentence)
     }
 }

@@ -99,6 +99,11 @@ impl Explain {
             }
             false => None,
         };
+        if self.send && self.source.is_some() {
+            crate::output::note(
+                "note: --source applies only to the explanation; the node sends the request from its own address",
+            );
+        }
         let client_auth = server.and_then(|server| server.spec.tls?.client_auth);
         if answer.as_ref().is_some_and(|answer| answer.status.is_none())
             && client_auth.is_some_and(|it| it.mode == ballast_model::ClientAuthMode::Required)
@@ -145,6 +150,7 @@ fn sent(request: &ExplainRequest) -> ServerTestRequest {
         host: request.host.clone(),
         path: request.path.clone(),
         headers,
+        port: request.port,
     }
 }
 

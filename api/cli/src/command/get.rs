@@ -86,6 +86,7 @@ impl Get {
                 | Kind::Policy
                 | Kind::Pool
                 | Kind::Script
+                | Kind::Team
                 | Kind::WafRuleSet
                 | Kind::Token
                 | Kind::VirtualServer => request.query("status", "true"),
@@ -142,6 +143,10 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
     }
     if kind == Kind::Script {
         text += &super::script::render_status(&value["status"], colours);
+    }
+    if kind == Kind::Team {
+        let usage = tolerant::from_value(&value["status"]["usage"]).unwrap_or_default();
+        text += &sites::team_details(&read(&value)?.spec, usage, colours);
     }
     if kind == Kind::Policy {
         text += &rules::render(&value, colours);

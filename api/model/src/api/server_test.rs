@@ -18,6 +18,9 @@ pub struct ServerTestRequest {
     /// Additional request headers.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
+    /// The destination port. If omitted, it is the virtual server's first port; for a site, HTTPS is preferred.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
 }
 
 impl Default for ServerTestRequest {
@@ -27,6 +30,7 @@ impl Default for ServerTestRequest {
             host: String::new(),
             path: "/".to_owned(),
             headers: BTreeMap::new(),
+            port: None,
         }
     }
 }

@@ -69,7 +69,7 @@ impl Config {
                 }
             }
         }
-        next.follow_site_certificates(edits, (index, at_ms), &mut deleted, &mut errors);
+        next.follow_site_certificates((self, edits), (index, at_ms), &mut deleted, &mut errors);
         next.check_listener_count()?;
         if rules == Rules::Proposed {
             next.check_network_count()?;

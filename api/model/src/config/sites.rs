@@ -1,24 +1,25 @@
-//! The rules for sites that span resources, and their automatic certificates.
+//! The rules for sites that span resources.
 //!
-//! Invariant: a domain belongs to at most one site on each virtual server, and a site with `acme` has a certificate
-//! for exactly its domains.
+//! Invariant: a domain belongs to at most one site on each virtual server.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::edits::{Edit, EditAction};
+use super::Config;
+use super::edits::Edit;
 use super::routing::check_count;
-use super::table::Stamp;
-use super::{AnyDraft, Config};
 use crate::base::kind::Kind;
-use crate::base::limits::{LABEL_MAX_COUNT, NAME_MAX_CHARS, SITE_MAX_COUNT};
+use crate::base::limits::SITE_MAX_COUNT;
 use crate::base::message::Message;
-use crate::base::resource::{Draft, Labels, Resource, ResourceRef, Spec};
-use crate::base::validate::{FieldErrors, StaticMessage};
-use crate::message;
-use crate::spec::certificate::CertificateSpec;
-use crate::spec::site::{self, CERTIFICATE_LABEL, SiteSpec};
+use crate::base::resource::{Labels, Resource, ResourceRef, Spec};
+use crate::base::validate::FieldErrors;
+use crate::spec::site::{self, SiteSpec};
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
+use crate::{ClientAuthMode, message};
+
+mod certificates;
+
+pub use certificates::{derived_from, is_derived};
 
 /// A virtual server or a site: what has its own cache, bans and metrics history.
 #[derive(Clone, Copy, Debug)]
@@ -100,6 +101,16 @@ impl Config {
         best.map(|(_, port)| port).filter(|_| site.redirect_to_https)
     }
 
+    /// Whether a site requires client certificates, by its own setting or by one that it inherits.
+    pub fn requires_client_certificate(&self, site: &SiteSpec) -> bool {
+        match &site.client_auth {
+            Some(own) => own.mode == ClientAuthMode::Required,
+            None => {
+                self.servers_of(site).any(|it| it.spec.requires_client_certificate(&site.domains))
+            }
+        }
+    }
+
     /// Whether a site's requests reach it on an enabled virtual server, without a redirect to a disabled one.
     pub fn is_reachable(&self, site: &SiteSpec) -> bool {
         let is_redirected = self.https_port_of(site).is_some();
@@ -109,77 +120,6 @@ impl Config {
                 it.spec.protocol == Protocol::Https || !it.spec.http.trusted_proxies.is_empty();
             it.spec.enabled && (is_secure || !is_redirected)
         })
-    }
-
-    /// Whether `draft` brings back the issued certificate of a site that is waiting for one.
-    pub fn is_awaited_by_site(&self, draft: &AnyDraft) -> bool {
-        let AnyDraft::Certificate(draft) = draft else { return false };
-        let present = self.certificates.get(&draft.name);
-        draft.spec.private_key_sealed.is_some()
-            && present
-                .is_some_and(|it| is_derived(Kind::Certificate, &it.labels) && it.spec.is_awaited())
-    }
-
-    /// Creates, updates and deletes the certificates of the sites that `edits` concern. Adds the deleted ones to
-    /// `deleted`.
-    pub(super) fn follow_site_certificates(
-        &mut self,
-        edits: &[Edit],
-        (index, at_ms): (u64, u64),
-        deleted: &mut Vec<ResourceRef>,
-        errors: &mut FieldErrors,
-    ) {
-        let concerned = edits.iter().filter_map(|edit| match (edit.kind, &edit.action) {
-            (Kind::Site, _) => Some(edit.name.as_str()),
-            (Kind::Certificate, EditAction::Put { .. }) => site::of_certificate(&edit.name),
-            _ => None,
-        });
-        let concerned: BTreeSet<_> = concerned.collect();
-        let issued =
-            concerned.iter().filter_map(|it| self.certificates.get(&site::certificate_name(it)));
-        let issued =
-            issued.filter(|it| is_derived(Kind::Certificate, &it.labels) && !it.spec.is_awaited());
-        let by_domain = issued.flat_map(|it| {
-            let domains = it.spec.acme.iter().flat_map(|acme| &acme.names);
-            domains.map(move |domain| (domain.clone(), Arc::clone(it)))
-        });
-        let by_domain: HashMap<_, _> = by_domain.collect();
-        for site_name in concerned {
-            let name = site::certificate_name(site_name);
-            let present = self.certificates.get(&name).cloned();
-            let is_ours = present.as_ref().map(|it| it.labels.contains_key(CERTIFICATE_LABEL));
-            let site = self.sites.get(site_name).cloned();
-            let Some((site, source)) = site.and_then(|it| it.spec.acme_source().map(|s| (it, s)))
-            else {
-                if is_ours == Some(true) {
-                    self.certificates.remove(&name);
-                    deleted.push(ResourceRef { kind: Kind::Certificate, name });
-                }
-                continue;
-            };
-            let resource = ResourceRef { kind: Kind::Site, name: site.name.clone() };
-            if is_ours == Some(false) {
-                errors.of(resource, |errors| {
-                    errors.at("/spec/acme", "conflict", || {
-                        message!(
-                            "site.certificate_name_taken",
-                            "needs the name of {certificate}; rename or delete that certificate",
-                            certificate = Message::resource(Kind::Certificate, &name)
-                        )
-                    });
-                });
-                continue;
-            }
-            let mut draft = Draft::new(name, CertificateSpec::by_acme(source));
-            draft.labels.clone_from(&site.labels);
-            draft.labels.insert(CERTIFICATE_LABEL.to_owned(), site.name.clone());
-            // A site that is renamed, or takes over a domain, serves the former certificate until its own is issued.
-            let former = site.spec.domains.iter().find_map(|it| by_domain.get(it));
-            let own = present.as_ref().filter(|it| former.is_none() || !it.spec.is_awaited());
-            own.or(former).into_iter().for_each(|it| draft.spec.inherit(&it.spec));
-            let uid = format!("{}-{index}", site.uid);
-            self.certificates.put(draft, Stamp { index, at_ms, uid: &uid });
-        }
     }
 
     /// Checks the sites and virtual servers that `edits` put.
@@ -260,57 +200,26 @@ impl Config {
             }
         }
     }
-
-    /// Checks that a site's automatic certificate is a valid resource, and that its account can order it.
-    pub(super) fn check_site_acme(&self, draft: &Draft<SiteSpec>, errors: &mut FieldErrors) {
-        let Some(acme) = &draft.spec.acme else { return };
-        let name_max = NAME_MAX_CHARS - site::certificate_name("").len();
-        errors.length("name", draft.name.len(), 0, name_max);
-        errors.count("labels", draft.labels.len(), 0, LABEL_MAX_COUNT - 1);
-        let Some(account) = self.acme_accounts.get(&acme.account) else { return };
-        for (i, name) in draft.spec.domains.iter().enumerate() {
-            if let Some(why) = account.spec.challenge.name_error(name).map(StaticMessage::message) {
-                errors.at(&format!("/spec/domains/{i}"), "not_allowed", || {
-                    message!(
-                        "certificate.name_not_validatable",
-                        "cannot be validated by {account}: {cause}",
-                        account = Message::resource(Kind::AcmeAccount, &account.name),
-                        cause = why
-                    )
-                });
-            }
-        }
-    }
-
-    /// Refuses direct changes to the certificates that sites manage. `self` is the configuration before `edits`.
-    pub(super) fn check_site_certificates(&self, edits: &[Edit], errors: &mut FieldErrors) {
-        for edit in edits.iter().filter(|edit| edit.kind == Kind::Certificate) {
-            let EditAction::Put { draft, .. } = &edit.action else { continue };
-            let stored = self.certificates.get(&edit.name).map(|it| &it.labels);
-            let owner =
-                stored.into_iter().chain([draft.labels()]).find_map(|it| it.get(CERTIFICATE_LABEL));
-            let Some(owner) = owner else { continue };
-            let message = message!(
-                "certificate.of_site",
-                "is managed by {site}; change the site's domains or acme instead",
-                site = Message::resource(Kind::Site, owner)
-            );
-            errors.of(edit.resource(), |errors| errors.push("name", "read_only", message));
-        }
-    }
 }
 
-/// Whether a resource follows from another one. It is not exported, and is never pruned.
-pub fn is_derived(kind: Kind, labels: &Labels) -> bool {
-    kind == Kind::Certificate && labels.contains_key(CERTIFICATE_LABEL)
-}
-
-/// The automatic certificates that the sites among `resources` would have.
-pub fn derived_from(resources: &BTreeSet<ResourceRef>) -> Vec<ResourceRef> {
-    let sites = resources.iter().filter(|it| it.kind == Kind::Site);
-    sites
-        .map(|it| ResourceRef { kind: Kind::Certificate, name: site::certificate_name(&it.name) })
-        .collect()
+impl VirtualServerSpec {
+    /// Whether its TLS settings require a client certificate for any host that one of `domains` matches.
+    pub fn requires_client_certificate(&self, domains: &[String]) -> bool {
+        let Some(tls) = &self.tls else { return false };
+        let named = tls
+            .by_name
+            .iter()
+            .flat_map(|it| it.server_names.iter().map(|name| (name.to_ascii_lowercase(), &it.tls)));
+        let named: Vec<_> = named.collect();
+        let mut used = domains.iter().flat_map(|domain| {
+            let above = named.iter().filter(|(name, _)| site::covers(name, domain));
+            let nearest =
+                above.max_by_key(|(name, _)| site::specificity(name)).map_or(tls, |it| it.1);
+            let below = named.iter().filter(|(name, _)| site::covers(domain, name));
+            below.map(|it| it.1).chain([nearest])
+        });
+        used.any(|it| it.client_auth.as_ref().is_some_and(|it| it.mode == ClientAuthMode::Required))
+    }
 }
 
 #[cfg(test)]

@@ -11,11 +11,15 @@ use crate::config::{AnyDraft, Config, Table};
 use crate::message;
 use crate::spec::policy::{PolicyRule, PolicySpec};
 use crate::spec::site::{self, RuleRole, SiteSpec};
-use crate::spec::team::TeamSpec;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
+
+mod teams;
+mod tls;
 
 /// Warnings about the order of rules, which does not matter to protections.
 const ABOUT_ORDER: [&str; 2] = ["guard_bypassed", "rule_unreachable"];
+/// How many rules of a policy get a warning of their own. The others are counted.
+const NAMED_MAX_COUNT: usize = 10;
 
 /// Warnings about the sites, teams and virtual servers that are `is_edited`. `before` is the configuration without the edits.
 pub fn site_warnings(
@@ -27,11 +31,11 @@ pub fn site_warnings(
     for site in config.sites.iter().filter(|it| is_edited(Kind::Site, &it.name)) {
         warnings.extend(of_rules(config, site));
         warnings.extend(unencrypted(config, site));
-        warnings.extend(without_certificate(config, site));
+        warnings.extend(tls::without_certificate(config, site));
         warnings.extend(taken_domains(before, config, site));
     }
-    let teams = config.teams.iter().filter(|it| is_edited(Kind::Team, &it.name));
-    warnings.extend(teams.filter_map(|team| domain_held_by_others(config, team)));
+    warnings.extend(tls::lost_certificates(before, config, is_edited));
+    warnings.extend(teams::warnings(before, config, is_edited));
     let had_sites = before.sites_by_server();
     for server in
         config.sites_by_server().into_keys().filter_map(|it| config.virtual_servers.get(it))
@@ -42,14 +46,19 @@ pub fn site_warnings(
         {
             warnings.extend(skipped_protection(config, server));
         }
+        if is_edited(Kind::VirtualServer, &server.name) {
+            warnings.extend(unreachable_sites(before, config, server));
+        }
+        warnings.extend(tls::replaced_client_auth(before, config, server, is_edited));
         let is_new = |policy: &str| {
             let had = before.virtual_servers.get(&server.name);
             is_edited(Kind::Policy, policy)
                 || had.is_none_or(|it| it.spec.policies.iter().all(|it| it != policy))
         };
         let policies = server.spec.policies.iter().filter(|it| is_new(it));
-        let mut policies = policies.filter_map(|it| config.policies.get(it));
-        warnings.extend(policies.find_map(|policy| shadowed_rule(config, server, policy)));
+        for policy in policies.filter_map(|it| config.policies.get(it)) {
+            warnings.extend(shadowed_rules([before, config], server, policy));
+        }
     }
     warnings
 }
@@ -160,12 +169,12 @@ fn taken_domains(before: &Config, config: &Config, site: &Resource<SiteSpec>) ->
     })
 }
 
-/// Warns if a rule of a virtual server names a host whose requests go to a site.
-fn shadowed_rule(
-    config: &Config,
+/// Warns about the rules of a virtual server that name a host whose requests go to a site. Changed rules come first.
+fn shadowed_rules(
+    [before, config]: [&Config; 2],
     server: &Resource<VirtualServerSpec>,
     policy: &Resource<PolicySpec>,
-) -> Option<Warning> {
+) -> Vec<Warning> {
     let sites = config.sites_on(&server.name);
     let sites: HashMap<_, _> = sites
         .flat_map(|site| site.spec.domains.iter().map(move |it| (it.as_str(), &site.name)))
@@ -174,56 +183,62 @@ fn shadowed_rule(
         let mut wildcards = host.match_indices('.').map(|(at, _)| format!("*{}", &host[at..]));
         sites.get(host).or_else(|| wildcards.find_map(|it| sites.get(it.as_str())))
     };
-    let (rule, host, site) = policy.spec.rules.iter().find_map(|rule| {
+    let shadowed = policy.spec.rules.iter().filter_map(|rule| {
         let mut hosts = super::conversion::hosts_in(rule).into_iter();
         hosts.find_map(|host| site_of(&host).map(|site| (rule, host, site)))
-    })?;
-    let message = message!(
-        "plan.host_rule_shadowed",
-        "rule {rule} has no effect on {host} on {server}, because {site} gets those requests; change the site instead",
-        rule = &rule.name,
-        host,
-        server = Message::resource(Kind::VirtualServer, &server.name),
-        site = Message::resource(Kind::Site, site)
-    );
-    let warning = Warning::about("host_rule_shadowed", Kind::Policy, &policy.name, message);
-    Some(warning.naming(Kind::VirtualServer, &server.name).naming(Kind::Site, site))
+    });
+    let mut shadowed: Vec<_> = shadowed.collect();
+    let old = before.policies.get(&policy.name).into_iter().flat_map(|it| &it.spec.rules);
+    let old: HashMap<_, _> = old.map(|rule| (&rule.name, rule)).collect();
+    shadowed.sort_by_key(|(rule, ..)| old.get(&rule.name) == Some(rule));
+    let about = |message: Message| {
+        Warning::about("host_rule_shadowed", Kind::Policy, &policy.name, message)
+            .naming(Kind::VirtualServer, &server.name)
+    };
+    let rest =
+        shadowed.len().checked_sub(NAMED_MAX_COUNT).filter(|count| *count > 0).map(|count| {
+            about(message!(
+                "plan.more_rules_shadowed",
+                "further rules that have no effect on a site's hosts: {count}",
+                count
+            ))
+        });
+    let named = shadowed.into_iter().take(NAMED_MAX_COUNT).map(|(rule, host, site)| {
+        let message = message!(
+            "plan.host_rule_shadowed",
+            "rule {rule} has no effect on {host} on {server}, because {site} gets those requests; change the site instead",
+            rule = &rule.name,
+            host,
+            server = Message::resource(Kind::VirtualServer, &server.name),
+            site = Message::resource(Kind::Site, site)
+        );
+        about(message).naming(Kind::Site, site)
+    });
+    named.chain(rest).collect()
 }
 
-/// Warns if another team's site serves a domain of `team`, because a grant takes nothing away that exists.
-fn domain_held_by_others(config: &Config, team: &Resource<TeamSpec>) -> Option<Warning> {
-    let is_of_others = |site: &&Arc<Resource<SiteSpec>>| {
-        !team.spec.label.matches(&site.labels)
-            && config.teams.iter().any(|it| it.spec.label.matches(&site.labels))
-    };
-    let (site, domain) = config.sites.iter().filter(is_of_others).find_map(|site| {
-        let is_held = |domain: &&String| {
-            team.spec.domains.iter().any(|own| site::covers(domain, own))
-                || config.team_of_domain(domain).is_some_and(|it| it.name == team.name)
-        };
-        Some((site, site.spec.domains.iter().find(is_held)?))
-    })?;
+/// Warns if a change to a virtual server leaves some of its sites without a listener.
+fn unreachable_sites(
+    before: &Config,
+    config: &Config,
+    server: &Resource<VirtualServerSpec>,
+) -> Option<Warning> {
+    let mut lost = config.sites_on(&server.name).filter(|site| {
+        let was_reachable =
+            before.sites.get(&site.name).is_some_and(|it| before.is_reachable(&it.spec));
+        was_reachable && site.spec.enabled && !config.is_reachable(&site.spec)
+    });
+    let site = &lost.next()?.name;
     let message = message!(
-        "plan.team_domain_in_use",
-        "{site} of another team serves {domain}, and keeps getting requests for this team's domains; change that site",
-        site = Message::resource(Kind::Site, &site.name),
-        domain
+        "plan.sites_unreachable",
+        "clients could no longer reach {site} (sites affected: {count})",
+        site = Message::resource(Kind::Site, site),
+        count = lost.count() + 1
     );
     Some(
-        Warning::about("team_domain_in_use", Kind::Team, &team.name, message)
-            .naming(Kind::Site, &site.name),
+        Warning::about("sites_unreachable", Kind::VirtualServer, &server.name, message)
+            .naming(Kind::Site, site),
     )
-}
-
-fn without_certificate(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
-    let mut secure = config.servers_of(&site.spec).filter(|it| it.spec.protocol == Protocol::Https);
-    (site.certificate_names().next().is_none() && secure.any(|it| it.spec.certificates.is_empty())).then(|| {
-        let message = message!(
-            "plan.site_needs_certificate",
-            "neither it nor its https virtual server has a certificate, so TLS handshakes fail; set acme or certificates"
-        );
-        Warning::about("site_needs_certificate", Kind::Site, &site.name, message)
-    })
 }
 
 /// Warns if a virtual server protects all of its own hosts, and its sites have nothing in common.

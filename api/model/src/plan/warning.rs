@@ -63,12 +63,12 @@ impl Warning {
         self
     }
 
-    pub(super) fn code(&self) -> &str {
+    pub(crate) fn code(&self) -> &str {
         &self.0.code
     }
 
-    /// The same about another resource, if it was made by [`about`](Self::about). Resources of the same name, which
-    /// stood in for that one, are no longer named.
+    /// The same about another resource, if it was made by [`about`](Self::about). It omits the resources of the
+    /// same name that stood in for that one.
     pub(super) fn moved_to(&self, kind: Kind, name: &str) -> Option<Self> {
         let key = self.0.message_key.as_ref().filter(|key| key.id == "plan.about")?;
         let inner = Message::all_in(key.parameters.get("warning")?).pop()?;

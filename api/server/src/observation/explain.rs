@@ -72,11 +72,7 @@ pub(crate) async fn explain(call: &Call) -> Answer {
         Some(server) => {
             if let Some(port) = request.port {
                 errors.require(server.spec.has_port(port), "port", "out_of_range", || {
-                    message!(
-                        "api.port_not_served",
-                        "must be a port of the virtual server (got {port})",
-                        port
-                    )
+                    port_not_served(port)
                 });
             }
             let protocol = server.spec.protocol;
@@ -123,6 +119,10 @@ pub(crate) async fn explain(call: &Call) -> Answer {
         }
         Err(why) => Err(Failure::new(409, "not_able", "Cannot explain the request", why)),
     }
+}
+
+pub(super) fn port_not_served(port: u16) -> Message {
+    message!("api.port_not_served", "must be a port of the virtual server (got {port})", port)
 }
 
 /// Fills in the virtual server and the host of a request for a site. HTTPS is preferred.

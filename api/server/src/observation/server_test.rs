@@ -2,7 +2,7 @@
 //!
 //! Invariant: the request goes only to an address of that virtual server, and uses a safe method.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use axum::http::uri::Authority;
@@ -46,10 +46,13 @@ const OWN_FIELDS: [&str; 8] = [
 /// A request for a traffic node to send.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct DelegatedTest {
-    /// The virtual server's first socket.
+    /// The virtual server's socket.
     declared: SocketAddr,
     is_secure: bool,
     wanted: ServerTestRequest,
+    /// The name of the virtual server, if the caller owns only a site on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shared_server: Option<String>,
 }
 
 pub(crate) fn route() -> Route {
@@ -86,7 +89,13 @@ async fn test(call: &Call) -> Answer {
             protocol
         )));
     }
-    let declared = server.spec.sockets().next().filter(|_| server.spec.enabled);
+    if let Some(port) = wanted.port.filter(|port| !server.spec.has_port(*port)) {
+        let mut errors = FieldErrors::default();
+        errors.push("port", "out_of_range", super::explain::port_not_served(port));
+        return Err(Failure::invalid(errors));
+    }
+    let mut sockets = server.spec.sockets().filter(|_| server.spec.enabled);
+    let declared = sockets.find(|(_, socket)| wanted.port.is_none_or(|port| socket.port() == port));
     let Some((_, declared)) = declared else {
         return Err(not_able(message!("api.test_disabled", "the virtual server is disabled")));
     };
@@ -94,7 +103,10 @@ async fn test(call: &Call) -> Answer {
     let (app, config) = (&call.app, &known.state.config);
     // Invalid input is refused here, whichever node sends the request.
     request(&wanted, declared)?;
-    let ask = DelegatedTest { declared, is_secure, wanted };
+    let shared_server = (!call.scope().owns(&server.labels)).then(|| server.name.clone());
+    // The socket has the port, and older nodes do not know the field.
+    wanted.port = None;
+    let ask = DelegatedTest { declared, is_secure, wanted, shared_server };
     let sent = if delegate::is_witness(app, config) {
         let nodes = reports(app, config).await;
         let sent = delegate::ask(app, (&nodes, &[declared.ip()]), delegate::TEST, &ask).await;
@@ -115,6 +127,7 @@ fn server_of_site<'a>(
     wanted: &mut ServerTestRequest,
 ) -> Answer<&'a Arc<Resource<VirtualServerSpec>>> {
     let mut described = ExplainRequest::new("", wanted.host.trim(), "/");
+    described.port = wanted.port;
     super::explain::complete_for_site(call, name, &mut described)?;
     let host = described
         .host
@@ -152,7 +165,49 @@ pub(crate) async fn send(
     let address = reachable(node.listens_at(ask.declared));
     let (host, request) =
         request(&ask.wanted, address).map_err(|failure| failure.problem.detail)?;
+    if let Some(server) = &ask.shared_server
+        && favors_node(node, server, ask, address).await?
+    {
+        return Err("the virtual server's site policies treat the node's address differently from other clients; send the \
+                    request from your own machine"
+            .to_owned());
+    }
     node.test_server(ServerTest { address, is_secure: ask.is_secure, host, request }).await
+}
+
+/// Whether the site policies of `server` would handle the request differently because it comes from this node. A team must
+/// not use the node to pass an allow list.
+async fn favors_node(
+    node: &dyn NodeView,
+    server: &str,
+    ask: &DelegatedTest,
+    to: SocketAddr,
+) -> Result<bool, String> {
+    let stranger: IpAddr =
+        if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    // Connecting a UDP socket sends nothing, and makes the kernel select the source address.
+    let own = UdpSocket::bind((stranger, 0))
+        .and_then(|socket| socket.connect(to).and_then(|()| socket.local_addr()));
+    let own = own.map_err(|error| format!("cannot reach {to}: {error}"))?.ip();
+    let ServerTestRequest { method, host, path, headers, .. } = &ask.wanted;
+    let mut outcomes = Vec::new();
+    for source in [own, stranger] {
+        let (method, headers, port) = (method.clone(), headers.clone(), Some(ask.declared.port()));
+        let request = ExplainRequest {
+            method,
+            headers,
+            source,
+            port,
+            ..ExplainRequest::new(server, host, path)
+        };
+        let report = node.explain(request).await?;
+        let is_shared = |name: &str| site::of_key(name).is_none();
+        let steps = report.steps.into_iter().filter(|it| it.matched && is_shared(&it.policy));
+        let matched: Vec<_> = steps.map(|it| (it.policy, it.position)).collect();
+        let refusal = report.reason.filter(|_| report.rule.as_deref().is_some_and(is_shared));
+        outcomes.push((matched, refusal));
+    }
+    Ok(outcomes[0] != outcomes[1])
 }
 
 fn not_able(why: Message) -> Failure {

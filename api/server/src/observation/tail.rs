@@ -9,7 +9,7 @@
 //! the reader is told how much.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -46,6 +46,31 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 const PEER_PAUSE: Duration = Duration::from_secs(2);
 /// Events of other nodes on their way to the reader.
 const MERGED_MAX_COUNT: usize = 256;
+/// How many streams the accounts with one scope can open through a node, so that they leave some for others.
+const SCOPE_STREAM_MAX_COUNT: usize = 4;
+
+/// The scope of each stream that is open through this node.
+#[derive(Default)]
+struct OpenStreams(Mutex<Vec<Weak<Scope>>>);
+
+impl OpenStreams {
+    /// Counts a stream of `scope` until the result is dropped.
+    fn add(&self, scope: &Scope) -> Answer<Arc<Scope>> {
+        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        open.retain(|it| it.strong_count() > 0);
+        let count = open.iter().filter_map(Weak::upgrade).filter(|it| **it == *scope).count();
+        if !scope.is_unlimited() && count >= SCOPE_STREAM_MAX_COUNT {
+            return Err(Failure::busy(message!(
+                "api.too_many_own_tails",
+                "your scope already has {count} live tails open on this node; close one first",
+                count
+            )));
+        }
+        let scope = Arc::new(scope.clone());
+        open.push(Arc::downgrade(&scope));
+        Ok(scope)
+    }
+}
 
 /// `GET /tail`.
 pub(crate) fn stream(call: &Call) -> Answer {
@@ -60,6 +85,7 @@ pub(crate) fn stream(call: &Call) -> Answer {
     }
     let app = &call.app;
     let nodes = traffic_nodes(call)?;
+    let scope = app.state::<OpenStreams>().add(call.scope())?;
     let permit = Arc::clone(&app.event_streams)
         .try_acquire_owned()
         .map_err(|_| Failure::too_many_streams())?;
@@ -84,7 +110,7 @@ pub(crate) fn stream(call: &Call) -> Answer {
     let grant = Grant::of(call).for_server(own);
     let reader = Stream {
         app: Arc::clone(app),
-        scope: call.scope().clone(),
+        scope,
         own_name,
         feed,
         others,
@@ -268,7 +294,7 @@ impl Follow {
 /// One open stream.
 struct Stream {
     app: Arc<App>,
-    scope: Scope,
+    scope: Arc<Scope>,
     own_name: String,
     /// None where this node's records are not wanted.
     feed: Option<Box<dyn TailFeed>>,
@@ -317,5 +343,22 @@ impl Stream {
                 return Some(Bytes::from_static(b": alive\n\n"));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_scope_cannot_take_all_streams() {
+        let scope = |label: &str| serde_json::from_value::<Scope>(json!([label])).unwrap();
+        let (open, web) = (OpenStreams::default(), scope("team=web"));
+        let mut held: Vec<_> =
+            (0..=SCOPE_STREAM_MAX_COUNT).filter_map(|_| open.add(&web).ok()).collect();
+        assert_eq!(held.len(), SCOPE_STREAM_MAX_COUNT);
+        assert!(open.add(&scope("team=db")).is_ok());
+        held.pop();
+        assert!(open.add(&web).is_ok());
     }
 }

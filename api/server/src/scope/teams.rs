@@ -10,7 +10,7 @@ use ballast_model::resource::Labels;
 use ballast_model::spec::site::{SiteSpec, certificate_name, covers};
 use ballast_model::spec::team::TeamSpec;
 use ballast_model::{
-    AnyResource, ClientAuthMode, Config, Edit, EditAction, FieldErrors, Kind, MemberSpec, Message,
+    AnyResource, CertificateSpec, Config, Edit, EditAction, FieldErrors, Kind, MemberSpec, Message,
     PoolSpec, Precondition, Resource, Scope, Snapshot, Spec, VirtualServerSpec, message,
 };
 
@@ -61,14 +61,15 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
                 }
             }
             match &is {
-                // The name is that of the automatic certificate of a site, which may be another team's.
                 AnyResource::Certificate(it) if was.is_none() && !after.teams.is_empty() => {
-                    let is_reserved = it.name.starts_with(&certificate_name("")) && !is_derived(Kind::Certificate, &it.labels);
-                    errors.require(!is_reserved, "name", "outside_scope", || {
-                        message!("team.certificate_name", "must not start with \"site.\", which is for the automatic certificates of sites")
-                    });
+                    check_certificate_name(it, errors);
                 }
-                AnyResource::Pool(pool) => check_members(&own, before.pools.get(&pool.name).map(|it| &it.spec), &pool.spec, errors),
+                AnyResource::Pool(pool) => {
+                    // A team's site can use a pool that has only another label of the account's scope.
+                    let teams = if own.is_empty() { of_scope(scope, after).collect() } else { own.clone() };
+                    let was = before.pools.get(&pool.name).map(|it| &it.spec);
+                    check_members(&teams, was, &pool.spec, errors);
+                }
                 AnyResource::Site(site) => {
                     check_fastcgi(scope, [before, after], site, errors);
                     check_client_auth(scope, [before, after], site, errors);
@@ -87,6 +88,18 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
         });
     }
     if errors.is_empty() { Ok(()) } else { Err(Failure::invalid(errors)) }
+}
+
+/// Reserves the names of automatic certificates, because their sites may belong to another team.
+fn check_certificate_name(certificate: &Resource<CertificateSpec>, errors: &mut FieldErrors) {
+    let is_reserved = certificate.name.starts_with(&certificate_name(""))
+        && !is_derived(Kind::Certificate, &certificate.labels);
+    errors.require(!is_reserved, "name", "outside_scope", || {
+        message!(
+            "team.certificate_name",
+            "must not start with \"site.\", which is for the automatic certificates of sites"
+        )
+    });
 }
 
 /// The domains that a resource claims, each with its JSON pointer.
@@ -197,17 +210,8 @@ fn check_client_auth(
     site: &Resource<SiteSpec>,
     errors: &mut FieldErrors,
 ) {
-    let is_required =
-        after.servers_of(&site.spec).filter(|it| !scope.owns(&it.labels)).any(|server| {
-            let Some(tls) = &server.spec.tls else { return false };
-            let overlaps = |name: &String| {
-                site.spec.domains.iter().any(|it| covers(name, it) || covers(it, name))
-            };
-            let named = tls.by_name.iter().filter(|it| it.server_names.iter().any(overlaps));
-            let all = named.map(|it| &it.tls).chain([tls]);
-            all.filter_map(|it| it.client_auth.as_ref())
-                .any(|it| it.mode == ClientAuthMode::Required)
-        });
+    let mut shared = after.servers_of(&site.spec).filter(|it| !scope.owns(&it.labels));
+    let is_required = shared.any(|it| it.spec.requires_client_certificate(&site.spec.domains));
     let is_same = before.sites.get(&site.name).is_some_and(|was| {
         was.spec.client_auth == site.spec.client_auth
             && was.spec.domains == site.spec.domains

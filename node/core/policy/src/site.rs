@@ -21,6 +21,7 @@ use crate::decision::{Decision, Exclusion, Progress, Ruling, Verdict};
 use crate::request::{RequestView, Subject};
 use crate::rewritten::Rewritten;
 
+mod scripted;
 mod shared;
 
 use shared::SharedGuards;

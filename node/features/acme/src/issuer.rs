@@ -41,12 +41,14 @@ mod order;
 mod preflight;
 pub(crate) mod renewal;
 mod request;
+mod share;
 
 use abandoned::OpenOrders;
 use authority::CaClient;
 use dns::Records;
 use fault::Fault;
 use order::Job;
+use share::has_room;
 
 /// Interval between checks for certificates that are due.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -147,9 +149,14 @@ impl Jobs {
     /// Whether a job for this certificate may start now.
     fn may_begin(&self, state: &State, task: &IssuanceTask<'_>) -> bool {
         let name = &task.certificate.name;
-        if self.running.len() >= JOB_MAX_COUNT
-            || self.running.contains_key(name)
+        if self.running.contains_key(name)
             || self.cooldowns.contains_key(name)
+            || !has_room(
+                &state.config,
+                task.certificate,
+                self.running.keys().map(String::as_str),
+                JOB_MAX_COUNT,
+            )
         {
             return false;
         }
@@ -159,8 +166,11 @@ impl Jobs {
             return false;
         }
         // Running jobs are counted too, because some have no order yet.
-        let order_count = state.orders().count() + self.running.len();
-        task.order.is_some() || (order_count < ACME_ORDER_MAX_COUNT && !clashes(state, task))
+        let open =
+            state.orders().map(|(name, _)| name).chain(self.running.keys().map(String::as_str));
+        task.order.is_some()
+            || (has_room(&state.config, task.certificate, open, ACME_ORDER_MAX_COUNT)
+                && !clashes(state, task))
     }
 
     /// Runs as the certificate's job, so that a new order can't create the same records meanwhile.

@@ -135,6 +135,9 @@ pub trait Host {
     }
 }
 
+/// Returns the name of a rule that protects a path and query, and was not applied to the client's request.
+pub type PathCheck<'a> = &'a dyn Fn(&Client, &[u8]) -> Option<String>;
+
 /// The exchange that a filter is called for.
 pub struct Context<'a> {
     /// The name of the virtual server.
@@ -153,6 +156,8 @@ pub struct Context<'a> {
     pub protocol: &'static str,
     /// The virtual server's security settings and state.
     pub guard: Option<&'a Arc<ballast_security::Guard>>,
+    /// Set in a site that protects paths.
+    pub path_check: Option<PathCheck<'a>>,
     /// The client's JA4 fingerprint, if it was recorded.
     pub fingerprint: Option<Rc<str>>,
     /// How close the node is to its limits.
@@ -187,6 +192,7 @@ impl<'a> Context<'a> {
             claims: None,
             protocol: "HTTP/1.1",
             guard: None,
+            path_check: None,
             fingerprint: None,
             pressure_percent: 0,
             dependencies: RefCell::default(),

@@ -47,7 +47,7 @@ pub use cache::{CacheResult, CacheStore, PeerPurge, PurgeQueue};
 pub use chain::{Chain, Outcome};
 pub use compression::CompressionCounters;
 pub use context::{
-    Client, Context, Destination, FetchError, Host, Need, Reservation, Route, Upstream,
+    Client, Context, Destination, FetchError, Host, Need, PathCheck, Reservation, Route, Upstream,
 };
 pub use dependencies::Dependencies;
 pub use filter::{Environment, Filter, Flow, Layer, LogFields, Rejection, RunsFor, Selection};

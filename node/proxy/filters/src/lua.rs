@@ -157,6 +157,7 @@ impl LuaFilter {
         let (address, scheme) = (cx.client.address, cx.client.scheme);
         state.exchange.client =
             Client { address, scheme, tls: cx.tls.clone(), claims: cx.claims.clone() };
+        let path_check = cx.path_check.map(|check| (check, head.target.clone()));
         state.exchange.request = std::mem::take(head);
         let result = state.request(cx, &self.scripts, body).await;
         *head = match self.keeps_request {
@@ -176,6 +177,13 @@ impl LuaFilter {
                     flow
                 });
             }
+        }
+        if let Some((check, _)) = path_check.filter(|(_, before)| *before != head.target)
+            && let Some(rule) = check(&cx.client, &head.target)
+        {
+            let detail =
+                format!("a script set a path that {rule} protects; rewrite it in a route instead");
+            return Err(Rejection::new(403, FailureReason::PolicyDenied).with_detail(detail));
         }
         if self.reads_response_body {
             head.headers.set("Accept-Encoding", "identity");

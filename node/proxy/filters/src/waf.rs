@@ -173,7 +173,7 @@ impl WafFilter {
     fn begin(&self, state: &mut State, cx: &Context<'_>) {
         let (client, mut host) = (&cx.client, Vec::new());
         normalize::host(client.request.authority(), &mut host);
-        let event = state.event.insert(Pending::new(cx, &self.rule_set, &host));
+        let event = state.event.insert(Pending::new(cx, &self.rule_set, &host, self.is_of_site));
         let request = ballast_waf::Request {
             method: client.request.method.as_str(),
             target: &client.request.target,

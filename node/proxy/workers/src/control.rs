@@ -14,7 +14,7 @@ use ballast_balance::{Observed, PoolMap};
 use ballast_clock::now_ms;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::status::ListenerStatus;
-use ballast_model::{Kind, Message, ResourceRef, Snapshot, Transport, message};
+use ballast_model::{Message, Snapshot, Transport};
 use ballast_virtual_servers::compile::Compiler;
 use ballast_virtual_servers::{
     CertificateMap, GroupId, PressureLevel, ProviderMap, VirtualServerSlot,
@@ -26,29 +26,21 @@ use crate::handler::Handlers;
 use crate::inherited::{Inheritance, Inherited};
 use crate::listener::{self, ListenError, ListenSocket};
 use crate::moved::Waiting;
-use crate::plane::Applied;
 use crate::reconcile::{self, AnyAddress, Listener, Owners};
 use crate::unwanted::Unwanted;
 use crate::worker::{Command, WorkerHandle};
 
 mod closing;
+mod report;
 mod succession;
 
 use closing::ByPort;
+use report::Refusal;
 
 /// How long a worker may take to close a listener before we go on without its word.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long workers may take to say whether they serve a listener of datagrams.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A part of the configuration that could not be carried out.
-#[derive(Clone)]
-struct Refusal {
-    /// Why, in a sentence.
-    error: String,
-    resource: ResourceRef,
-    revision: u64,
-}
 
 /// See the module.
 pub(crate) struct Control {
@@ -483,126 +475,6 @@ impl Control {
     /// The providers of tokens, by name.
     pub(crate) fn providers(&self) -> ProviderMap {
         self.compiler.providers()
-    }
-
-    /// What has been applied, and what could not be.
-    pub(crate) fn applied(&mut self) -> Applied {
-        let index = self.snapshot.index;
-        let pools = &self.snapshot.state.config.pools;
-        let pool_errors = self.compiler.pool_errors().map(|(name, error)| Refusal {
-            error,
-            resource: ResourceRef { kind: Kind::Pool, name: name.to_owned() },
-            revision: pools.get(name).map_or(0, |pool| pool.revision),
-        });
-        let site_errors = self.site_faults.iter().filter_map(|(name, fault)| {
-            Some(Refusal {
-                error: format!("site {name}: {}", fault.error.as_ref()?),
-                resource: ResourceRef { kind: Kind::Site, name: name.clone() },
-                revision: self.snapshot.state.config.sites.get(name)?.revision,
-            })
-        });
-        let errors: Vec<_> =
-            self.errors.iter().cloned().chain(pool_errors).chain(site_errors).collect();
-        let before = std::mem::take(&mut self.error_indexes);
-        let appeared_at = |error: &String| before.get(error).copied().unwrap_or(index);
-        self.error_indexes =
-            errors.iter().map(|it| (it.error.clone(), appeared_at(&it.error))).collect();
-        // An old error counts for the newest change of its resource, because that change did not mend it.
-        let error_indexes = errors.iter().map(|it| self.error_indexes[&it.error].max(it.revision));
-        Applied {
-            index,
-            error_indexes: error_indexes.collect(),
-            refused: errors.iter().map(|it| it.resource.clone()).collect(),
-            errors: errors.into_iter().map(|it| it.error).collect(),
-            listeners: Arc::clone(&self.listeners),
-            site_faults: Arc::clone(&self.site_faults),
-        }
-    }
-
-    /// Describes the state of each listener for the status.
-    fn describe(&mut self) {
-        let mut listeners = Vec::new();
-        let mut errors = Vec::new();
-        for server in self.snapshot.state.config.virtual_servers.iter() {
-            if !server.spec.enabled {
-                continue;
-            }
-            let slot_id = self.compiler.slot(&server.uid).map(|slot| slot.id);
-            let fault = self.compiler.error(&server.uid);
-            let refusal = |why: &str| Refusal {
-                error: format!("virtual server {}: {why}", server.name),
-                resource: ResourceRef { kind: Kind::VirtualServer, name: server.name.clone() },
-                revision: server.revision,
-            };
-            errors.extend(fault.map(refusal));
-            let listeners_here = reconcile::listeners(server, self.any);
-            let mut is_http3_down = false;
-            for ((transport, declared), listener) in server.spec.sockets().zip(listeners_here) {
-                let address = listener.1;
-                let listening = slot_id.is_some()
-                    && self.open.get(&listener).map(|open| open.owner) == slot_id
-                    && !self.failures.contains_key(&listener);
-                let http3 = transport == Transport::Udp && server.spec.has_http3();
-                is_http3_down |= http3 && !listening;
-                let error = (!listening).then(|| match self.why_not(listener, slot_id, fault) {
-                    why if http3 => message!("listener.of_http3", "HTTP/3 (UDP): {why}", why),
-                    why => why,
-                });
-                if let (Some(error), None) = (&error, fault) {
-                    errors.push(refusal(&error.text));
-                }
-                listeners.push(ListenerStatus {
-                    virtual_server: server.name.clone(),
-                    declared: declared.to_string(),
-                    address: address.to_string(),
-                    http3,
-                    listening,
-                    error_key: error.as_ref().and_then(|error| error.key.clone()),
-                    error: error.map(|error| error.text),
-                });
-            }
-            if let Some(slot) = self.compiler.slot(&server.uid)
-                && let Some(compiled) = &*slot.current().load()
-            {
-                compiled.is_http3_down.store(is_http3_down, Relaxed);
-            }
-        }
-        self.errors = errors;
-        if *self.listeners != listeners {
-            self.listeners = Arc::new(listeners);
-        }
-    }
-
-    /// The virtual server of that slot.
-    fn server_of(&self, slot_id: GroupId) -> Option<&str> {
-        let mut servers = self.snapshot.state.config.virtual_servers.iter();
-        let is_it = |uid: &str| self.compiler.slot(uid).is_some_and(|slot| slot.id == slot_id);
-        servers.find(|server| is_it(&server.uid)).map(|server| server.name.as_str())
-    }
-
-    fn why_not(
-        &self,
-        listener: Listener,
-        slot_id: Option<GroupId>,
-        fault: Option<&str>,
-    ) -> Message {
-        if let (None, Some(fault)) = (slot_id, fault) {
-            return fault.into();
-        }
-        let address = listener.1;
-        if let Some(failure) = self.failures.get(&listener) {
-            return failure.clone();
-        }
-        match self.open.get(&listener) {
-            Some(open) => {
-                let other = self.server_of(open.owner).unwrap_or("(unknown)");
-                let by = Message::resource(Kind::VirtualServer, other);
-                message!("listener.taken", "{address} is used by {by} on this node", address, by)
-            }
-            None if self.is_draining => message!("listener.draining", "the node is draining"),
-            None if !self.held.is_empty() => message!("listener.starting", "the node is starting"),
-            None => message!("listener.not_open", "{address} is not open yet", address),
-        }
     }
 }
 

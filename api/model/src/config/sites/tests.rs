@@ -2,9 +2,11 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::config::rejection::Rejection;
-use crate::plan::{Declaration, PlanOptions, plan};
+use crate::config::table::Stamp;
+use crate::plan::{Declaration, PlanOptions, plan, site_warnings};
 use crate::state::State;
 use crate::testing::applied;
+use crate::{AnyDraft, CertificateSpec, Draft};
 
 fn base() -> Config {
     let server = |name: &str, protocol: &str, port: u16| json!({"name": name, "spec": {"protocol": protocol, "addresses": ["0.0.0.0"], "ports": [port], "sites_only": true}});
@@ -134,4 +136,119 @@ fn a_site_redirects_to_an_enabled_virtual_server() {
     };
     assert_eq!(config.https_port_of(&on(&["http", "https", "new"])), Some(8443));
     assert!(config.is_reachable(&on(&["http"])) && !config.is_reachable(&on(&["http", "https"])));
+}
+
+/// The certificate of `site`, as issued for its domains.
+fn issued_until(config: &Config, site: &str, not_after_ms: u64) -> Draft<CertificateSpec> {
+    let mut issued = config.certificates.get(&site::certificate_name(site)).unwrap().to_draft();
+    let ordered = issued.spec.acme.as_ref().unwrap().ordered_at("https://ca.test/directory");
+    let obtained =
+        json!({"ordered": ordered, "at_ms": 0, "not_before_ms": 0, "not_after_ms": not_after_ms});
+    issued.spec.obtained = Some(serde_json::from_value(obtained).unwrap());
+    issued.spec.chain_pem = format!("{site} {not_after_ms}");
+    issued.spec.private_key_sealed = shop_and_issued().1.spec.private_key_sealed;
+    issued
+}
+
+fn warning_codes(before: &Config, after: &Config) -> Vec<String> {
+    let is_edited = |kind, name: &str| {
+        let revision = |config: &Config| config.resource(kind, name).map(|it| it.revision());
+        revision(before) != revision(after)
+    };
+    let warnings = site_warnings(before, after, &is_edited).into_iter();
+    warnings.map(|it| it.code().to_owned()).collect()
+}
+
+#[test]
+fn undoing_a_rename_keeps_the_newer_certificate() {
+    let (shop, _) = shop_and_issued();
+    let mut config = applied(&base(), &site("store", &["shop.test"], "https", true), 2).unwrap();
+    config
+        .certificates
+        .put(issued_until(&config, "store", 900), Stamp { index: 3, at_ms: 0, uid: "uid" });
+    let edits = [
+        Edit::delete(Kind::Site, "store"),
+        Edit::delete(Kind::Certificate, "site.store"),
+        Edit::put(AnyDraft::Site(shop.sites.get("shop").unwrap().to_draft()), "site"),
+        Edit::put(AnyDraft::Certificate(issued_until(&shop, "shop", 500)), "certificate"),
+    ];
+    let (mut next, mut errors) = (shop, FieldErrors::default());
+    next.certificates
+        .put(issued_until(&next, "shop", 500), Stamp { index: 4, at_ms: 0, uid: "uid" });
+    next.follow_site_certificates((&config, &edits), (4, 100), &mut Vec::new(), &mut errors);
+    assert_eq!(next.certificates.get("site.shop").unwrap().spec.chain_pem, "store 900");
+}
+
+#[test]
+fn a_domain_that_moves_to_a_site_with_a_certificate_gets_a_warning() {
+    let mut config = base();
+    for name in ["a", "b"] {
+        config =
+            applied(&config, &site(name, &[&format!("{name}.test")], "https", true), 2).unwrap();
+        config
+            .certificates
+            .put(issued_until(&config, name, 900), Stamp { index: 3, at_ms: 0, uid: name });
+    }
+    let mut merged = config.sites.get("a").unwrap().to_draft();
+    merged.spec.domains.push("b.test".to_owned());
+    let edits = [Edit::delete(Kind::Site, "b"), Edit::put(AnyDraft::Site(merged), "")];
+    let merged = config.edited(&edits, 4, 0).unwrap();
+    assert_eq!(merged.certificates.get("site.a").unwrap().spec.chain_pem, "a 900");
+    assert_eq!(warning_codes(&config, &merged), ["domain_loses_certificate"]);
+    let extended = applied(&config, &site("a", &["a.test", "new.test"], "https", true), 4).unwrap();
+    assert_eq!(warning_codes(&config, &extended), [""; 0]);
+}
+
+#[test]
+fn the_plan_says_what_a_virtual_server_or_team_does_to_sites() {
+    let config = applied(&base(), &site("shop", &["shop.test"], "https", true), 2).unwrap();
+    let team = json!({"teams": [{"name": "web", "spec": {"label": "team=web", "virtual_servers": ["https"]}}]});
+    let config = applied(&config, &team, 3).unwrap();
+    let https = |field: &str, value: Value| {
+        let mut spec = json!(config.virtual_servers.get("https").unwrap().spec);
+        spec[field] = value;
+        json!({"virtual_servers": [{"name": "https", "spec": spec}]})
+    };
+    let disabled = applied(&config, &https("enabled", json!(false)), 4).unwrap();
+    assert_eq!(warning_codes(&config, &disabled), ["sites_unreachable"]);
+
+    let mut login = https("site_policies", json!(["login"]));
+    let rule = json!({"name": "login", "filters": {"api_key": {"credential_set": "staff"}}});
+    login["policies"] = json!([{"name": "login", "spec": {"rules": [rule]}}]);
+    login["credential_sets"] = json!([{"name": "staff", "spec": {}}]);
+    assert_eq!(
+        warning_codes(&config, &applied(&config, &login, 4).unwrap()),
+        ["teams_see_credentials"]
+    );
+
+    let deleted = config.edited(&[Edit::delete(Kind::Team, "web")], 4, 0).unwrap();
+    assert_eq!(warning_codes(&config, &deleted), ["team_limits_lifted"]);
+}
+
+#[test]
+fn a_site_inherits_the_client_authentication_for_its_domains() {
+    let required = json!({"client_auth": {"mode": "required", "ca_pem": "ca"}});
+    let mut tls = required.clone();
+    tls["by_name"] = json!([
+        {"server_names": ["*.Open.test"], "tls": {}},
+        {"server_names": ["admin.open.test"], "tls": required},
+    ]);
+    let mut config = applied(&base(), &site("shop", &["shop.test"], "https", true), 2).unwrap();
+    let (before, mut server) =
+        (config.clone(), config.virtual_servers.get("https").unwrap().to_draft());
+    server.spec.tls = serde_json::from_value(tls).unwrap();
+    config.virtual_servers.put(server, Stamp { index: 3, at_ms: 0, uid: "" });
+    for (domain, expected) in
+        [("a.test", true), ("a.open.test", false), ("admin.open.test", true), ("*.open.test", true)]
+    {
+        let site =
+            SiteSpec::new(vec![domain.to_owned()], vec!["http".to_owned(), "https".to_owned()]);
+        assert_eq!(config.requires_client_certificate(&site), expected, "{domain}");
+    }
+    assert_eq!(warning_codes(&before, &config), [""; 0]);
+    let mut own = config.sites.get("shop").unwrap().to_draft();
+    own.spec.client_auth =
+        serde_json::from_value(json!({"mode": "optional", "ca_pem": "own"})).unwrap();
+    config.sites.put(own, Stamp { index: 3, at_ms: 0, uid: "" });
+    assert_eq!(warning_codes(&before, &config), ["site_replaces_client_auth"]);
 }

@@ -31,7 +31,7 @@ pub(super) fn of_site(
     {
         found.push(message!(
             "conversion.split",
-            "clients of the split in route {route} are assigned to its pools anew, in the same proportions",
+            "clients of the split in route {route} are reassigned to its pools, in the same proportions",
             route = rule.name
         ));
     }

@@ -4,12 +4,15 @@ use super::SiteRefusal;
 use crate::compile::{CompiledPolicy, Rule, RuleAction};
 use crate::decision::{Exclusion, Progress, Ruling, Verdict};
 use crate::request::{RequestView, Subject};
+use crate::rewritten::Rewritten;
 
 /// The virtual server's rules that apply to a request only because of a rewrite.
 #[derive(Debug, Default)]
 pub(crate) struct SharedGuards {
     pub(crate) positions: Vec<u32>,
     progress: Progress,
+    /// The path that is tested. Here, the variables of the virtual server's rules see it too.
+    path: Rewritten,
 }
 
 impl SharedGuards {
@@ -23,7 +26,9 @@ impl SharedGuards {
     ) -> Option<Ruling<'p>> {
         self.progress.matched.clear();
         self.progress.variables.clear();
-        let (verdict, denied_by) = base.run(rewritten, &mut self.progress);
+        self.path.text.clone_from(&rewritten.rewritten?.text);
+        self.path.finish(rewritten.requested().path, 0);
+        let (verdict, denied_by) = base.run(self.path.apply(rewritten), &mut self.progress);
         if verdict.is_denial() {
             let at = denied_by.or(self.progress.matched.last().copied());
             self.positions.extend(at);

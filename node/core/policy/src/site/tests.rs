@@ -202,3 +202,48 @@ fn a_slash_that_a_rewrite_escapes_does_not_hide_a_protected_path() {
         }
     }
 }
+
+#[test]
+fn a_shared_denial_by_variable_follows_a_rewrite() {
+    let base = json!([
+        { "name": "note", "variables": [{ "name": "p", "value": "${path}" }] },
+        { "name": "deny", "when": { "variable": { "name": "p", "prefix": "/var" } },
+          "action": { "respond": { "status": 403 } } },
+    ]);
+    let rewrite = json!({ "path": { "prefix": { "from": "/a", "to": "/" } } });
+    let site = site_after(
+        Some(&base),
+        json!({ "routes": [{ "name": "a", "when": below("/a"), "rewrite": rewrite }] }),
+    );
+    for (target, is_denied) in [("/var", true), ("/a/var", true), ("/a/other", false)] {
+        let (request, mut scratch) = (get("a.test", target), Scratch::default());
+        assert_eq!(
+            site.evaluate(&request, &mut scratch).verdict().is_denial(),
+            is_denied,
+            "{target}"
+        );
+    }
+}
+
+#[test]
+fn the_path_of_a_script_must_not_skip_a_protection() {
+    let base = json!([{ "name": "ops", "when": below("/ops"), "filters": { "basic_auth": { "credential_set": "ops" } } }]);
+    let protections = json!([{ "name": "login", "when": below("/admin"), "basic_auth": { "credential_set": "staff" } }]);
+    let site = site_after(Some(&base), json!({ "protections": protections }));
+    assert!(site.protects_paths());
+    for (requested, set, expected) in [
+        ("/", "/other?a", None),
+        ("/", "/admin/a", Some("login")),
+        ("/", "/a/../admin", Some("login")),
+        ("/", "/ops%2Fa", Some("ops")),
+        ("/admin", "/admin/a", None),
+        ("/ops", "/ops/a", None),
+        ("/ops", "/admin", Some("login")),
+    ] {
+        assert_eq!(
+            site.skipped_protection(&get("a.test", requested), set.as_bytes()),
+            expected,
+            "{requested} {set}"
+        );
+    }
+}

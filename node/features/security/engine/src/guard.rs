@@ -203,8 +203,9 @@ impl Guard {
         self.server.activity().count(Counter::Inspected);
     }
 
-    /// Records a request that matched WAF rules.
-    pub fn matched(&self, mut event: WafEvent, request: &Refusal<'_>) {
+    /// Records a request that matched WAF rules. Unless the WAF is a site's own, only the virtual server can exclude the
+    /// matches, so it gets the proposals.
+    pub fn matched(&self, mut event: WafEvent, request: &Refusal<'_>, is_of_site: bool) {
         if event.outcome == WafOutcome::Detected {
             self.record(Counter::WafDetected, request);
         }
@@ -217,7 +218,9 @@ impl Guard {
         let groups =
             path.map(|path| matches::groups_of(&event, &path, client_network(request.client)));
         event.path = request.short_path().into_owned();
-        lock(&self.server.activity().matches).add(event, groups.unwrap_or_default());
+        let owner = if is_of_site { self } else { self.outermost() };
+        lock(&owner.server.activity().matches).add_groups(groups.unwrap_or_default());
+        lock(&self.server.activity().matches).add_event(event);
     }
 
     /// The exclusions for a request. `host` has no port. Those of a site apply only if the WAF is the site's own.

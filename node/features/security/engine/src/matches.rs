@@ -94,13 +94,17 @@ pub(crate) struct Matches {
 }
 
 impl Matches {
-    pub(crate) fn add(&mut self, mut event: WafEvent, groups: Vec<MatchGroup>) {
+    pub(crate) fn add_groups(&mut self, groups: Vec<MatchGroup>) {
         for group in groups {
             match self.groups.get_mut(&group.place) {
                 Some(known) => known.add(group),
                 None => drop(self.groups.insert(group.place.clone(), group)),
             }
         }
+        self.enforce_limits();
+    }
+
+    pub(crate) fn add_event(&mut self, mut event: WafEvent) {
         event.matches.truncate(EVENT_MATCH_MAX_COUNT);
         event.matches.shrink_to_fit();
         self.events[usize::from(event.outcome != WafOutcome::Blocked)].push_front(event);

@@ -35,7 +35,7 @@ fn proposals(matches: &[(u8, &str, &str, u32)], existing: &[WafExclusion]) -> Ve
         let matches = vec![WafMatch { rule_id, target: target.into(), ..WafMatch::default() }];
         let outcome = if path == "/blocked" { WafOutcome::Blocked } else { WafOutcome::Detected };
         let event = WafEvent { outcome, status: 200, matches, ..WafEvent::default() };
-        guard.matched(event, &request([10, 0, 0, client].into(), path));
+        guard.matched(event, &request([10, 0, 0, client].into(), path), false);
     }
     propose("web", lock(&server.activity().matches).groups.values().cloned().collect(), existing)
 }
@@ -162,4 +162,26 @@ fn failed_logins_count_at_every_path_that_runs_the_script() {
             .posted(401, &request([192, 0, 2, 1].into(), path));
         assert_eq!(is_counted.load(Ordering::Relaxed), is_login, "{path}");
     }
+}
+
+#[test]
+fn the_matches_of_a_shared_waf_are_proposed_to_the_virtual_server() {
+    let bans = Arc::default();
+    let ((shared, server), own) = (guard(&bans), Arc::new(Server::default()));
+    let host = VirtualServerSpec::new(Protocol::Http, "0.0.0.0:80".parse().unwrap(), "web");
+    let spec = ballast_model::spec::site::SiteSpec::new(Vec::new(), Vec::new());
+    let site = Guard::of_site(Arc::clone(&own), &spec, (&host, &Arc::new(shared)), None, &bans);
+    for (path, is_of_site) in [("/own", true), ("/shared", false)] {
+        let matches = vec![WafMatch { rule_id: 1, target: "ARGS:a".into(), ..WafMatch::default() }];
+        let event = WafEvent { outcome: WafOutcome::Blocked, matches, ..WafEvent::default() };
+        site.matched(event, &request([10, 0, 0, 1].into(), path), is_of_site);
+    }
+    let paths = |server: &Server| {
+        lock(&server.activity().matches).groups.keys().map(|it| it.path.clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        (paths(&own), paths(&server)),
+        (vec!["/own".to_owned()], vec!["/shared".to_owned()])
+    );
+    assert_eq!(lock(&own.activity().matches).events[0].len(), 2);
 }

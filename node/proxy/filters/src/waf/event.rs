@@ -39,6 +39,7 @@ pub(super) struct Pending {
     /// The limit that the body exceeds, if `block` mode rejects it for that.
     pub(super) oversize: Option<WafMatch>,
     is_blocked: bool,
+    is_of_site: bool,
     /// `None` in a dry run.
     guard: Option<Arc<Guard>>,
     virtual_server: Arc<str>,
@@ -53,7 +54,12 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    pub(super) fn new(cx: &Context<'_>, rule_set: &Arc<str>, host: &[u8]) -> Self {
+    pub(super) fn new(
+        cx: &Context<'_>,
+        rule_set: &Arc<str>,
+        host: &[u8],
+        is_of_site: bool,
+    ) -> Self {
         let request = &cx.client.request;
         Self {
             id: RandomState::new().hash_one(0_u8),
@@ -61,6 +67,7 @@ impl Pending {
             was_forwarded: false,
             oversize: None,
             is_blocked: false,
+            is_of_site,
             guard: cx
                 .guard
                 .filter(|_| !cx.is_dry_run())
@@ -116,7 +123,7 @@ impl Pending {
         if self.is_blocked && !self.was_forwarded && self.oversize.is_none() && self.status != 500 {
             guard.request_blocked(&request);
         }
-        guard.matched(event, &request);
+        guard.matched(event, &request, self.is_of_site);
     }
 
     pub(super) fn log(self, fields: &mut LogFields) {

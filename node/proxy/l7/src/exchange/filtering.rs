@@ -10,7 +10,9 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use ballast_filters::{Chain, Context, Destination, FilterSet, LogFields, Outcome, Rejection};
+use ballast_filters::{
+    Chain, Context, Destination, FilterSet, LogFields, Outcome, PathCheck, Rejection,
+};
 use ballast_http::{Body, Headers, Response, ResponseHead};
 use ballast_model::FilterName;
 use ballast_policy::target;
@@ -28,7 +30,7 @@ use crate::codec::request::{Method, ParsedRequest};
 use crate::codec::response::ParsedResponse;
 use crate::io::peer::why_left;
 use crate::routing::grpc::GrpcForm;
-use crate::routing::stages::Inbound;
+use crate::routing::stages::{Inbound, path_check};
 use crate::routing::{Routing, dependencies, key, member_has_tls, persistence};
 use crate::session::Session;
 use crate::session::failure::Failure;
@@ -228,7 +230,9 @@ impl Exchange<'_> {
             sets,
             persistence,
         };
+        let path_check = path_check(&session.server, &session.facts, &host);
         let mut cx = Context::new(&host, &session.server.name, client, destination);
+        cx.path_check = path_check.as_ref().map(|it| it as PathCheck<'_>);
         if let Some(prefixes) = request.routing.as_mut().and_then(|it| it.prefixes.take()) {
             cx.route = *prefixes;
         }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use ballast_filters::{
     Client, Context, Dependencies, Destination, FetchError, FilterSet, Host, Need, Outcome,
-    Reservation, Route, Upstream,
+    PathCheck, Reservation, Route, Upstream,
 };
 use ballast_http::{Request, RequestHead, Response};
 use ballast_model::ForwardedFor;
@@ -18,7 +18,7 @@ use ballast_virtual_servers::{CompiledFilters, VirtualServer};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::routing::stages::{Inbound, PolicyRuling};
+use crate::routing::stages::{Inbound, PolicyRuling, path_check};
 use crate::routing::{dependencies, member_has_tls, prefixes};
 use crate::session::client::ClientFacts;
 use crate::session::failure::Failure;
@@ -160,7 +160,9 @@ impl<'a> DryRun<'a> {
             return Ok(None);
         };
         let host = DryHost { sets: &sets, now_ms };
+        let path_check = path_check(server, facts, &host);
         let mut cx = Context::new(&host, &server.name, client, destination);
+        cx.path_check = path_check.as_ref().map(|it| it as PathCheck<'_>);
         (cx.route, cx.tls, cx.claims, cx.guard) = (route, tls, claims, Some(&server.guard));
         dependencies::add_client(&mut dependencies, facts);
         cx.dependencies.replace(dependencies);

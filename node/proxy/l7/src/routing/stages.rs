@@ -33,7 +33,7 @@ use crate::session::worker::PolicyScratch;
 
 mod inbound;
 
-pub(crate) use inbound::{HeadView, Inbound};
+pub(crate) use inbound::{HeadView, Inbound, path_check};
 
 /// The environment of the stages. It supplies all inputs besides the request, and performs their side effects.
 pub(crate) trait Runner {

@@ -161,9 +161,31 @@ async fn a_site_that_requires_a_client_certificate_is_not_served_over_plain_http
     let origin = Origin::echo().await;
     let mut plane = Plane::start(&[origin.address]).await;
     let client_auth = asking(&Ca::new("clients"), ClientAuthMode::Required).client_auth;
-    plane.edit(&[site(&plane, "admin", json!({"client_auth": client_auth}))]);
+    let secure = |tls: Value| {
+        let spec = json!({"protocol": "https", "addresses": ["127.0.0.1"], "ports": [1], "sites_only": true,
+            "enabled": false, "tls": tls});
+        Edit::put(
+            AnyDraft::VirtualServer(Draft::new("secure", serde_json::from_value(spec).unwrap())),
+            "secure",
+        )
+    };
+    let heir = json!({"domains": ["heir.test"], "virtual_servers": [SERVER, "secure"], "pool": plane.server.pool,
+        "redirect_to_https": false});
+    let heir = Edit::put(
+        AnyDraft::Site(Draft::new("heir", serde_json::from_value(heir).unwrap())),
+        "heir",
+    );
+    plane.edit(&[
+        secure(json!({})),
+        heir,
+        site(&plane, "admin", json!({"client_auth": client_auth})),
+    ]);
     plane.apply().await;
     assert_eq!(plane.connect().await.ask(&get("admin.test", "/")).await.status(), 403);
+    assert_eq!(plane.connect().await.ask(&get("heir.test", "/")).await.status(), 200);
+    plane.edit(&[secure(json!({"client_auth": client_auth}))]);
+    plane.apply().await;
+    assert_eq!(plane.connect().await.ask(&get("heir.test", "/")).await.status(), 403);
 }
 
 #[tokio::test]

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use ballast_model::spec::site::{self, SiteRules, SiteSpec};
 use ballast_model::{
-    ClientAuthMode, Config, Filters, ForceHttps, HttpSettings, Kind, Persistence, Resource,
-    VirtualServerSpec,
+    Config, Filters, ForceHttps, HttpSettings, Kind, Persistence, Resource, VirtualServerSpec,
 };
 use ballast_policy::{Closure, SiteRefusal};
 use ballast_telemetry::rule_hits::RuleCounters;
@@ -119,11 +118,9 @@ impl Compiler {
         if server.http.force_https.is_some() && host.resource.spec.http.trusted_proxies.is_empty() {
             return Ok(server);
         }
-        let needs_certificate =
-            spec.client_auth.as_ref().is_some_and(|it| it.mode == ClientAuthMode::Required);
         let closure = match &spec.maintenance {
             _ if !spec.enabled => Some(Closure::new(SiteRefusal::Disabled)),
-            _ if needs_certificate && host.tls.is_none() => {
+            _ if site.needs_client_certificate && host.tls.is_none() => {
                 Some(Closure::new(SiteRefusal::NeedsTls))
             }
             maintenance => maintenance.as_ref().map(Closure::of_maintenance),

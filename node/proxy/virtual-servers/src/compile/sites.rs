@@ -33,6 +33,7 @@ pub(super) struct KnownSite {
     pub(super) resource: Arc<Resource<SiteSpec>>,
     pub(super) counters: Arc<SiteCounters>,
     pub(super) https_port: Option<u16>,
+    pub(super) needs_client_certificate: bool,
     /// What its rules reference.
     pub(super) named: Box<[(Kind, Box<str>)]>,
     sources: SetSources,
@@ -146,6 +147,7 @@ impl Compiler {
             resource: Arc::clone(resource),
             counters: self.counters.add_site(&resource.name),
             https_port: None,
+            needs_client_certificate: false,
             named: Box::default(),
             sources: SetSources::default(),
             version: 0,
@@ -163,14 +165,20 @@ impl Compiler {
             named.dedup();
             (site.resource, site.named) = (Arc::clone(resource), named.into());
         }
-        let (mut sources, https_port) =
-            (SetSources::default(), config.https_port_of(&resource.spec));
+        let mut sources = SetSources::default();
         let named = site.named.iter().map(|(kind, name)| (*kind, &**name));
         self.policies.add_named(config, named, &self.pool_slots, &mut sources);
-        if is_edited || sources != site.sources || https_port != site.https_port {
+        let tls = (
+            config.https_port_of(&resource.spec),
+            config.requires_client_certificate(&resource.spec),
+        );
+        if is_edited
+            || sources != site.sources
+            || tls != (site.https_port, site.needs_client_certificate)
+        {
             self.sites.version += 1;
-            (site.sources, site.https_port, site.version) =
-                (sources, https_port, self.sites.version);
+            (site.sources, site.version) = (sources, self.sites.version);
+            (site.https_port, site.needs_client_certificate) = tls;
         }
         let certificates =
             resource.certificate_names().filter_map(|name| config.certificates.get(&name));

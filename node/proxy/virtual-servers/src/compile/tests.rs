@@ -5,6 +5,8 @@ use ballast_model::{
 };
 use ballast_test_kit::certificates::Leaf;
 
+use ballast_balance::Observed;
+
 use super::*;
 use crate::challenges::tests::state;
 

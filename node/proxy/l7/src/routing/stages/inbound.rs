@@ -66,11 +66,46 @@ pub(super) trait Lazy {
     fn now_ms(&self) -> u64;
 }
 
+/// The facts about a request whose rules are evaluated again: only the time.
+struct Repeated(u64);
+
+impl Lazy for Repeated {
+    fn id(&self) -> &[u8] {
+        b""
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.0
+    }
+}
+
+/// The [check](ballast_filters::PathCheck) for the paths that scripts set, if `server` is a site that protects paths.
+pub(crate) fn path_check<'a>(
+    server: &'a VirtualServer,
+    facts: &'a ClientFacts,
+    host: &'a dyn ballast_filters::Host,
+) -> Option<impl Fn(&ballast_filters::Client, &[u8]) -> Option<String>> {
+    let policy =
+        server.policies.as_deref().map(PolicySet::policy).filter(|it| it.protects_paths())?;
+    Some(move |client: &ballast_filters::Client, target: &[u8]| {
+        let (head, lazy) = (&client.request, Repeated(host.now_ms()));
+        let line = [head.method.as_str().as_bytes(), head.authority(), &head.target];
+        let request = HeadView::of_parts(
+            server,
+            (facts, client.address.ip()),
+            line,
+            head.headers.view(),
+            &lazy,
+        );
+        policy.skipped_protection(&request, target).map(str::to_owned)
+    })
+}
+
 /// A request as policies see it.
 pub(crate) struct HeadView<'r> {
-    raw: &'r [u8],
-    head: &'r ParsedRequest,
-    fields: &'r [Field],
+    method: &'r [u8],
+    authority: &'r [u8],
+    headers: HeadersRef<'r>,
     path: &'r [u8],
     query: Option<&'r [u8]>,
     scheme: Scheme,
@@ -89,7 +124,19 @@ pub(crate) struct HeadView<'r> {
 impl<'r> HeadView<'r> {
     pub(super) fn new(inbound: &Inbound<'r, 'r>, lazy: &'r dyn Lazy) -> Self {
         let Inbound { server, client, source, raw, head, fields, .. } = *inbound;
-        let target = head.target.of_head(raw);
+        let authority = head.host.map_or(&[][..], |host| host.of_head(raw));
+        let line = [head.method_name.of_head(raw), authority, head.target.of_head(raw)];
+        Self::of_parts(server, (client, source), line, HeadersRef { bytes: raw, fields }, lazy)
+    }
+
+    #[inline]
+    fn of_parts(
+        server: &'r VirtualServer,
+        (client, source): (&'r ClientFacts, IpAddr),
+        [method, authority, target]: [&'r [u8]; 3],
+        headers: HeadersRef<'r>,
+        lazy: &'r dyn Lazy,
+    ) -> Self {
         let (path, query) = match memchr::memchr(b'?', target) {
             Some(at) => (&target[..at], Some(&target[at + 1..])),
             None => (target, None),
@@ -98,9 +145,9 @@ impl<'r> HeadView<'r> {
         Self {
             reserved: seen.filter(|seen| seen.has_reserved()),
             policies: server.policies.as_deref(),
-            raw,
-            head,
-            fields,
+            method,
+            authority,
+            headers,
             path: if path.is_empty() { b"/" } else { path },
             query,
             scheme: if client.scheme == "https" { Scheme::Https } else { Scheme::Http },
@@ -115,7 +162,7 @@ impl<'r> HeadView<'r> {
 
 impl RequestView for HeadView<'_> {
     fn method(&self) -> &[u8] {
-        self.head.method_name.of_head(self.raw)
+        self.method
     }
 
     fn scheme(&self) -> Scheme {
@@ -123,7 +170,7 @@ impl RequestView for HeadView<'_> {
     }
 
     fn authority(&self) -> &[u8] {
-        self.head.host.map_or(b"", |host| host.of_head(self.raw))
+        self.authority
     }
 
     fn path(&self) -> &[u8] {
@@ -172,9 +219,8 @@ impl RequestView for HeadView<'_> {
     }
 
     fn headers(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let raw = self.raw;
-        let came =
-            self.fields.iter().map(move |field| (field.name_of(raw), field.value.of_head(raw)));
+        let HeadersRef { bytes: raw, fields } = self.headers;
+        let came = fields.iter().map(move |field| (field.name_of(raw), field.value.of_head(raw)));
         came.filter(|(name, _)| self.trusts_identity_headers || !is_client_identity(name))
             .filter(|(name, _)| !self.reserved.is_some_and(|seen| seen.is_reserved(name)))
             .chain(trailer::fields_of(self.identity))

@@ -1,0 +1,86 @@
+//! Plan warnings about teams.
+
+use std::collections::BTreeSet;
+
+use crate::base::kind::Kind;
+use crate::base::message::Message;
+use crate::base::resource::Resource;
+use crate::config::Config;
+use crate::message;
+use crate::plan::Warning;
+use crate::spec::site;
+use crate::spec::team::TeamSpec;
+
+pub(super) fn warnings(
+    before: &Config,
+    config: &Config,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for team in config.teams.iter().filter(|it| is_edited(Kind::Team, &it.name)) {
+        warnings.extend(domains_held_by_others(config, team));
+    }
+    let known = shared_logins(before);
+    for (server, policy) in shared_logins(config).into_iter().filter(|it| !known.contains(it)) {
+        let message = message!(
+            "plan.teams_see_credentials",
+            "{policy} checks passwords or API keys on the domains of teams, and a team can read all that clients send to \
+             its domains; use credentials that give no access elsewhere",
+            policy = Message::resource(Kind::Policy, policy)
+        );
+        warnings.push(
+            Warning::about("teams_see_credentials", Kind::VirtualServer, server, message)
+                .naming(Kind::Policy, policy),
+        );
+    }
+    for team in before
+        .teams
+        .iter()
+        .filter(|old| config.teams.iter().all(|it| it.spec.label != old.spec.label))
+    {
+        let message = message!(
+            "plan.team_limits_lifted",
+            "accounts with the scope {label} keep their resources, and its quotas and member_addresses no longer limit \
+             them; to end their access, delete those accounts",
+            label = team.spec.label.to_string()
+        );
+        warnings.push(Warning::about("team_limits_lifted", Kind::Team, &team.name, message));
+    }
+    warnings
+}
+
+/// The virtual servers that teams may use, each with a site policy that checks passwords or API keys.
+fn shared_logins(config: &Config) -> BTreeSet<(&str, &str)> {
+    let names: BTreeSet<_> = config.teams.iter().flat_map(|it| &it.spec.virtual_servers).collect();
+    let servers = names.into_iter().filter_map(|name| config.virtual_servers.get(name));
+    let pairs = servers.flat_map(|server| {
+        server.spec.site_policies.iter().map(|it| (server.name.as_str(), it.as_str()))
+    });
+    let has_login = |policy: &str| {
+        let mut rules = config.policies.get(policy).into_iter().flat_map(|it| &it.spec.rules);
+        rules.any(|it| it.filters.basic_auth.is_some() || it.filters.api_key.is_some())
+    };
+    pairs.filter(|(_, policy)| has_login(policy)).collect()
+}
+
+/// Warns about each site of another team that serves a domain of `team`, because a grant takes nothing away that exists.
+fn domains_held_by_others(config: &Config, team: &Resource<TeamSpec>) -> Vec<Warning> {
+    let of_others = config.sites.iter().filter(|site| {
+        !team.spec.label.matches(&site.labels)
+            && config.teams.iter().any(|it| it.spec.label.matches(&site.labels))
+    });
+    let is_held = |domain: &&String| {
+        team.spec.domains.iter().any(|own| site::covers(domain, own))
+            || config.team_of_domain(domain).is_some_and(|it| it.name == team.name)
+    };
+    let warnings = of_others.filter_map(|site| {
+        let message = message!(
+            "plan.team_domain_in_use",
+            "{site} of another team serves {domain}, and keeps getting requests for this team's domains; change that site",
+            site = Message::resource(Kind::Site, &site.name),
+            domain = site.spec.domains.iter().find(is_held)?
+        );
+        Some(Warning::about("team_domain_in_use", Kind::Team, &team.name, message).naming(Kind::Site, &site.name))
+    });
+    warnings.collect()
+}

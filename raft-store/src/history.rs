@@ -156,8 +156,13 @@ impl Event {
 
     /// Approximate memory use, counted in references to resources, because each state has its own tables of them.
     fn weight(&self) -> usize {
-        let Config { policies, pools, virtual_servers, .. } = &self.after;
-        EVENT_WEIGHT + policies.len() + pools.len() + virtual_servers.len()
+        let Config { certificates, policies, pools, sites, virtual_servers, .. } = &self.after;
+        EVENT_WEIGHT
+            + certificates.len()
+            + policies.len()
+            + pools.len()
+            + sites.len()
+            + virtual_servers.len()
     }
 }
 

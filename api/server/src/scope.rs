@@ -6,6 +6,7 @@
 mod domains;
 mod errors;
 mod escalation;
+mod fastcgi;
 pub(crate) mod listeners;
 mod mesh;
 pub(crate) mod observed;
@@ -137,6 +138,7 @@ pub(crate) fn check_command(
         if let Some(after) = after {
             listeners::check(scope, before, body.edits(), after)?;
             teams::check(scope, &before.config, body.edits(), after)?;
+            fastcgi::check(scope, &before.config, body.edits(), after)?;
             domains::check(scope, &before.config, body.edits(), after)?;
             zones::check(scope, &before.config, body.edits(), after)?;
             unconfirmed::check_room(before, body)?;

@@ -326,3 +326,61 @@ async fn a_team_cannot_get_around_the_rules_for_all_sites() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_team_does_not_choose_what_a_shared_pool_runs() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let World { web, cluster, .. } = &World::start(&lab).await?;
+    let php = json!({"name": "php", "labels": {"shared": "true"}, "spec": {"protocol": "fastcgi", "fastcgi": {"root": "/srv/a"}}});
+    cluster.apply(&json!({"pools": [php]})).await?;
+    let with = |field: &str, value: Value| {
+        let mut spec =
+            json!({"domains": ["a.web.test"], "virtual_servers": ["front"], "pool": "php"});
+        spec[field] = value;
+        json!({"sites": [owned("web", "a", &spec)]})
+    };
+    apply(web, with("enabled", json!(true))).await.unwrap();
+    for declaration in [
+        with("routes", json!([{"name": "other", "fastcgi": {"root": "/srv/b"}}])),
+        with(
+            "filters",
+            json!({"static_files": {"root": "/srv/b", "resolve_root": true, "fallback": "pool"}}),
+        ),
+    ] {
+        let problem = apply(web, declaration).await.unwrap_err();
+        ensure!(problem.contains("FastCGI pool outside your scope"), "{problem}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_plan_names_the_sites_that_lose_a_certificate() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let World { web, cluster, address, .. } = &World::start(&lab).await?;
+    let leaf = TestCa::new()?.issue(&["*.web.test"])?;
+    let front = |certificates: &[&str]| {
+        json!([{"name": "front", "spec": {"protocol": "https", "addresses": [address.ip()], "ports": [address.port()],
+            "sites_only": true, "certificates": certificates, "priority": "high"}}])
+    };
+    let wild = json!({"name": "wild", "spec": {"chain_pem": leaf.chain_pem, "private_key_pem": leaf.key_pem}});
+    cluster.apply(&json!({"certificates": [wild], "virtual_servers": front(&["wild"])})).await?;
+    for (domain, is_missing) in [("a.b.web.test", true), ("a.web.test", false)] {
+        let report = apply(web, json!({"sites": [site("web", "shop", domain)]})).await.unwrap();
+        ensure!(report.contains("site_needs_certificate") == is_missing, "{report}");
+    }
+    let plan = |body: Value| {
+        call(cluster.client(), Request::api(Method::POST, ["plan"]).json(&body).unwrap())
+    };
+    let removed = plan(json!({"virtual_servers": front(&[])})).await.unwrap();
+    ensure!(removed.contains("has a certificate for a.web.test"), "{removed}");
+    let mut automatic = site("web", "shop", "a.web.test");
+    automatic["spec"]["acme"] = json!({"account": "ca"});
+    let account = json!({"name": "ca", "spec": {"directory_url": format!("https://{address}/"), "terms_of_service_agreed": true}});
+    let moved = plan(
+        json!({"virtual_servers": front(&[]), "sites": [automatic], "acme_accounts": [account]}),
+    )
+    .await
+    .unwrap();
+    ensure!(moved.contains("domain_loses_certificate"), "{moved}");
+    Ok(())
+}

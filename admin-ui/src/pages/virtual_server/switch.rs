@@ -49,7 +49,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     });
     let dismiss = Callback::new(move |()| is_asked.set(false));
     view! {
-        <Show when=move || editor.may_write(Kind::VirtualServer)>
+        <Show when=move || site.name.with_value(|name| editor.may_change(Kind::VirtualServer, name))>
             // Enable and Disable share one button, so that it keeps the keyboard focus.
             <button
                 type="button"

@@ -49,7 +49,7 @@ impl Convert {
                 some => format!("Differences:\n{some}"),
             };
             let outcome = match report.index {
-                _ if report.plan.is_empty() => "There are no host rules to convert.".to_owned(),
+                _ if report.plan.is_empty() => "No host rules can be converted.".to_owned(),
                 index if report.applied => format!("Applied at index {index}."),
                 index => format!(
                     "Nothing was changed. To apply this plan, add --apply --if-index {index}."

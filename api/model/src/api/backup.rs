@@ -19,6 +19,7 @@ use crate::log::mesh::MeshRegistry;
 use crate::message;
 use crate::spec::node::NodeSpec;
 use crate::spec::pool::member_states::GivenStates;
+use crate::spec::site::CERTIFICATE_LABEL;
 use crate::state::Snapshot;
 
 /// The format of backups that this version writes, and the newest one that it reads.
@@ -403,6 +404,14 @@ impl Backup {
                 restored.drafts.push((draft, is_sealed));
             }
         }
+        // A site's automatic certificate cannot exist without the site.
+        let sites = restored.drafts.iter().filter(|(draft, _)| draft.kind() == Kind::Site);
+        let sites: BTreeSet<_> = sites.map(|(draft, _)| draft.name().to_owned()).collect();
+        restored.drafts.retain(|(draft, _)| {
+            let site =
+                draft.labels().get(CERTIFICATE_LABEL).filter(|_| draft.kind() == Kind::Certificate);
+            site.is_none_or(|name| sites.contains(name) || config.sites.get(name).is_some())
+        });
         if account_count > 0 {
             restored.notes.push(match account_count {
                 1 => message!(

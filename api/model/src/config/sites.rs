@@ -71,6 +71,19 @@ impl Config {
             .filter(move |site| site.spec.virtual_servers.iter().any(|it| it == server))
     }
 
+    /// The site on a virtual server that gets the requests for `host`, which is in lowercase.
+    pub fn site_for<'a>(
+        &'a self,
+        server: &'a str,
+        host: &str,
+    ) -> Option<&'a Arc<Resource<SiteSpec>>> {
+        let domains = self
+            .sites_on(server)
+            .flat_map(|site| site.spec.domains.iter().map(move |it| (site, it)));
+        let matching = domains.filter(|(_, pattern)| site::covers(pattern, host));
+        matching.max_by_key(|(_, pattern)| site::specificity(pattern)).map(|(site, _)| site)
+    }
+
     /// The sites of each virtual server that has any.
     pub fn sites_by_server(&self) -> BTreeMap<&str, Vec<&Arc<Resource<SiteSpec>>>> {
         let mut all = BTreeMap::<_, Vec<_>>::new();

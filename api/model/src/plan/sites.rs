@@ -13,8 +13,9 @@ use crate::spec::policy::{PolicyRule, PolicySpec};
 use crate::spec::site::{self, RuleRole, SiteSpec};
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
+mod access;
+mod shared;
 mod teams;
-mod tls;
 
 /// Warnings about the order of rules, which does not matter to protections.
 const ABOUT_ORDER: [&str; 2] = ["guard_bypassed", "rule_unreachable"];
@@ -31,10 +32,13 @@ pub fn site_warnings(
     for site in config.sites.iter().filter(|it| is_edited(Kind::Site, &it.name)) {
         warnings.extend(of_rules(config, site));
         warnings.extend(unencrypted(config, site));
-        warnings.extend(tls::without_certificate(config, site));
+        warnings.extend(access::conflicting_logins(site));
         warnings.extend(taken_domains(before, config, site));
     }
-    warnings.extend(tls::lost_certificates(before, config, is_edited));
+    warnings.extend(
+        config.sites.iter().filter_map(|site| access::skipped_scripts(config, site, is_edited)),
+    );
+    warnings.extend(shared::warnings(before, config, is_edited));
     warnings.extend(teams::warnings(before, config, is_edited));
     let had_sites = before.sites_by_server();
     for server in
@@ -49,7 +53,7 @@ pub fn site_warnings(
         if is_edited(Kind::VirtualServer, &server.name) {
             warnings.extend(unreachable_sites(before, config, server));
         }
-        warnings.extend(tls::replaced_client_auth(before, config, server, is_edited));
+        warnings.extend(access::replaced_client_auth(before, config, server, is_edited));
         let is_new = |policy: &str| {
             let had = before.virtual_servers.get(&server.name);
             is_edited(Kind::Policy, policy)
@@ -123,6 +127,18 @@ fn unencrypted(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
         );
         return about("site_without_https", message);
     }
+    if servers.clone().all(|it| {
+        it.protocol != Protocol::Https
+            && it.http.force_https.is_some()
+            && it.http.trusted_proxies.is_empty()
+    }) {
+        let message = message!(
+            "plan.site_redirected_away",
+            "its virtual server redirects all requests to HTTPS, but it is not on an https virtual server; add one to \
+             virtual_servers"
+        );
+        return about("site_without_https", message);
+    }
     let protections = spec.protections.iter();
     let has_passwords = protections
         .map(site::Protection::filters)
@@ -154,7 +170,10 @@ fn taken_domains(before: &Config, config: &Config, site: &Resource<SiteSpec>) ->
         let mut rules = policies.flat_map(|it| it.spec.rules.iter().map(move |rule| (it, rule)));
         let (policy, rule, host) = rules.find_map(|(policy, rule)| {
             let hosts = super::conversion::hosts_in(rule);
-            let host = hosts.into_iter().find(|host| new.iter().any(|it| site::covers(it, host)))?;
+            let is_taken = |host: &String| {
+                new.iter().any(|it| site::covers(it, host)) && config.site_for(&server.name, host).is_some_and(|it| it.name == site.name)
+            };
+            let host = hosts.into_iter().find(is_taken)?;
             Some((policy, rule, host))
         })?;
         let message = message!(

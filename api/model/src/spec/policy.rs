@@ -42,6 +42,7 @@ pub use headers::HeaderReplacement;
 pub use modify::{
     ClaimMatch, ClaimValue, HeaderEdits, KeyPart, Mirror, RateLimit, RequestTimeouts, RequireJwt,
 };
+pub use path_info::script_paths;
 pub use rewrite::{
     PathRewrite, PrefixRewrite, QueryRewrite, Redirect, RegexRewrite, Rewrite, Scheme,
 };

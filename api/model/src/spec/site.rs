@@ -99,7 +99,7 @@ pub struct SiteSpec {
     #[field(omit_default)]
     pub allow_ambiguous_paths: bool,
     /// Whether to accept `%2F` and `%5C` in paths that match the same protections and routes whether or not they are
-    /// decoded.
+    /// decoded. They are also accepted if the virtual server has `http.allow_encoded_slashes`.
     #[field(omit_default)]
     pub allow_encoded_slashes: bool,
     /// Custom pages for Ballast's own errors, including the 503 of maintenance. For other statuses, the virtual

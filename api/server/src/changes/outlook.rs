@@ -15,7 +15,7 @@ use ballast_model::{
 };
 use ballast_tls::leaf;
 
-use crate::changes::warnings::changed;
+use crate::changes::warnings::{changed, sites::without_certificates};
 use crate::context::call::Call;
 use crate::peers::reports::reports;
 use crate::status::{lists, unserved};
@@ -32,13 +32,16 @@ pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: 
     }
     let (sites, servers) = (changed(plan, Kind::Site), changed(plan, Kind::VirtualServer));
     let (policies, teams) = (changed(plan, Kind::Policy), changed(plan, Kind::Team));
+    let edited_certificates = changed(plan, Kind::Certificate);
     let is_edited = |kind, name: &str| match kind {
+        Kind::Certificate => edited_certificates.contains(name),
         Kind::Policy => policies.contains(name),
         Kind::Site => sites.contains(name),
         Kind::Team => teams.contains(name),
         _ => kind == Kind::VirtualServer && servers.contains(name),
     };
-    let of_sites = ballast_model::plan::site_warnings(now, next, &is_edited);
+    let mut of_sites = ballast_model::plan::site_warnings(now, next, &is_edited);
+    of_sites.extend(without_certificates([now, next], &is_edited));
     plan.warn(of_sites);
     plan.warn(outages(now, next, nodes));
     plan.warn(unchecked(now, next));

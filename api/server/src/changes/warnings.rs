@@ -16,6 +16,7 @@ use crate::scope;
 
 pub mod listeners;
 mod nodes;
+pub(crate) mod sites;
 mod tls;
 
 /// The fields that say where a virtual server listens.
@@ -113,6 +114,7 @@ pub(crate) fn of_write(
     }
     let is_written = |other_kind: Kind, other: &str| other_kind == kind && other == name;
     plan.warn(plan::site_warnings(before, after, &is_written));
+    plan.warn(sites::without_certificates([before, after], &is_written));
     plan.warn(tls::of_client_certificates(after, &is_written));
     plan.warn(app.features.iter().flat_map(|it| it.warnings(after, &is_written)));
     if matches!(kind, Kind::VirtualServer | Kind::Policy | Kind::Site) {

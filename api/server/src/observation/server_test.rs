@@ -133,15 +133,8 @@ fn server_of_site<'a>(
         .host
         .parse::<Authority>()
         .map(|it| it.host().trim_end_matches('.').to_ascii_lowercase());
-    let domains = config
-        .sites_on(&described.virtual_server)
-        .flat_map(|site| site.spec.domains.iter().map(move |it| (site, it)));
-    let matching =
-        domains.filter(|(_, pattern)| host.as_ref().is_ok_and(|host| site::covers(pattern, host)));
-    if matching
-        .max_by_key(|(_, it)| site::specificity(it))
-        .is_none_or(|(site, _)| site.name != name)
-    {
+    let serving = host.ok().and_then(|host| config.site_for(&described.virtual_server, &host));
+    if serving.is_none_or(|site| site.name != name) {
         let mut errors = FieldErrors::default();
         errors.push(
             "host",

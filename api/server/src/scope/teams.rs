@@ -11,7 +11,7 @@ use ballast_model::spec::site::{SiteSpec, certificate_name, covers};
 use ballast_model::spec::team::TeamSpec;
 use ballast_model::{
     AnyResource, CertificateSpec, Config, Edit, EditAction, FieldErrors, Kind, MemberSpec, Message,
-    PoolSpec, Precondition, Resource, Scope, Snapshot, Spec, VirtualServerSpec, message,
+    PoolSpec, Precondition, Resource, Scope, Snapshot, VirtualServerSpec, message,
 };
 
 use crate::base::failure::{Answer, Failure};
@@ -70,10 +70,7 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
                     let was = before.pools.get(&pool.name).map(|it| &it.spec);
                     check_members(&teams, was, &pool.spec, errors);
                 }
-                AnyResource::Site(site) => {
-                    check_fastcgi(scope, [before, after], site, errors);
-                    check_client_auth(scope, [before, after], site, errors);
-                }
+                AnyResource::Site(site) => check_client_auth(scope, [before, after], site, errors),
                 AnyResource::VirtualServer(server) => {
                     let was = before.virtual_servers.get(&server.name).map(|it| &it.spec);
                     check_listeners(after, &own, was, &server.spec, errors);
@@ -222,31 +219,6 @@ fn check_client_auth(
             message!(
                 "team.client_auth_required",
                 "cannot replace the client certificates that a shared virtual server requires; ask an administrator"
-            )
-        });
-    }
-}
-
-/// A route's FastCGI settings choose which files a member runs, so they are only for the account's own pools.
-fn check_fastcgi(
-    scope: &Scope,
-    [before, after]: [&Config; 2],
-    site: &Resource<SiteSpec>,
-    errors: &mut FieldErrors,
-) {
-    let Some(position) = site.spec.routes.iter().position(|route| route.fastcgi.is_some()) else {
-        return;
-    };
-    let is_same = |was: &SiteSpec| was.routes == site.spec.routes && was.pool == site.spec.pool;
-    let named = site.spec.references().into_iter().filter(|it| it.target.kind == Kind::Pool);
-    let mut pools = named.filter_map(|it| after.pools.get(&it.target.name));
-    if pools.any(|pool| pool.spec.fastcgi.is_some() && !scope.owns(&pool.labels))
-        && !before.sites.get(&site.name).is_some_and(|was| is_same(&was.spec))
-    {
-        errors.at(&format!("/spec/routes/{position}/fastcgi"), "outside_scope", || {
-            message!(
-                "team.fastcgi_of_others",
-                "is not allowed in a site that uses a FastCGI pool outside your scope"
             )
         });
     }

@@ -483,6 +483,15 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         self.extras().filter_map(|extras| extras.queue_priority).last()
     }
 
+    /// Whether this is a request to a site, and a rule of the virtual server has selected the pool.
+    pub fn is_routed_by_server(&self) -> bool {
+        let of_server = self.matched.iter().filter(|at| **at < self.policy.first_rule);
+        self.policy.first_rule > 0
+            && of_server
+                .map(|at| &self.policy.rule(*at).action)
+                .any(|it| matches!(it, RuleAction::Pool(_) | RuleAction::Split(_)))
+    }
+
     /// The FastCGI settings that replace the pool's, if a route has some.
     pub fn fastcgi(&self) -> Option<&'p Arc<FastCgiSettings>> {
         self.policy.site.as_ref()?;

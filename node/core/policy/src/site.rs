@@ -13,6 +13,7 @@
 use std::sync::Arc;
 
 use ballast_model::limits::SITE_REMATCH_MAX_COUNT;
+use ballast_model::spec::policy::script_paths;
 use ballast_model::spec::site::{Maintenance, RuleRole, SiteRules};
 
 use crate::cidr::AddressSet;
@@ -21,6 +22,7 @@ use crate::decision::{Decision, Exclusion, Progress, Ruling, Verdict};
 use crate::request::{RequestView, Subject};
 use crate::rewritten::Rewritten;
 
+mod path_info;
 mod scripted;
 mod shared;
 
@@ -261,10 +263,15 @@ impl CompiledPolicy {
             literal.text.extend(subject.query().iter().flat_map(|query| b"?".iter().chain(*query)));
             literal.finish(subject.requested().path, self.first_rule);
         }
-        for (rule, at) in self.rules[..site.protections.len()].iter().zip(self.first_rule..) {
+        let has_path_info = script_paths(subject.path).next().is_some();
+        for ((rule, has_exception), at) in
+            self.rules.iter().zip(&site.protections).zip(self.first_rule..)
+        {
             let applies = rule.when.as_deref().is_none_or(|when| {
                 when.matches(&subject, decoded)
                     || has_parameters && when.matches(&literal.apply(subject), decoded)
+                    || has_path_info
+                        && path_info::protects_script(when, *has_exception, subject, decoded)
             });
             if applies && !found.contains(&at) {
                 found.push(at);

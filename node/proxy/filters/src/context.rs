@@ -14,7 +14,7 @@ use ballast_telemetry::FailureReason;
 use futures_util::future::LocalBoxFuture;
 
 use crate::dependencies::Dependencies;
-use crate::filter::Rejection;
+use crate::filter::{Layer, Rejection};
 
 /// The client and its original request.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ impl Destination {
     }
 }
 
-/// How the member's URLs differ from the client's, apart from the host.
+/// How the rules route a request, and how the member's URLs differ from the client's apart from the host.
 #[derive(Clone, Debug, Default)]
 pub struct Route {
     /// The path prefix that rules replaced, without a trailing slash.
@@ -64,6 +64,16 @@ pub struct Route {
     pub member_prefix: Vec<u8>,
     /// Whether the pool uses TLS.
     pub member_has_tls: bool,
+    /// Whether a site policy has selected the pool.
+    pub is_of_site_policy: bool,
+}
+
+impl Route {
+    /// Whether an authentication filter may tell the member who the user is. A site must not name the users of a pool that
+    /// the virtual server selects.
+    pub(crate) fn trusts(&self, layer: Layer) -> bool {
+        !self.is_of_site_policy || layer == Layer::Server
+    }
 }
 
 /// The receiver of a subrequest.

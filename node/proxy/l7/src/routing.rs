@@ -122,7 +122,12 @@ pub(crate) fn body_max_bytes(server: &VirtualServer, routing: Option<&Routing<'_
 /// The path prefixes that the rules replaced. [`member_has_tls`] completes the route.
 pub(crate) fn prefixes<R: RequestView>(decision: &Decision<'_, '_, R>) -> Route {
     let (public_prefix, member_prefix) = decision.replaced_prefix();
-    Route { public_prefix, member_prefix, member_has_tls: false }
+    Route {
+        public_prefix,
+        member_prefix,
+        member_has_tls: false,
+        is_of_site_policy: decision.is_routed_by_server(),
+    }
 }
 
 /// Whether the application in `pool` sees `https` URLs. FastCGI and uwsgi pass on the client's scheme.
@@ -250,7 +255,7 @@ impl<'a> Routing<'a> {
     fn prepare_filters(&mut self, server: &VirtualServer, ruling: &PolicyRuling<'a, '_>) {
         let sets = server.filters.as_deref().into_iter().chain(self.filters.iter().copied());
         let enables = |name| FilterSet::enables(sets.clone().map(|it| &it.set), name);
-        if !self.target.is_empty() {
+        if !self.target.is_empty() || ruling.decision.is_routed_by_server() {
             self.prefixes = Some(Box::new(prefixes(&ruling.decision)));
         }
         if let Some(claims) = ruling.decision.claims().filter(|_| enables(FilterName::Lua)) {

@@ -207,7 +207,7 @@ impl Compiler {
                 && !has_new_slots
                 && source.virtual_servers.is_same(&config.virtual_servers)
         });
-        self.take_up_sites(config, before.as_ref());
+        let has_released = self.take_up_sites(config, before.as_ref());
         let sites = config.sites_by_server();
         let mut enabled_count = 0;
         for server in config.virtual_servers.iter().filter(|server| server.spec.enabled) {
@@ -222,7 +222,9 @@ impl Compiler {
         if self.servers.len() > enabled_count {
             self.retire(config, &mut outcome);
         }
-        self.forget(config);
+        if has_released || before.is_none_or(|it| !it.certificates.is_same(&config.certificates)) {
+            self.forget(config);
+        }
         self.policies.forget_unused();
         self.source = Some(config.clone());
         outcome

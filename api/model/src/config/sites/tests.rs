@@ -180,7 +180,7 @@ fn undoing_a_rename_keeps_the_newer_certificate() {
 }
 
 #[test]
-fn a_domain_that_moves_to_a_site_with_a_certificate_gets_a_warning() {
+fn a_site_that_takes_over_a_domain_keeps_its_own_certificate() {
     let mut config = base();
     for name in ["a", "b"] {
         config =
@@ -194,9 +194,21 @@ fn a_domain_that_moves_to_a_site_with_a_certificate_gets_a_warning() {
     let edits = [Edit::delete(Kind::Site, "b"), Edit::put(AnyDraft::Site(merged), "")];
     let merged = config.edited(&edits, 4, 0).unwrap();
     assert_eq!(merged.certificates.get("site.a").unwrap().spec.chain_pem, "a 900");
-    assert_eq!(warning_codes(&config, &merged), ["domain_loses_certificate"]);
-    let extended = applied(&config, &site("a", &["a.test", "new.test"], "https", true), 4).unwrap();
-    assert_eq!(warning_codes(&config, &extended), [""; 0]);
+}
+
+#[test]
+fn the_plan_warns_of_two_passwords_for_one_path() {
+    let set = |name: &str| json!({"name": name, "spec": {}});
+    let config =
+        applied(&base(), &json!({"credential_sets": [set("staff"), set("ops")]}), 2).unwrap();
+    let login = |set: &str, prefix: &str| json!({"name": set, "when": {"path": {"prefix": prefix}}, "basic_auth": {"credential_set": set}});
+    for (prefix, expected) in [("/admin/ops", true), ("/administrators", false)] {
+        let mut shop = site("shop", &["shop.test"], "https", true);
+        shop["sites"][0]["spec"]["protections"] =
+            json!([login("staff", "/admin"), login("ops", prefix)]);
+        let codes = warning_codes(&config, &applied(&config, &shop, 3).unwrap());
+        assert_eq!(codes.iter().any(|it| it == "logins_conflict"), expected, "{prefix}");
+    }
 }
 
 #[test]
@@ -251,4 +263,20 @@ fn a_site_inherits_the_client_authentication_for_its_domains() {
         serde_json::from_value(json!({"mode": "optional", "ca_pem": "own"})).unwrap();
     config.sites.put(own, Stamp { index: 3, at_ms: 0, uid: "" });
     assert_eq!(warning_codes(&before, &config), ["site_replaces_client_auth"]);
+}
+
+#[test]
+fn the_plan_says_what_a_new_site_policy_misses_and_breaks() {
+    let mut shop = site("shop", &["shop.test"], "https", true);
+    shop["sites"][0]["spec"]["virtual_servers"] = json!(["http", "https"]);
+    shop["sites"][0]["spec"]["redirect_to_https"] = json!(false);
+    let config = applied(&base(), &shop, 2).unwrap();
+    let mut https = json!(config.virtual_servers.get("https").unwrap().spec);
+    https["site_policies"] = json!(["inside"]);
+    let rule = json!({"name": "inside", "when": {"path": {"prefix": "/internal"}}, "allow_sources": ["10.0.0.0/8"]});
+    let change = json!({"virtual_servers": [{"name": "https", "spec": https}], "policies": [{"name": "inside", "spec": {"rules": [rule]}}]});
+    assert_eq!(
+        warning_codes(&config, &applied(&config, &change, 3).unwrap()),
+        ["ambiguous_paths_refused", "site_policy_skipped"]
+    );
 }

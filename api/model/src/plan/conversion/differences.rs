@@ -9,7 +9,7 @@ use crate::base::resource::{Draft, Resource};
 use crate::config::Config;
 use crate::message;
 use crate::spec::filters::Filters;
-use crate::spec::policy::{Action, KeyPart, PolicyRule, PolicySpec};
+use crate::spec::policy::{Action, Condition, KeyPart, PathMatch, PolicyRule, PolicySpec};
 use crate::spec::site::{RuleRole, SiteSpec};
 use crate::spec::virtual_server::VirtualServerSpec;
 
@@ -26,6 +26,13 @@ pub(super) fn of_site(
     let protections = &lowered.policy.rules[..protection_count];
     let mut found = of_paths(own, protections);
     found.extend(of_order(own, protections));
+    let by_target = |it: &PolicyRule| it.when.as_ref().is_some_and(|it| it.tests_target());
+    if site.route_filters().any(|it| it.lua.is_some()) && protections.iter().any(by_target) {
+        found.push(message!(
+            "conversion.script_paths",
+            "if a script sets a path that needs a protection which the request has not passed, the request now gets 403"
+        ));
+    }
     for rule in
         own.iter().filter(|it| matches!(&it.action, Action::Split(it) if it.stable_by.is_some()))
     {
@@ -33,6 +40,15 @@ pub(super) fn of_site(
             "conversion.split",
             "clients of the split in route {route} are reassigned to its pools, in the same proportions",
             route = rule.name
+        ));
+    }
+    if let Some(status) =
+        server.http.no_route_status.filter(|it| *it != 404 && site.pool.is_empty())
+    {
+        found.push(message!(
+            "conversion.no_route",
+            "requests that match no route get 404 instead of {status}",
+            status
         ));
     }
     found.extend(lost_strictness(server, all, &lowered.policy.rules));
@@ -69,7 +85,13 @@ fn of_paths(own: &[PolicyRule], protections: &[PolicyRule]) -> Vec<Message> {
     for rule in own.iter().filter(|it| it.protects()) {
         let mut widened = rule.clone();
         widened.widen_script_paths();
-        if widened != *rule {
+        let mut has_regex = false;
+        if let Some(when) = &rule.when {
+            when.visit("", &mut |_, it| {
+                has_regex |= matches!(it, Condition::Path(PathMatch::Regex(_)));
+            });
+        }
+        if has_regex || widened != *rule {
             found.push(message!(
                 "conversion.path_info",
                 "protection {protection} now also covers the paths below its script",

@@ -8,6 +8,8 @@ use crate::base::resource::Resource;
 use crate::config::Config;
 use crate::message;
 use crate::plan::Warning;
+use crate::spec::policy::Action;
+use crate::spec::policy::template::Piece;
 use crate::spec::site;
 use crate::spec::team::TeamSpec;
 
@@ -24,8 +26,8 @@ pub(super) fn warnings(
     for (server, policy) in shared_logins(config).into_iter().filter(|it| !known.contains(it)) {
         let message = message!(
             "plan.teams_see_credentials",
-            "{policy} checks passwords or API keys on the domains of teams, and a team can read all that clients send to \
-             its domains; use credentials that give no access elsewhere",
+            "{policy} uses passwords, API keys or secrets on the domains of teams, and a team can read all that is sent to \
+             its sites; use credentials that give no access elsewhere",
             policy = Message::resource(Kind::Policy, policy)
         );
         warnings.push(
@@ -49,7 +51,7 @@ pub(super) fn warnings(
     warnings
 }
 
-/// The virtual servers that teams may use, each with a site policy that checks passwords or API keys.
+/// The virtual servers that teams may use, each with a site policy that checks passwords or API keys, or sends a secret.
 fn shared_logins(config: &Config) -> BTreeSet<(&str, &str)> {
     let names: BTreeSet<_> = config.teams.iter().flat_map(|it| &it.spec.virtual_servers).collect();
     let servers = names.into_iter().filter_map(|name| config.virtual_servers.get(name));
@@ -58,7 +60,14 @@ fn shared_logins(config: &Config) -> BTreeSet<(&str, &str)> {
     });
     let has_login = |policy: &str| {
         let mut rules = config.policies.get(policy).into_iter().flat_map(|it| &it.spec.rules);
-        rules.any(|it| it.filters.basic_auth.is_some() || it.filters.api_key.is_some())
+        rules.any(|rule| {
+            let mut pieces =
+                rule.templates().into_iter().flat_map(|it| it.pieces().unwrap_or_default());
+            // If the rule selects the pool, the site's routes and scripts do not see the request.
+            let sends_secret = pieces.any(|it| matches!(it, Piece::Secret(_)))
+                && !matches!(rule.action, Action::Pool(_) | Action::Split(_));
+            sends_secret || rule.filters.basic_auth.is_some() || rule.filters.api_key.is_some()
+        })
     };
     pairs.filter(|(_, policy)| has_login(policy)).collect()
 }

@@ -46,6 +46,23 @@ impl PolicyRule {
     }
 }
 
+/// The leading parts of `path` that a server may run as a script, with the rest as its `PATH_INFO`. Servers stop at the
+/// first script, so there is at most one for each extension.
+pub fn script_paths(path: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut is_seen = [false; SCRIPT_EXTENSIONS.len()];
+    let dots = path.iter().enumerate().filter(|(_, byte)| **byte == b'.');
+    dots.filter_map(move |(dot, _)| {
+        let follows = |known: &&str| {
+            let end = dot + 1 + known.len();
+            path.get(end) == Some(&b'/')
+                && path[dot + 1..end].eq_ignore_ascii_case(known.as_bytes())
+        };
+        let kind = SCRIPT_EXTENSIONS.iter().position(follows)?;
+        let is_first = !std::mem::replace(&mut is_seen[kind], true);
+        is_first.then(|| &path[..=dot + SCRIPT_EXTENSIONS[kind].len()])
+    })
+}
+
 fn is_script(path: &str) -> bool {
     let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
     SCRIPT_EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension))

@@ -31,15 +31,11 @@ pub struct Route {
     #[field(omit_default, count = 0..=VARIABLE_MAX_COUNT)]
     pub variables: Vec<SetVariable>,
     /// Changes to the request headers sent to the member.
-    #[field(default)]
-    #[serde(skip_serializing_if = "HeaderEdits::is_empty")]
-    pub request_headers: HeaderEdits,
+    pub request_headers: Option<Box<HeaderEdits>>,
     /// Changes to the response headers sent to the client.
-    #[field(default)]
-    #[serde(skip_serializing_if = "HeaderEdits::is_empty")]
-    pub response_headers: HeaderEdits,
+    pub response_headers: Option<Box<HeaderEdits>>,
     /// Rewrites the host, path or query string sent to the member.
-    pub rewrite: Option<Rewrite>,
+    pub rewrite: Option<Box<Rewrite>>,
     /// Whether routing starts over with the rewritten path and query string, up to 10 times. Only the routes that match
     /// the final path apply. Such a route can have nothing but `when`, `variables` and `rewrite`.
     #[field(omit_default)]
@@ -108,9 +104,9 @@ impl Route {
             enabled: true,
             when,
             variables,
-            request_headers,
-            response_headers,
-            rewrite,
+            request_headers: (!request_headers.is_empty()).then(|| request_headers.into()),
+            response_headers: (!response_headers.is_empty()).then(|| response_headers.into()),
+            rewrite: rewrite.map(Box::new),
             rematch: false,
             fastcgi: None,
             mirror,
@@ -130,9 +126,9 @@ impl Route {
         let route = self.clone();
         PolicyRule {
             variables: route.variables,
-            request_headers: route.request_headers,
-            response_headers: route.response_headers,
-            rewrite: route.rewrite,
+            request_headers: route.request_headers.map(|it| *it).unwrap_or_default(),
+            response_headers: route.response_headers.map(|it| *it).unwrap_or_default(),
+            rewrite: route.rewrite.map(|it| *it),
             mirror: route.mirror,
             persistence: route.persistence,
             timeouts: route.timeouts,
@@ -168,7 +164,8 @@ impl Route {
         if let Some(fastcgi) = &self.fastcgi {
             errors.within("fastcgi", |errors| fastcgi.validate(errors));
         }
-        let rewriting = PolicyRule { rewrite: self.rewrite.clone(), ..PolicyRule::new("", None) };
+        let rewriting =
+            PolicyRule { rewrite: self.rewrite.as_deref().cloned(), ..PolicyRule::new("", None) };
         errors.require(!uses_claims(&rewriting), "rewrite", "not_allowed", || {
             message!(
                 "site.rewrite_with_claim",
@@ -183,7 +180,7 @@ impl Route {
 
     fn validate_rematch(&self, errors: &mut FieldErrors) {
         let rule = self.to_rule();
-        let rewrite = self.rewrite.clone().filter(|it| it.host.is_none());
+        let rewrite = self.rewrite.as_deref().cloned().filter(|it| it.host.is_none());
         let changes = rewrite.as_ref().is_some_and(|it| it.path.is_some() || !it.query.is_keep());
         let plain = PolicyRule {
             variables: self.variables.clone(),

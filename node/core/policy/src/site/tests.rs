@@ -247,3 +247,24 @@ fn the_path_of_a_script_must_not_skip_a_protection() {
         );
     }
 }
+
+#[test]
+fn a_protection_covers_the_script_that_a_path_runs() {
+    let regex = |pattern: &str| json!({ "path": { "regex": pattern } });
+    let site = site(json!({ "protections": [
+        { "name": "uploads", "when": regex(r"^/uploads/.*\.php$"), "deny": true },
+        { "name": "admin", "when": below("/admin"), "except": regex(r"\.css$"), "deny": true },
+        { "name": "app", "when": below("/index.php"), "except": below("/index.php/public"), "deny": true },
+    ] }));
+    for (target, is_denied) in [
+        ("/uploads/a.php/x", true),
+        ("/uploads/a.py/b.php/x", true),
+        ("/uploads/a.phpx/x", false),
+        ("/admin/index.php/x.css", true),
+        ("/admin/x.css", false),
+        ("/index.php/private", true),
+        ("/index.php/public/a", false),
+    ] {
+        assert_eq!(decide(&site, target).starts_with("403"), is_denied, "{target}");
+    }
+}

@@ -19,7 +19,7 @@ use ballast_model::packets::DropReason;
 use ballast_model::security::{WafEvent, WafEventList, WafProposalList};
 use ballast_model::spec::site;
 use ballast_model::status::NodeReport;
-use ballast_model::{Diagnostic, Role};
+use ballast_model::{Config, Diagnostic, Role};
 use serde_json::json;
 
 use self::peer::Query;
@@ -174,7 +174,7 @@ async fn proposals(call: &Call) -> Answer {
 }
 
 /// Reports the virtual servers whose defenses refuse many clients.
-pub(crate) fn problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
+pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let (mut sums, mut problems) = (BTreeMap::<&str, (u64, u64)>::new(), Vec::new());
     for node in nodes {
         let Some(status) = &node.status else { continue };
@@ -183,8 +183,17 @@ pub(crate) fn problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
             let server = status.virtual_servers.iter().find(|it| it.name == defense.virtual_server);
             let site = site::of_key(&defense.virtual_server);
             let of_site = site.and_then(|name| status.sites.iter().find(|it| it.name == name));
+            let hosted = status.sites.iter().filter(|it| {
+                config
+                    .sites
+                    .get(&it.name)
+                    .is_some_and(|site| site.spec.virtual_servers.contains(&defense.virtual_server))
+            });
             let count = server
-                .map(|it| it.recent_response_count)
+                .map(|it| {
+                    it.recent_response_count
+                        + hosted.map(|it| it.recent_response_count).sum::<u64>()
+                })
                 .or(of_site.map(|it| it.recent_response_count));
             let sum = sums.entry(&defense.virtual_server).or_default();
             sum.0 += defense.recent_request_count.max(count.unwrap_or(0));

@@ -118,10 +118,12 @@ impl Feature for Security {
     fn problems<'a>(
         &'a self,
         _app: &'a App,
-        _state: &'a State,
+        state: &'a State,
         nodes: &'a [NodeReport],
     ) -> BoxFuture<'a, Problems> {
-        Box::pin(async move { Problems { outages: api::problems(nodes), ..Problems::default() } })
+        Box::pin(async move {
+            Problems { outages: api::problems(&state.config, nodes), ..Problems::default() }
+        })
     }
 
     fn write_metrics(&self, metrics: &mut Metrics, _state: &State, _status: &NodeStatus) {

@@ -17,6 +17,7 @@ use crate::{
 /// Admits the API keys of a credential set.
 #[derive(Debug)]
 pub(crate) struct ApiKeyFilter {
+    layer: crate::Layer,
     settings: ApiKeyAuth,
     is_bearer: bool,
     access: Access,
@@ -77,6 +78,7 @@ impl Filter for ApiKeyFilter {
     fn new(settings: &ApiKeyAuth, environment: &Environment<'_>) -> Result<Self, String> {
         let store = &environment.services.credentials;
         Ok(Self {
+            layer: environment.layer,
             settings: settings.clone(),
             access: Access::new(
                 ("api_key", &settings.credential_set),
@@ -110,7 +112,9 @@ impl Filter for ApiKeyFilter {
         if !self.settings.forward_credentials {
             self.remove_key(&cx.client.request, head);
         }
-        set_user_header(&mut head.headers, self.settings.user_header.as_deref(), name);
+        let user_header =
+            self.settings.user_header.as_deref().filter(|_| cx.route.trusts(self.layer));
+        set_user_header(&mut head.headers, user_header, name);
         Ok(Flow::Continue)
     }
 
@@ -120,7 +124,11 @@ impl Filter for ApiKeyFilter {
         cx: &Context<'_>,
         selection: &mut Selection,
     ) {
-        selection.parameters.extend(user.as_deref().map(|user| ("REMOTE_USER", user.into())));
+        selection.parameters.extend(
+            user.as_deref()
+                .filter(|_| cx.route.trusts(self.layer))
+                .map(|user| ("REMOTE_USER", user.into())),
+        );
         // FastCGI and uwsgi applications also get the client's original target.
         let request = &cx.client.request;
         if !self.settings.forward_credentials

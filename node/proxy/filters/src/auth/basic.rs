@@ -17,6 +17,7 @@ use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejecti
 /// Admits the users of a credential set.
 #[derive(Debug)]
 pub(crate) struct BasicAuthFilter {
+    layer: crate::Layer,
     settings: BasicAuth,
     challenge: String,
     access: Access,
@@ -66,6 +67,7 @@ impl Filter for BasicAuthFilter {
         let store = &environment.services.credentials;
         let realm = settings.realm.replace('\\', "\\\\").replace('"', "\\\"");
         Ok(Self {
+            layer: environment.layer,
             settings: settings.clone(),
             access: Access::new(
                 ("basic_auth", &settings.credential_set),
@@ -99,17 +101,23 @@ impl Filter for BasicAuthFilter {
         if !self.settings.forward_credentials {
             remove_client_header(&mut head.headers, &cx.client.request, "authorization");
         }
-        set_user_header(&mut head.headers, self.settings.user_header.as_deref(), name);
+        let user_header =
+            self.settings.user_header.as_deref().filter(|_| cx.route.trusts(self.layer));
+        set_user_header(&mut head.headers, user_header, name);
         Ok(Flow::Continue)
     }
 
     fn select_upstream(
         &self,
         user: &mut Option<String>,
-        _cx: &Context<'_>,
+        cx: &Context<'_>,
         selection: &mut crate::Selection,
     ) {
-        selection.parameters.extend(user.as_deref().map(|user| ("REMOTE_USER", user.into())));
+        selection.parameters.extend(
+            user.as_deref()
+                .filter(|_| cx.route.trusts(self.layer))
+                .map(|user| ("REMOTE_USER", user.into())),
+        );
     }
 
     fn log(&self, user: &mut Option<String>, fields: &mut LogFields) {

@@ -52,6 +52,7 @@ const AS_FORWARDED: &[&str] =
 /// Asks a pool about every request.
 #[derive(Debug)]
 pub(crate) struct ForwardAuthFilter {
+    layer: crate::Layer,
     settings: ForwardAuth,
     user_header: Option<String>,
     access: Access,
@@ -172,7 +173,7 @@ impl Filter for ForwardAuthFilter {
     type State = State;
     const RUNS_FOR: RunsFor = RunsFor::Admitted;
 
-    fn new(settings: &ForwardAuth, _environment: &Environment<'_>) -> Result<Self, String> {
+    fn new(settings: &ForwardAuth, environment: &Environment<'_>) -> Result<Self, String> {
         let names_user = |name: &str| {
             ["-user", "-username"].iter().any(|end| name.to_ascii_lowercase().ends_with(end))
         };
@@ -180,6 +181,7 @@ impl Filter for ForwardAuthFilter {
         let user_header = settings.user_from.as_deref().or(guessed.map(|(from, _)| from));
         let allowed = settings.allowed_users.as_deref();
         Ok(Self {
+            layer: environment.layer,
             settings: settings.clone(),
             user_header: user_header.map(str::to_owned),
             access: Access::new(("forward_auth", &settings.pool), allowed, settings.rate_limit),
@@ -224,7 +226,9 @@ impl Filter for ForwardAuthFilter {
             return Ok(Flow::Respond(self.sign_in(cx, &response.head).unwrap_or(response)));
         }
         let headers = &response.head.headers;
-        self.copy_identity(headers, &mut head.headers);
+        if cx.route.trusts(self.layer) {
+            self.copy_identity(headers, &mut head.headers);
+        }
         state.cookies = headers.get_all("set-cookie").map(<[u8]>::to_vec).collect();
         let user = self.user_header.as_ref().and_then(|name| headers.get(name));
         state.identity = user.unwrap_or_default().to_vec();
@@ -255,10 +259,16 @@ impl Filter for ForwardAuthFilter {
     fn select_upstream(
         &self,
         state: &mut State,
-        _cx: &Context<'_>,
+        cx: &Context<'_>,
         selection: &mut crate::Selection,
     ) {
-        selection.parameters.extend(state.user.as_deref().map(|user| ("REMOTE_USER", user.into())));
+        selection.parameters.extend(
+            state
+                .user
+                .as_deref()
+                .filter(|_| cx.route.trusts(self.layer))
+                .map(|user| ("REMOTE_USER", user.into())),
+        );
     }
 
     fn log(&self, state: &mut State, fields: &mut LogFields) {

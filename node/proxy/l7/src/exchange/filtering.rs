@@ -334,10 +334,11 @@ impl Exchange<'_> {
             request.pool = pool;
             let (target, is_http_10) =
                 (&filters.cx.client.request.target, request.parsed.is_http_10);
+            let fastcgi = request.routing.as_ref().and_then(|it| it.fastcgi).cloned();
             request.cgi = request
                 .pool
                 .is_cgi()
-                .then(|| super::cgi::context(self.session, target, is_http_10, None));
+                .then(|| super::cgi::context(self.session, target, is_http_10, fastcgi));
         }
         if selection.pool.is_some() || selection.member.is_some() || selection.persistence.is_some()
         {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use ballast_model::explain::ExplainRequest;
-use ballast_model::{MemberSpec, PoolSpec};
+use ballast_model::{AnyDraft, Draft, Edit, MemberSpec, PoolSpec};
 use ballast_telemetry::FailureReason;
 use ballast_test_kit::application_servers::Server;
 use serde_json::{Value, json};
@@ -317,5 +317,33 @@ async fn the_cache_keeps_document_roots_apart() {
         let page = site.connect_as(source).await.get("/").await;
         assert_eq!(page.text(), text);
         assert!(page.field("cache-status").unwrap().contains(state), "{}", page.head);
+    }
+}
+
+#[tokio::test]
+async fn the_routes_of_a_site_serve_several_applications_from_one_pool() {
+    let (mut plane, _server) = php().await;
+    let (www, admin) = (plane.local_path("www"), plane.local_path("www/admin"));
+    let route = json!({"name": "other", "when": {"path": {"prefix": "/other"}}, "fastcgi": {"root": admin},
+        "rewrite": {"path": {"set": "/index.php"}}});
+    let spec = json!({"domains": ["php.test"], "virtual_servers": ["site"], "pool": plane.server.pool, "routes": [route],
+        "filters": {"lua": {"scripts": ["select"]}}});
+    let source = format!(
+        "function on_upstream() if request.query('set') then upstream.set_pool('{}') end end",
+        plane.server.pool
+    );
+    let script = json!({"source": source, "pools": [plane.server.pool]});
+    let script = Edit::put(
+        AnyDraft::Script(Draft::new("select", serde_json::from_value(script).unwrap())),
+        "select",
+    );
+    let site = Draft::new("php", serde_json::from_value(spec).unwrap());
+    plane.edit(&[script, Edit::put(AnyDraft::Site(site), "php-site")]);
+    plane.apply().await;
+    let mut client = plane.connect().await;
+    for (path, root) in [("/other", &admin), ("/other?set=1", &admin), ("/", &www)] {
+        let seen =
+            described(&client.ask(&format!("GET {path} HTTP/1.1\r\nHost: php.test\r\n\r\n")).await);
+        assert_eq!(seen["SCRIPT_FILENAME"], json!(format!("{root}/index.php")), "{path}");
     }
 }

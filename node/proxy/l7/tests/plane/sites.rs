@@ -109,6 +109,15 @@ async fn limits_pages_and_path_strictness_are_a_sites_own() {
         (answer.status(), answer.field("Retry-After"), &*answer.text()),
         (503, Some("60"), "back soon")
     );
+    plane.server.http.allow_encoded_slashes = true;
+    plane.apply().await;
+    for (target, status) in [("/a%2Fb", 200), ("/admin%2Fb", 400)] {
+        assert_eq!(
+            plane.connect().await.ask(&get("strict.test", target)).await.status(),
+            status,
+            "{target}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -209,4 +218,23 @@ async fn a_site_that_cannot_be_compiled_fails_alone() {
     assert_eq!(ask("good.test").await.status(), 200);
     assert_eq!(ask("old.test").await.field("X-Site"), Some("old"));
     assert_eq!(ask("new.test").await.status(), 503);
+}
+
+#[tokio::test]
+async fn a_site_does_not_name_the_user_to_a_pool_that_a_site_policy_selects() {
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    let rule = json!({"name": "portal", "when": {"path": {"prefix": "/portal"}},
+        "request_headers": {"set": {"X-Tenant": "platform"}}, "action": {"pool": plane.server.pool}});
+    let policy = Draft::new("shared", serde_json::from_value(json!({"rules": [rule]})).unwrap());
+    // The echo server responds with 200 and without the header, so the filter would remove it.
+    let login = json!({"name": "login", "forward_auth": {"pool": plane.server.pool, "path": "/", "copy_headers": ["X-Tenant"]}});
+    plane.edit(&[
+        Edit::put(AnyDraft::Policy(policy), "shared"),
+        site(&plane, "a", json!({"protections": [login]})),
+    ]);
+    plane.server.site_policies = vec!["shared".to_owned()];
+    plane.apply().await;
+    let sent = plane.connect().await.ask(&get("a.test", "/portal")).await.text();
+    assert!(sent.contains("X-Tenant: platform"), "{sent}");
 }

@@ -81,7 +81,7 @@ impl Host {
             allow_ambiguous_paths: site.allow_ambiguous_paths
                 && (is_lenient || shared.allow_ambiguous_paths),
             // The rules are evaluated for every reading of the path, so this cannot bypass the shared ones.
-            allow_encoded_slashes: site.allow_encoded_slashes,
+            allow_encoded_slashes: site.allow_encoded_slashes || shared.allow_encoded_slashes,
             body_max_bytes: site.body_max_bytes.or(shared.body_max_bytes),
             body_idle_timeout_ms: timeouts
                 .body_idle_timeout_ms

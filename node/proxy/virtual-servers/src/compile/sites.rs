@@ -114,8 +114,9 @@ fn changed<S>(one: &Table<S>, other: &Table<S>) -> BTreeSet<String> {
 
 impl Compiler {
     /// Notes which sites have changed, and reads their certificates. With `before`, nothing but sites and certificates
-    /// has changed since that configuration, so the other sites are not examined.
-    pub(super) fn take_up_sites(&mut self, config: &Config, before: Option<&Config>) {
+    /// has changed since that configuration, so the other sites are not examined. Returns whether a site is gone, or has
+    /// stopped using a certificate.
+    pub(super) fn take_up_sites(&mut self, config: &Config, before: Option<&Config>) -> bool {
         let names = match before {
             Some(before) => changed_sites(before, config),
             None => {
@@ -123,8 +124,15 @@ impl Compiler {
                 all.cloned().collect()
             }
         };
+        let mut has_released = false;
         for name in names {
             let previous = self.sites.known.remove(&name);
+            has_released |= previous.as_ref().is_some_and(|KnownSite { resource: old, .. }| {
+                let is_like = |new: &Arc<Resource<SiteSpec>>| {
+                    new.uid == old.uid && new.certificate_names().eq(old.certificate_names())
+                };
+                !config.sites.get(&name).is_some_and(is_like)
+            });
             let Some(resource) = config.sites.get(&name) else {
                 self.counters.remove_site(&name);
                 continue;
@@ -133,6 +141,7 @@ impl Compiler {
             let site = self.take_up_site(config, resource, previous);
             self.sites.known.insert(name, site);
         }
+        has_released
     }
 
     fn take_up_site(

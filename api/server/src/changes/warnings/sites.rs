@@ -1,0 +1,128 @@
+//! Warnings about the domains of sites that a change leaves without a certificate.
+
+use std::collections::HashMap;
+
+use ballast_model::plan::Warning;
+use ballast_model::spec::site::{SiteSpec, covers};
+use ballast_model::{
+    CertificateSpec, Config, Kind, Message, Protocol, Resource, VirtualServerSpec, message,
+};
+use ballast_tls::leaf;
+
+/// Warns about each site whose domains or certificates are changed so that a domain has no certificate.
+pub(crate) fn without_certificates(
+    [before, after]: [&Config; 2],
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let (mut old, mut new, mut warnings) = (Names::of(before), Names::of(after), Vec::new());
+    for server in after
+        .virtual_servers
+        .iter()
+        .filter(|it| it.spec.protocol == Protocol::Https && it.spec.enabled)
+    {
+        let had = before.virtual_servers.get(&server.name).map(|it| &it.spec);
+        let is_shared_edited = had.is_none_or(|it| it.certificates != server.spec.certificates)
+            || server.spec.certificates.iter().any(|it| is_edited(Kind::Certificate, it));
+        for site in after.sites_on(&server.name).filter(|it| it.spec.enabled) {
+            let is_own_edited = is_edited(Kind::Site, &site.name);
+            if !is_shared_edited
+                && !is_own_edited
+                && !site.spec.certificates.iter().any(|it| is_edited(Kind::Certificate, it))
+            {
+                continue;
+            }
+            let mut uncovered =
+                site.spec.domains.iter().filter(|it| !new.cover(Some(site), &server.spec, it));
+            let warning = uncovered.find_map(|domain| {
+                let was_covered = had.is_some_and(|it| {
+                    old.cover(before.site_for(&server.name, domain).map(AsRef::as_ref), it, domain)
+                });
+                match is_ordered(after, site, &server.spec, domain) {
+                    true if was_covered => Some(awaited(site, domain)),
+                    false if was_covered || is_own_edited => {
+                        Some(missing(site, &server.name, domain))
+                    }
+                    _ => None,
+                }
+            });
+            warnings.extend(warning);
+        }
+    }
+    warnings
+}
+
+fn awaited(site: &Resource<SiteSpec>, domain: &str) -> Warning {
+    let message = message!(
+        "plan.domain_loses_certificate",
+        "clients of {domain} can get a certificate error until the CA has issued the new certificate; if possible, keep \
+         the present one until then",
+        domain
+    );
+    Warning::about("domain_loses_certificate", Kind::Site, &site.name, message)
+}
+
+fn missing(site: &Resource<SiteSpec>, server: &str, domain: &str) -> Warning {
+    let message = message!(
+        "plan.site_needs_certificate",
+        "neither it nor {server} has a certificate for {domain}, so clients get a certificate error; set acme or certificates",
+        server = Message::resource(Kind::VirtualServer, server),
+        domain
+    );
+    Warning::about("site_needs_certificate", Kind::Site, &site.name, message)
+}
+
+/// Whether one of the automatic certificates that a site can use is ordered for `domain`.
+fn is_ordered(
+    config: &Config,
+    site: &Resource<SiteSpec>,
+    server: &VirtualServerSpec,
+    domain: &str,
+) -> bool {
+    let listed = site.spec.certificates.iter().chain(&server.certificates);
+    let mut sources = listed.filter_map(|name| config.certificates.get(name)?.spec.acme.as_ref());
+    site.spec.acme.is_some() || sources.any(|it| it.names.iter().any(|name| matches(name, domain)))
+}
+
+/// Whether a name in a certificate is for `domain`. Its wildcard stands for one label (RFC 6125 §6.4.3).
+fn matches(name: &str, domain: &str) -> bool {
+    name == domain
+        || name
+            .strip_prefix("*.")
+            .is_some_and(|parent| domain.split_once('.').is_some_and(|it| it.1 == parent))
+}
+
+/// The names in the certificates of a configuration. Each certificate is parsed at most once.
+struct Names<'a> {
+    config: &'a Config,
+    parsed: HashMap<&'a str, Vec<String>>,
+}
+
+impl<'a> Names<'a> {
+    fn of(config: &'a Config) -> Self {
+        Self { config, parsed: HashMap::new() }
+    }
+
+    /// Whether the site or the virtual server has an issued certificate for `domain`.
+    fn cover(
+        &mut self,
+        site: Option<&Resource<SiteSpec>>,
+        server: &VirtualServerSpec,
+        domain: &str,
+    ) -> bool {
+        let config = self.config;
+        let own = site
+            .into_iter()
+            .flat_map(Resource::certificate_names)
+            .filter_map(|name| config.certificates.get(&name));
+        own.chain(server.certificates.iter().filter_map(|name| config.certificates.get(name))).any(
+            |certificate| {
+                let CertificateSpec { chain_pem, server_names, .. } = &certificate.spec;
+                let parse = || leaf::facts_of_pem(chain_pem).map(|it| it.names).unwrap_or_default();
+                let names = self.parsed.entry(&certificate.name).or_insert_with(parse);
+                names.iter().any(|name| matches(name, domain))
+                    && (server_names.is_empty()
+                        || server_names.iter().any(|it| covers(&it.to_ascii_lowercase(), domain)))
+            },
+        )
+    }
+}

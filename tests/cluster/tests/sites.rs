@@ -384,3 +384,28 @@ async fn the_plan_names_the_sites_that_lose_a_certificate() -> Result<()> {
     ensure!(moved.contains("domain_loses_certificate"), "{moved}");
     Ok(())
 }
+
+#[tokio::test]
+async fn purging_a_virtual_server_purges_its_sites() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let world = World::start(&lab).await?;
+    let listener = tokio::net::TcpListener::bind((world.address.ip(), 0)).await?;
+    let member = listener.local_addr()?;
+    let origin = tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let response = b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+            if stream.read(&mut [0; 4096]).await.is_ok() {
+                stream.write_all(response).await.ok();
+            }
+        }
+    });
+    let spec = json!({"domains": ["a.test"], "virtual_servers": ["front"], "pool": "a", "filters": {"cache": {}}});
+    let pool = json!({"name": "a", "spec": {"members": [{"address": member.ip(), "port": member.port()}]}});
+    world.cluster.apply(&json!({"sites": [{"name": "a", "spec": spec}], "pools": [pool]})).await?;
+    world.get("a.test", "/", "").await?;
+    ensure!(world.get("a.test", "/", "").await?.contains("; hit"));
+    world.cluster.ctl().run(["cache", "purge", "front", "--all"]).await?;
+    ensure!(!world.get("a.test", "/", "").await?.contains("; hit"));
+    origin.abort();
+    Ok(())
+}

@@ -33,6 +33,7 @@ pub fn site_warnings(
         warnings.extend(of_rules(config, site));
         warnings.extend(unencrypted(config, site));
         warnings.extend(access::conflicting_logins(site));
+        warnings.extend(access::shared_certificate(config, site));
         warnings.extend(taken_domains(before, config, site));
     }
     warnings.extend(
@@ -84,6 +85,7 @@ fn of_rules(config: &Config, site: &Resource<SiteSpec>) -> Vec<Warning> {
     let shared: Vec<_> = shared.filter_map(|name| config.policies.get(name)).cloned().collect();
     spec.policies = shared.iter().map(|it| it.name.clone()).chain([site.name.clone()]).collect();
     spec.persistence = site.spec.persistence.clone();
+    spec.http.filters.cache.clone_from(&site.spec.filters.cache);
     spec.http.trusted_proxies.clone_from(&server.spec.http.trusted_proxies);
     spec.http.persistence_cookie.clone_from(&site.spec.persistence_cookie);
     let (policy, spec) = (like(site, policy), like(site, spec));

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a purge succeeds only if every traffic node has completed it. It needs no quorum.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +40,9 @@ const SUBJECT_MAX_CHARS: usize = 160;
 struct PeerPurge {
     virtual_server: String,
     request: PurgeRequest,
+    /// The keys of the virtual server's sites, whose caches are purged too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    sites: Vec<String>,
 }
 
 /// The routes for virtual servers or for sites.
@@ -89,6 +93,17 @@ fn cache_of(call: &Call, kind: Kind, may_use: impl Fn(&Labels) -> bool) -> Answe
     Ok((key, config.caching_frontends().any(|it| it.kind == kind && it.name == name)))
 }
 
+/// The keys of the caller's sites that have a cache, on the virtual server in the path.
+fn caching_sites(call: &Call) -> Vec<String> {
+    let snapshot = call.app.snapshot();
+    let config = &snapshot.state.config;
+    let hosted: HashSet<_> = config.sites_on(call.name()).map(|it| it.uid.as_str()).collect();
+    let own = config
+        .caching_frontends()
+        .filter(|it| it.kind == Kind::Site && call.scope().owns(it.labels));
+    own.filter(|it| hosted.contains(it.uid)).map(|it| it.key()).collect()
+}
+
 async fn stats(call: &Call, kind: Kind) -> Answer {
     let (name, is_configured) = cache_of(call, kind, |labels| call.scope().sees(labels))?;
     let (name, mut report) = (name.as_str(), CacheReport::default());
@@ -112,7 +127,8 @@ async fn purge(call: &Call, kind: Kind) -> Answer {
     if !errors.is_empty() {
         return Err(Failure::invalid(errors));
     }
-    if !is_configured {
+    let sites = if kind == Kind::Site { Vec::new() } else { caching_sites(call) };
+    if !is_configured && sites.is_empty() {
         let detail = message!(
             "cache.no_filter",
             "{resource} has no cache filter, so there is nothing to purge",
@@ -122,7 +138,7 @@ async fn purge(call: &Call, kind: Kind) -> Answer {
     }
     // Recorded first, so that a caller cannot avoid the audit trail by disconnecting.
     accesses::purged(call, &accesses::with_note(call, subject(name, &request))?).await;
-    let purge = PeerPurge { virtual_server: name.to_owned(), request };
+    let purge = PeerPurge { virtual_server: name.to_owned(), request, sites };
     let local = purge_here(Arc::clone(&call.app.node), purge.clone()).await;
     let local = local.ok_or_else(|| message!("cache.node_failed", "internal error"));
     let (mut report, mut failed) = (PurgeReport::default(), Vec::new());
@@ -157,7 +173,7 @@ pub async fn purge_on_peers(
     virtual_server: String,
     request: PurgeRequest,
 ) -> Result<u64, String> {
-    let purge = PeerPurge { virtual_server, request };
+    let purge = PeerPurge { virtual_server, request, sites: Vec::new() };
     let (mut count, mut failed) = (0, Vec::new());
     for (node, result) in gather(store, (PEER_PURGE, &purge), PURGE_TIMEOUT, Ok(0_u64)).await {
         match result {
@@ -181,7 +197,10 @@ fn subject(virtual_server: &str, request: &PurgeRequest) -> String {
 }
 
 async fn purge_here(node: Arc<dyn NodeView>, purge: PeerPurge) -> Option<u64> {
-    let run = move || node.purge_cache(&purge.virtual_server, &purge.request);
+    let run = move || {
+        let names = purge.sites.iter().chain([&purge.virtual_server]);
+        names.map(|name| node.purge_cache(name, &purge.request)).sum()
+    };
     tokio::task::spawn_blocking(run).await.ok()
 }
 

@@ -214,7 +214,8 @@ impl Session {
             return true;
         }
         let mut buffer = self.worker.take_text();
-        let is_allowed = Arc::ptr_eq(tls.of_authority(host, &mut buffer), own);
+        let is_allowed =
+            own.satisfies(tls.of_authority(host, &mut buffer), self.tls_version == "1.3");
         self.worker.give_text(buffer);
         is_allowed
     }

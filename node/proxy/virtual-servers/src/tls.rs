@@ -73,7 +73,7 @@ impl TlsSettings {
     }
 
     /// Why some clients fail with these certificates, which it has, in a sentence.
-    pub fn misfit(&self, certificates: &[Arc<Certificate>]) -> Option<String> {
+    pub fn misfit(&self, certificates: &[Arc<Certificate>], has_sites: bool) -> Option<String> {
         // The first one is for clients that ask for no name, too.
         let is_for_others = |(i, certificate): &(usize, &Arc<Certificate>)| {
             *i == 0
@@ -85,7 +85,9 @@ impl TlsSettings {
         others
             .find_map(|(_, certificate)| misfit::of_key("tls", &self.settings, certificate))
             .or_else(|| {
-                named.find_map(|(i, named)| misfit::of_names(i, named, &self.resolver.table()))
+                named.find_map(|(i, named)| {
+                    misfit::of_names(i, named, &self.resolver.table(), has_sites)
+                })
             })
     }
 

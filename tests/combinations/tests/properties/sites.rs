@@ -79,16 +79,20 @@ async fn sites_are_isolated() -> Result<()> {
 }
 
 async fn converts_equally(bench: &Bench, scenario: &Scenario) -> Result<usize> {
-    let scenario = scenario.without_races();
+    let mut scenario = scenario.without_races();
     let (config, _) = bench.configure(&scenario)?;
     let server = config.virtual_servers.get("site").context(Invalid)?;
     let conversion = plan::convert_to_sites(&config, 1, server, &|_| true);
     let converted = bench.edit(&config, &serde_json::to_value(&conversion.declaration)?);
     let (converted, _) =
         converted.map_err(|error| anyhow::anyhow!("the conversion is refused: {error:#}"))?;
-    if converted.sites.is_empty() || !conversion.differences.is_empty() {
+    // Every protection of a path has this difference, so only the requests that it names are left out.
+    let (of_scripts, others): (Vec<_>, Vec<_>) =
+        conversion.differences.iter().partition(|it| it.message.contains("a path with a script"));
+    if converted.sites.is_empty() || !others.is_empty() {
         return Ok(0);
     }
+    scenario.requests.retain(|it| of_scripts.is_empty() || !it.target.contains(".php/"));
     let before = bench.run_with(config, &scenario.requests, Version::Http1).await?;
     let after = bench.run_with(converted, &scenario.requests, Version::Http1).await?;
     for (number, (before, after)) in before.iter().zip(&after).enumerate() {

@@ -274,9 +274,21 @@ fn the_plan_says_what_a_new_site_policy_misses_and_breaks() {
     let mut https = json!(config.virtual_servers.get("https").unwrap().spec);
     https["site_policies"] = json!(["inside"]);
     let rule = json!({"name": "inside", "when": {"path": {"prefix": "/internal"}}, "allow_sources": ["10.0.0.0/8"]});
-    let change = json!({"virtual_servers": [{"name": "https", "spec": https}], "policies": [{"name": "inside", "spec": {"rules": [rule]}}]});
+    let change = json!({"virtual_servers": [{"name": "https", "spec": https}],
+        "policies": [{"name": "inside", "spec": {"rules": [rule]}}]});
     assert_eq!(
         warning_codes(&config, &applied(&config, &change, 3).unwrap()),
         ["ambiguous_paths_refused", "site_policy_skipped"]
+    );
+}
+
+#[test]
+fn the_plan_warns_of_a_sites_default_cache_lifetime() {
+    let mut shop = site("shop", &["shop.test"], "https", true);
+    shop["sites"][0]["spec"]["filters"] =
+        json!({"cache": {"default_ttl": [{"statuses": ["200"], "ttl_s": 60}]}});
+    assert_eq!(
+        warning_codes(&base(), &applied(&base(), &shop, 2).unwrap()),
+        ["cache_ignores_sessions"]
     );
 }

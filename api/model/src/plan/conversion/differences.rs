@@ -9,7 +9,7 @@ use crate::base::resource::{Draft, Resource};
 use crate::config::Config;
 use crate::message;
 use crate::spec::filters::Filters;
-use crate::spec::policy::{Action, Condition, KeyPart, PathMatch, PolicyRule, PolicySpec};
+use crate::spec::policy::{Action, KeyPart, PolicyRule, PolicySpec};
 use crate::spec::site::{RuleRole, SiteSpec};
 use crate::spec::virtual_server::VirtualServerSpec;
 
@@ -82,22 +82,12 @@ fn of_paths(own: &[PolicyRule], protections: &[PolicyRule]) -> Vec<Message> {
             "a path with a ; parameter is no longer exempt from a protection if it is exempt only without the parameter"
         ));
     }
-    for rule in own.iter().filter(|it| it.protects()) {
-        let mut widened = rule.clone();
-        widened.widen_script_paths();
-        let mut has_regex = false;
-        if let Some(when) = &rule.when {
-            when.visit("", &mut |_, it| {
-                has_regex |= matches!(it, Condition::Path(PathMatch::Regex(_)));
-            });
-        }
-        if has_regex || widened != *rule {
-            found.push(message!(
-                "conversion.path_info",
-                "protection {protection} now also covers the paths below its script",
-                protection = rule.name
-            ));
-        }
+    if !names.is_empty() {
+        found.push(message!(
+            "conversion.path_info",
+            "a path with a script, such as /index.php/a, must now also pass the protections of /index.php and of /a: {names}",
+            names
+        ));
     }
     found
 }

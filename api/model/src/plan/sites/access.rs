@@ -113,3 +113,17 @@ pub(super) fn skipped_scripts(
             .naming(Kind::Policy, policy),
     )
 }
+
+/// Warns if browsers would share a connection between a site with `client_auth` and other sites.
+pub(super) fn shared_certificate(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
+    site.spec.client_auth.as_ref().filter(|_| site.certificate_names().next().is_none())?;
+    config.servers_of(&site.spec).find(|it| {
+        !it.spec.certificates.is_empty() && config.sites_on(&it.name).nth(1).is_some()
+    })?;
+    let message = message!(
+        "plan.client_auth_shares_certificate",
+        "it has client_auth and the same certificate as other sites, so browsers reuse its connections for them, and their \
+         WebSockets fail with 421; give it its own certificate"
+    );
+    Some(Warning::about("client_auth_shares_certificate", Kind::Site, &site.name, message))
+}

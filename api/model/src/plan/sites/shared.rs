@@ -27,7 +27,7 @@ pub(super) fn warnings(
             warnings.extend(stricter_paths(before, config, server));
         }
     }
-    for site in config.sites.iter().filter(|it| !it.spec.redirect_to_https) {
+    for site in config.sites.iter() {
         if is_edited(Kind::Site, &site.name)
             || site.spec.virtual_servers.iter().any(|it| changed.contains(it))
         {
@@ -40,8 +40,7 @@ pub(super) fn warnings(
             };
             let message = message!(
                 "plan.site_policy_skipped",
-                "it is also served on {server}, where {policy} does not protect it; set redirect_to_https, or add the policy \
-                 to the site_policies there",
+                "it is also served on {server}, where {policy} does not protect it; add the policy to the site_policies there",
                 server = Message::resource(Kind::VirtualServer, plain),
                 policy = Message::resource(Kind::Policy, policy)
             );
@@ -61,10 +60,12 @@ fn site_policies<'a>(
 /// An `http` virtual server of a site, and a policy that protects the site only on another virtual server.
 fn skipped_over_http<'a>(config: &'a Config, site: &'a SiteSpec) -> Option<(&'a str, &'a str)> {
     let servers = config.servers_of(site).filter(|it| it.spec.enabled);
+    // Requests that a trusted proxy has received over HTTPS are not redirected.
     let is_plain = |spec: &VirtualServerSpec| {
-        spec.protocol == Protocol::Http && spec.http.force_https.is_none()
+        let is_redirected = site.redirect_to_https || spec.http.force_https.is_some();
+        spec.protocol == Protocol::Http && (!is_redirected || !spec.http.trusted_proxies.is_empty())
     };
-    servers.clone().filter(|it| !site.redirect_to_https && is_plain(&it.spec)).find_map(|plain| {
+    servers.clone().filter(|it| is_plain(&it.spec)).find_map(|plain| {
         let secure = servers.clone().filter(|it| it.spec.protocol == Protocol::Https);
         let mut skipped = secure
             .flat_map(|it| site_policies(config, &it.spec))

@@ -262,6 +262,8 @@ fn a_protection_covers_the_script_that_a_path_runs() {
         ("/uploads/a.phpx/x", false),
         ("/admin/index.php/x.css", true),
         ("/admin/x.css", false),
+        ("/app.php/admin/users", true),
+        ("/app.php/other", false),
         ("/index.php/private", true),
         ("/index.php/public/a", false),
     ] {

@@ -320,6 +320,23 @@ pub(crate) const ALERTS: &[Alert] = &[
         page: "members.md#detect-a-high-error-rate",
     },
     Alert {
+        name: "BallastSiteFailing",
+        severity: Critical,
+        query: &[
+            r#"sum by (job, cluster, site) (rate(ballast_site_requests_total{class="5xx"}[2m]))"#,
+            r#"  / sum by (job, cluster, site) (rate(ballast_site_requests_total{class!="none"}[2m]))"#,
+            "  >= 0.9",
+            "  and on (job, cluster, site)",
+            r#"    sum by (job, cluster, site) (rate(ballast_site_requests_total{class="5xx"}[2m])) > 0.15"#,
+        ],
+        hold: "1m",
+        reason: "One site can fail entirely while its virtual server stays below the thresholds of the other alerts.",
+        summary: "Nearly all responses from site {{ $labels.site }} are 5xx errors",
+        advice: "Run `ballastctl tail --site NAME --status 5xx`. A site in maintenance also responds with 503, so silence \
+                 this alert for planned work.",
+        page: "sites.md#status-metrics-and-logs",
+    },
+    Alert {
         name: "BallastErrors",
         severity: Warning,
         query: &[

@@ -346,6 +346,18 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastVirtualServerFailing", alertstate="firing", severity="critical", job="lb", virtual_server="shop"}', value: 1 }
 
+  - name: one site fails
+    interval: 15s
+    input_series:
+      - { series: 'ballast_site_requests_total{job="lb", instance="lb1", site="shop", class="5xx"}', values: "0+99x40" }
+      - { series: 'ballast_site_requests_total{job="lb", instance="lb1", site="api", class="2xx"}', values: "0+50x40" }
+      - { series: 'ballast_site_requests_total{job="lb", instance="lb1", site="api", class="5xx"}', values: "0+50x40" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="BallastSiteFailing", alertstate="firing"}'
+        eval_time: 4m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastSiteFailing", alertstate="firing", severity="critical", job="lb", site="shop"}', value: 1 }
+
   # After 70 minutes, one virtual server answers much later than before. The other always takes that long.
   - name: slow answers
     interval: 1m

@@ -37,7 +37,10 @@ mod tests {
 
     #[test]
     fn a_team_or_an_account_leaves_slots_for_others() {
-        let account = |name: &str| json!({"name": name, "spec": {"directory_url": format!("https://{name}.test/"), "terms_of_service_agreed": true}});
+        let account = |name: &str| {
+            let url = format!("https://{name}.test/");
+            json!({"name": name, "spec": {"directory_url": url, "terms_of_service_agreed": true}})
+        };
         let certificate = |team: &str, account: &str| {
             json!({"name": format!("{team}-{account}"), "labels": {"team": team},
                    "spec": {"acme": {"account": account, "names": ["a.test"]}}})

@@ -53,6 +53,13 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
+    /// The size limit of one response. It must not displace most of a team's quota either.
+    pub(super) fn max_object_bytes(&self) -> usize {
+        let of_quota =
+            self.partition.quota.load().as_ref().map_or(usize::MAX, |it| it.max_bytes / 4);
+        self.settings.max_object_bytes.min(of_quota)
+    }
+
     pub(super) fn new(
         filter: &CacheFilter,
         partition: &Arc<Partition>,
@@ -216,7 +223,7 @@ impl Fetch {
         now_ms: u64,
     ) -> Result<Fill, &'static str> {
         let status = response.head.status;
-        let max_bytes = self.settings.max_object_bytes as u64;
+        let max_bytes = self.max_object_bytes() as u64;
         let fits = response.body.length().is_none_or(|length| length <= max_bytes);
         let admitted = match self.admit(&response.head, now_ms) {
             Ok(_) if !fits => Err("too-large"),
@@ -267,7 +274,7 @@ impl Fetch {
         }
         let length = head.headers.get_str("content-range").and_then(|it| it.rsplit_once('/'));
         let length = length.and_then(|(_, length)| control::number(length.as_bytes()));
-        let fits = length.is_some_and(|length| length <= self.settings.max_object_bytes as u64);
+        let fits = length.is_some_and(|length| length <= self.max_object_bytes() as u64);
         let whole = ResponseHead { status: 200, headers: head.headers.clone() };
         if (fits || head.status == 304) && self.admit(&whole, now_ms).is_ok() {
             self.run_in_background(cx);

@@ -157,8 +157,7 @@ impl Shared {
 impl Job {
     /// Returns false if `data` does not fit.
     fn append(&mut self, data: &[u8]) -> bool {
-        let (capacity, max_bytes) =
-            (self.buffer.charge.bytes(), self.fetch.settings.max_object_bytes);
+        let (capacity, max_bytes) = (self.buffer.charge.bytes(), self.fetch.max_object_bytes());
         let needed = self.buffer.bytes.len() + data.len();
         let fits = needed <= capacity
             || (needed <= max_bytes

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
-use std::sync::Arc;
 
 use ballast_http::HeadersRef;
 use ballast_model::explain::{ExplainHttp3, ExplainRequest};
@@ -32,7 +31,7 @@ pub(super) fn describe(
     normalize::host(request.sni.as_ref().map_or(host, String::as_bytes), &mut name);
     let name = str::from_utf8(&name).unwrap_or_default();
     let profile = tls.of(Some(name));
-    if !Arc::ptr_eq(profile, tls.of_authority(host, &mut Vec::new())) {
+    if !profile.satisfies(tls.of_authority(host, &mut Vec::new()), true) {
         return Err(FailureReason::MisdirectedHost.into());
     }
     // Clients never send an IP address as SNI (RFC 6066 §3).

@@ -137,7 +137,11 @@ async fn certificates_and_tls_requirements_are_a_sites_own() {
     ]);
     (plane.server.protocol, plane.server.certificates) =
         (Protocol::Https, vec!["default".to_owned()]);
+    let named =
+        json!({"by_name": [{"server_names": ["admin.test"], "tls": {"min_version": "1.3"}}]});
+    plane.server.tls = serde_json::from_value(named).unwrap();
     plane.apply().await;
+    assert_eq!(plane.plane.applied().borrow().errors, [""; 0]);
     let anybody = connector(&ca, None, ALL_VERSIONS);
     assert!(
         connect(&plane, &anybody, "bare.test").await.is_none(),
@@ -149,6 +153,11 @@ async fn certificates_and_tls_requirements_are_a_sites_own() {
             && connect(&plane, &old, "new.test").await.is_none()
     );
 
+    let mut outdated = Io::new(connect(&plane, &old, "a.test").await.unwrap());
+    assert_eq!(outdated.ask(&get("new.test", "/")).await.status(), 421);
+    let mut modern = Io::new(connect(&plane, &anybody, "new.test").await.unwrap());
+    assert_eq!(modern.ask(&get("a.test", "/")).await.status(), 200);
+
     let known = connector(&ca, Some(&clients.issue(&["me"])), ALL_VERSIONS);
     let mut admin = Io::new(connect(&plane, &known, "admin.test").await.unwrap());
     assert!(admin.ask(&get("admin.test", "/")).await.text().contains("X-Client-Verify: SUCCESS"));
@@ -158,7 +167,7 @@ async fn certificates_and_tls_requirements_are_a_sites_own() {
     let stream = connect(&plane, &Arc::new(config).into(), "a.test").await.unwrap();
     let mut client = Client::on(stream, h2::client::Builder::new()).await;
     for (host, status) in
-        [("a.test", 200), ("admin.test", 421), ("new.test", 421), ("bare.test", 200)]
+        [("a.test", 200), ("admin.test", 421), ("new.test", 200), ("bare.test", 200)]
     {
         let request = http::Request::get(format!("https://{host}/")).body(()).unwrap();
         assert_eq!(client.ask(request, b"").await.unwrap().status, status, "{host}");

@@ -59,7 +59,8 @@ impl Compiler {
         };
         tls.set_certificates(&usable);
         if !usable.is_empty()
-            && let Some(misfit) = tls.misfit(&usable)
+            && let Some(misfit) =
+                tls.misfit(&usable, config.sites_on(&server.name).next().is_some())
         {
             compiled.error.get_or_insert(misfit);
         }

@@ -26,14 +26,19 @@ pub(super) fn of_key(
 }
 
 /// The same for clients that ask for the names at that position of `by_name`; or that there is no certificate for one.
-pub(super) fn of_names(position: usize, named: &NamedTls, table: &SniTable) -> Option<String> {
+pub(super) fn of_names(
+    position: usize,
+    named: &NamedTls,
+    table: &SniTable,
+    has_sites: bool,
+) -> Option<String> {
     let place = format!("tls.by_name[{position}]");
     named.server_names.iter().find_map(|name| match table.find_known(&name.to_ascii_lowercase()) {
         Some(choice) => {
             choice.all().find_map(|own| of_key(&format!("{place}.tls"), &named.tls, own))
         }
-        // Below a wildcard each name may have its own.
-        None if name.starts_with("*.") => None,
+        // Each name below a wildcard can have its own certificate. So can a site, whose status reports a missing one.
+        None if has_sites || name.starts_with("*.") => None,
         None => Some(format!("{place} applies to {name}, but no certificate covers that name")),
     })
 }

@@ -43,6 +43,8 @@ pub struct TlsProfile {
     clients: Option<Arc<dyn ClientCertVerifier>>,
     /// Whether the handshake accepts any certificate, so that it has to be verified afterward.
     pub accepts_unverified: bool,
+    /// The virtual server's profile, if this is a site's and differs from it only by requiring TLS 1.3.
+    pub(super) base: Option<Arc<Self>>,
 }
 
 impl TlsProfiles {
@@ -135,7 +137,21 @@ impl TlsProfile {
         accepts_unverified: bool,
         client_identity: ClientIdentity,
     ) -> Self {
-        Self { config: Arc::new(config), quic, client_identity, clients, accepts_unverified }
+        Self {
+            config: Arc::new(config),
+            quic,
+            client_identity,
+            clients,
+            accepts_unverified,
+            base: None,
+        }
+    }
+
+    /// Whether a connection that was accepted with this profile meets the requirements of `wanted`.
+    pub fn satisfies(&self, wanted: &Self, is_tls_13: bool) -> bool {
+        let [own_base, wanted_base] = [self, wanted].map(|it| it.base.as_deref().unwrap_or(it));
+        std::ptr::eq(self, wanted)
+            || std::ptr::eq(own_base, wanted_base) && (is_tls_13 || wanted.base.is_none())
     }
 
     /// Whether its clients can use QUIC.

@@ -38,13 +38,15 @@ impl TlsSettings {
             let differs =
                 own.min_version != settings.min_version || own.client_auth != settings.client_auth;
             if differs && !changed.iter().any(|(known, _)| Arc::ptr_eq(known, base)) {
-                let own = profile(
+                let has_same_clients = own.client_auth == settings.client_auth;
+                let mut own = profile(
                     &own,
                     tickets,
                     &self.alpn_protocols,
                     &self.resolver,
                     asks_some(&self.settings),
                 )?;
+                own.base = has_same_clients.then(|| Arc::clone(base));
                 changed.push((Arc::clone(base), Arc::new(own)));
             }
         }

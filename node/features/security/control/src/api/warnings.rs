@@ -8,7 +8,7 @@ use ballast_model::plan::Warning;
 use ballast_model::security::{WafMatch, WafOutcome};
 use ballast_model::spec::filters::Filters;
 use ballast_model::spec::filters::waf::{OnLargeBody, WafMode};
-use ballast_model::{Config, Kind, Message, VirtualServerSpec, message};
+use ballast_model::{AutoBan, Config, Kind, Message, VirtualServerSpec, message};
 use ballast_security::SecurityStore;
 
 /// The engine's own rules for malformed bodies.
@@ -36,13 +36,26 @@ pub(crate) fn of_servers(
         });
         warnings.extend(unknown.map(|it| Warning::about("unknown_waf_rule", kind, name, it)));
         warnings.extend(
-            uncounted_logins(spec, &filters)
+            uncounted_logins(spec.security.auto_ban.as_deref(), &filters)
                 .map(|it| Warning::about("no_login_path", kind, name, it)),
         );
         warnings.extend(
             large_bodies(store, &server.uid, &filters)
                 .map(|it| Warning::about("waf_large_bodies", kind, name, it)),
         );
+    }
+    for site in config
+        .sites
+        .iter()
+        .filter(|it| it.spec.auto_ban.is_some() && is_edited(Kind::Site, &it.name))
+    {
+        let own = site.spec.rules().policy.rules;
+        let shared = config.servers_of(&site.spec).flat_map(|it| &it.spec.site_policies);
+        let shared = shared.filter_map(|it| config.policies.get(it)).flat_map(|it| &it.spec.rules);
+        let filters: Vec<_> = shared.chain(&own).map(|rule| &rule.filters).collect();
+        let message = uncounted_logins(site.spec.auto_ban.as_deref(), &filters);
+        warnings
+            .extend(message.map(|it| Warning::about("no_login_path", Kind::Site, &site.name, it)));
     }
     warnings
 }
@@ -80,8 +93,8 @@ fn rule_ids(config: &Config, set: &str) -> HashSet<u32> {
     files.flat_map(|text| text.split("id:").skip(1)).filter_map(number).collect()
 }
 
-fn uncounted_logins(spec: &VirtualServerSpec, filters: &[&Filters]) -> Option<Message> {
-    let auto_ban = spec.security.auto_ban.as_ref()?;
+fn uncounted_logins(auto_ban: Option<&AutoBan>, filters: &[&Filters]) -> Option<Message> {
+    let auto_ban = auto_ban?;
     let authenticates = |it: &&Filters| {
         it.basic_auth.is_some() || it.api_key.is_some() || it.forward_auth.is_some()
     };

@@ -232,6 +232,21 @@ groups:
           summary: "Nearly all responses from virtual server {{ $labels.virtual_server }} are 5xx errors"
           description: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their health checks pass. In that case, roll back the last release."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastvirtualserverfailing"
+      # One site can fail entirely while its virtual server stays below the thresholds of the other alerts.
+      - alert: BallastSiteFailing
+        expr: |-
+          sum by (job, cluster, site) (rate(ballast_site_requests_total{class="5xx"}[2m]))
+            / sum by (job, cluster, site) (rate(ballast_site_requests_total{class!="none"}[2m]))
+            >= 0.9
+            and on (job, cluster, site)
+              sum by (job, cluster, site) (rate(ballast_site_requests_total{class="5xx"}[2m])) > 0.15
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nearly all responses from site {{ $labels.site }} are 5xx errors"
+          description: "Run `ballastctl tail --site NAME --status 5xx`. A site in maintenance also responds with 503, so silence this alert for planned work."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastsitefailing"
       # A 5% error rate is more than a deployment normally causes. Below six errors a minute, the percentage is not meaningful.
       - alert: BallastErrors
         expr: |-

@@ -95,7 +95,7 @@ options:
     description:
       - >-
         Whether to accept C(%2F) and C(%5C) in paths that match the same protections and routes whether or not they
-        are decoded.
+        are decoded. They are also accepted if the virtual server has C(http.allow_encoded_slashes).
       - The default is C(false).
     type: bool
   auto_ban:

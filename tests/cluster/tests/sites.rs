@@ -409,3 +409,31 @@ async fn purging_a_virtual_server_purges_its_sites() -> Result<()> {
     origin.abort();
     Ok(())
 }
+
+#[tokio::test]
+async fn a_team_is_told_of_the_shared_faults_that_affect_its_sites() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let World { web, db, cluster, address } = &World::start(&lab).await?;
+    let ca = ballast_test_kit::certificates::Ca::new("sites");
+    let [expired, valid] = [ca.issue_expired(&["*.web.test"]), ca.issue(&["own.db.test"])]
+        .map(|leaf| json!({"chain_pem": leaf.pem, "private_key_pem": leaf.key_pem}));
+    let login = json!({"name": "login", "when": {"host": ["shop.web.test"]}, "filters": {"forward_auth": {"pool": "sso", "path": "/"}}});
+    let front = json!({"protocol": "https", "addresses": [address.ip()], "ports": [address.port()], "sites_only": true,
+        "certificates": ["wild"], "site_policies": ["platform"], "priority": "high"});
+    let mut own = site("db", "own", "own.db.test");
+    own["spec"]["certificates"] = json!(["own"]);
+    let config = json!({
+        "certificates": [{"name": "wild", "spec": expired}, owned("db", "own", &valid)],
+        "pools": [{"name": "sso", "spec": {}}],
+        "policies": [{"name": "platform", "spec": {"rules": [login]}}],
+        "virtual_servers": [{"name": "front", "spec": front}],
+        "sites": [site("web", "shop", "shop.web.test"), own],
+    });
+    cluster.apply(&config).await?;
+    for (client, is_affected) in [(web, true), (db, false)] {
+        let problems = client.status().await?.problems.join("\n");
+        ensure!(problems.contains("certificate wild expired") == is_affected, "{problems}");
+        ensure!(problems.contains("requests fail") == is_affected, "{problems}");
+    }
+    Ok(())
+}

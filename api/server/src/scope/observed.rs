@@ -72,6 +72,13 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
             return limit_site_outage(outage, &sees);
         }
         let is_seen = match &diagnostic.resource {
+            // Every client of a site sees when its certificate is valid.
+            Some(it)
+                if VALIDITY_CODES.contains(&diagnostic.code.as_str())
+                    && is_inherited(scope, config, &it.name) =>
+            {
+                return Some(diagnostic);
+            }
             Some(it) => Kind::from_noun(&it.kind).is_some_and(|kind| sees(kind, &it.name)),
             None => {
                 matches!(diagnostic.code.as_str(), "no_leader" | "outside_majority" | "quorum_lost")
@@ -84,6 +91,20 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
         .flat_map(|it| per_server(scope, config, it))
         .filter_map(limit)
         .collect();
+}
+
+/// The problems of a certificate's validity period.
+const VALIDITY_CODES: [&str; 3] =
+    ["certificate_expired", "certificate_expiring", "certificate_not_yet_valid"];
+
+/// Whether one of the account's sites has no certificate of its own, and is on a virtual server with this one.
+fn is_inherited(scope: &Scope, config: &Config, certificate: &str) -> bool {
+    let sites = config
+        .sites
+        .iter()
+        .filter(|it| scope.owns(&it.labels) && it.certificate_names().next().is_none());
+    let mut servers = sites.flat_map(|site| config.servers_of(&site.spec));
+    servers.any(|server| server.spec.certificates.iter().any(|it| it == certificate))
 }
 
 /// Turns a problem of a node or a hidden traffic group into one for each virtual server that it affects, so that their

@@ -47,6 +47,10 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
     for round in 1..=rounds {
         eprintln!("pair {round} of {rounds}");
         let (one, all) = (Subject::start(1).await?, Subject::start(SITE_COUNT).await?);
+        // A few seconds after a large change, the node writes a snapshot. That is not part of a request's cost.
+        for _ in 0..2 {
+            tokio::try_join!(all.cost_us(SITE_COUNT), one.cost_us(1))?;
+        }
         for (name, count) in [("one busy site", 1), ("all sites in turn", SITE_COUNT)] {
             // The first turn warms up.
             tokio::try_join!(all.cost_us(count), one.cost_us(1))?;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use ballast_model::diagnostic::{MeshProblem, SiteProblem};
-use ballast_model::spec::site::SiteSpec;
+use ballast_model::spec::policy::Condition;
+use ballast_model::spec::site::{SiteSpec, covers};
 use ballast_model::{Action, Config, Diagnostic, INGRESS, Kind, Persistence, PolicyRule};
 
 use super::{Fault, Need, serves_only_files};
@@ -69,6 +70,20 @@ fn served(config: &Config) -> impl Iterator<Item = (&str, &SiteSpec)> {
     sites.filter(|(_, site)| site.is_serving() && config.servers_of(site).any(|it| it.spec.enabled))
 }
 
+/// Whether `when` can match a request for one of `domains`, judging only by its hosts.
+fn can_match(when: &Condition, domains: &[String]) -> bool {
+    match when {
+        Condition::Host(hosts) => {
+            hosts.iter().map(|it| it.trim_end_matches('.').to_ascii_lowercase()).any(|host| {
+                domains.iter().any(|domain| covers(&host, domain) || covers(domain, &host))
+            })
+        }
+        Condition::All(parts) => parts.iter().all(|it| can_match(it, domains)),
+        Condition::Any(parts) => parts.iter().any(|it| can_match(it, domains)),
+        _ => true,
+    }
+}
+
 /// The pools and JWT providers that a site's requests need, and whether all of them do.
 fn needs(config: &Config, site: &SiteSpec) -> BTreeMap<(Kind, String), bool> {
     let mut needs = BTreeMap::new();
@@ -77,6 +92,8 @@ fn needs(config: &Config, site: &SiteSpec) -> BTreeMap<(Kind, String), bool> {
     };
     let names = config.servers_of(site).flat_map(|server| &server.spec.site_policies);
     let shared = names.filter_map(|name| config.policies.get(name)).flat_map(|it| &it.spec.rules);
+    let shared =
+        shared.filter(|rule| rule.when.as_ref().is_none_or(|when| can_match(when, &site.domains)));
     let own = site.rules().policy.rules;
     // Whether no rule has taken requests away yet, and whether any are left for the site's pool.
     let (mut is_whole, mut has_rest) = (true, !serves_only_files(&site.filters));

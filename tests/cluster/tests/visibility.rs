@@ -52,6 +52,7 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_pool_retries_total", "no request was sent again"),
     ("ballast_script_errors_total", "there are no scripts"),
     ("ballast_security_blocked_total", "no request was refused"),
+    ("ballast_site_requests_total", "there are no sites; sites.rs has some"),
     ("ballast_waf_requests_total", "there is no WAF"),
     ("ballast_virtual_server_failures_total", "no request has failed"),
 ];

@@ -13,9 +13,9 @@ use crate::base::limits::SITE_MAX_COUNT;
 use crate::base::message::Message;
 use crate::base::resource::{Labels, Resource, ResourceRef, Spec};
 use crate::base::validate::FieldErrors;
+use crate::message;
 use crate::spec::site::{self, SiteSpec};
-use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
-use crate::{ClientAuthMode, message};
+use crate::spec::virtual_server::{ClientAuthMode, Protocol, VirtualServerSpec};
 
 mod certificates;
 

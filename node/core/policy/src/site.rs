@@ -165,7 +165,8 @@ impl CompiledPolicy {
         let SiteScratch { current, next, literal, unescaped, protecting, shared } = scratch;
         protecting.clear();
         shared.positions.clear();
-        let (base, mut refused) = (site.base.as_deref().filter(|it| it.looks_at_paths()), None);
+        let base = site.base.as_deref().filter(|it| it.looks_at_paths());
+        let mut refused = base.and_then(|base| shared.test(base, requested, &progress.matched));
         let mut protect = |subject: Subject<'_, R>, decoded: &mut Vec<u8>| {
             if !site.protections.is_empty() {
                 self.find_protections(site, subject, literal, decoded, protecting);

@@ -6,6 +6,31 @@ use ballast_model::spec::policy::script_paths;
 use crate::condition::Condition;
 use crate::request::{RequestView, Subject};
 
+/// What a server can make of a path such as `/index.php/orders`.
+pub(super) struct Reading<'a> {
+    /// The script that runs: `/index.php`.
+    pub(super) script: &'a [u8],
+    /// The path that a front controller routes: `/orders`.
+    pub(super) routed: Vec<u8>,
+    /// The same path below another script: `/_.php/orders`. A rule that covers it, but not the real path, has an exception
+    /// that names the script.
+    pub(super) renamed: Vec<u8>,
+}
+
+/// One reading for each script in `path`.
+pub(super) fn readings(path: &[u8]) -> impl Iterator<Item = Reading<'_>> {
+    script_paths(path).map(move |script| {
+        let name_at = script.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
+        let dot_at = script.iter().rposition(|byte| *byte == b'.').unwrap_or(name_at);
+        let directory = &script[..name_at];
+        Reading {
+            script,
+            routed: [directory, &path[script.len() + 1..]].concat(),
+            renamed: [directory, b"_", &path[dot_at..]].concat(),
+        }
+    })
+}
+
 /// Whether the protection with the condition `when` covers a script in the path of `subject`, or the path without it. An
 /// exception for paths below that very script, such as `/index.php/public`, still holds.
 pub(super) fn protects_script<R: RequestView>(
@@ -18,16 +43,11 @@ pub(super) fn protects_script<R: RequestView>(
         Condition::All(parts) if has_exception && parts.len() == 2 => &parts[1],
         _ => when,
     };
-    script_paths(subject.path).any(|script| {
+    readings(subject.path).any(|Reading { script, routed, renamed }| {
         let mut holds = |condition: &Condition, path: &[u8]| {
             condition.matches(&Subject { path, ..subject }, decoded)
         };
-        let name_at = script.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
-        let dot_at = script.iter().rposition(|byte| *byte == b'.').unwrap_or(name_at);
-        // The same path below a script of another name.
-        let other = || [&script[..name_at], b"_", &subject.path[dot_at..]].concat();
-        let routed = || [&script[..name_at], &subject.path[script.len() + 1..]].concat();
-        (holds(when, script) || holds(when, &routed()))
-            && (holds(not_exempt, subject.path) || !holds(not_exempt, &other()))
+        (holds(when, script) || holds(when, &routed))
+            && (holds(not_exempt, subject.path) || !holds(not_exempt, &renamed))
     })
 }

@@ -270,3 +270,32 @@ fn a_protection_covers_the_script_that_a_path_runs() {
         assert_eq!(decide(&site, target).starts_with("403"), is_denied, "{target}");
     }
 }
+
+#[test]
+fn a_rule_for_all_sites_covers_the_script_that_a_path_runs() {
+    let forbid = json!({ "respond": { "status": 403 } });
+    let base = json!([
+        { "name": "metrics", "when": below("/metrics"), "allow_sources": ["203.0.113.0/24"] },
+        { "name": "uploads", "when": { "path": { "regex": r"^/uploads/.*\.php$" } }, "action": forbid },
+        { "name": "health", "when": below("/health"), "action": { "respond": { "status": 200 } } },
+        { "name": "login", "when": below("/ops"), "filters": { "basic_auth": { "credential_set": "staff" } } },
+        { "name": "open", "when": below("/open.php"), "action": "stop" },
+        { "name": "app", "when": below("/index.php/ops"), "action": "stop" },
+        { "name": "old", "when": below("/old"), "action": "stop" },
+        { "name": "rest", "action": forbid },
+    ]);
+    let old = json!({ "name": "moved", "when": below("/old"),
+        "rewrite": { "path": { "prefix": { "from": "/old", "to": "/open.php" } } } });
+    let site = site_after(Some(&base), json!({ "routes": [old] }));
+    for (target, expected) in [
+        ("/open.php/metrics", "403 by metrics"),
+        ("/old/metrics", "403 by metrics"),
+        ("/open.php/uploads/a.php", "respond with 403"),
+        ("/index.php/ops/a", "[app,login]"),
+        ("/open.php/health", "[open]"),
+        ("/open.php/other", "[open]"),
+    ] {
+        let decided = decide(&site, target);
+        assert!(decided.contains(expected), "{target}: {decided}");
+    }
+}

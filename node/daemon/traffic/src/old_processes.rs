@@ -84,6 +84,7 @@ impl Traffic {
 
     /// Replaces what is known of old processes.
     pub fn set_old_processes(&self, carried: Vec<Carried>) {
+        self.plane.set_has_old_processes(!carried.is_empty());
         self.carried_elsewhere.store(Arc::new(carried));
     }
 

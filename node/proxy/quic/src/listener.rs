@@ -95,8 +95,12 @@ impl Listener {
     async fn run(self) {
         let listener = &self.socket.listener;
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
-        // The socket stays while other workers have connections: it may be the one that gets their datagrams.
-        let is_needed = || !listener.is_closed() || listener.admission.session_count() > 0;
+        // The socket stays while other workers or old processes have connections: it may be the one that gets their datagrams.
+        let is_needed = || {
+            !listener.is_closed()
+                || listener.admission.session_count() > 0
+                || listener.admission.has_old_processes() && !listener.is_handed_over()
+        };
         while !listener.is_dismissed() && is_needed() {
             // Cancel-safe: each branch only waits.
             tokio::select! {

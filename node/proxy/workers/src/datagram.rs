@@ -177,6 +177,11 @@ impl SessionAdmission {
         self.binding.session_count.load(Relaxed)
     }
 
+    /// Whether processes from before an upgrade may have sessions on this socket, which they no longer read.
+    pub fn has_old_processes(&self) -> bool {
+        self.shared.has_old_processes.load(Relaxed)
+    }
+
     /// Whether a closed listener still admits sessions for the listener on the wildcard address: the kernel delivers
     /// datagrams to the closed listener's sockets as long as they are open.
     pub fn is_covered(&self) -> bool {

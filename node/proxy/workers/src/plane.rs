@@ -250,6 +250,12 @@ impl DataPlane {
         self.observed.send_replace(observed);
     }
 
+    /// Sets whether processes from before an upgrade still have clients. Until they end, closed QUIC listeners keep
+    /// passing datagrams to them.
+    pub fn set_has_old_processes(&self, has_old_processes: bool) {
+        self.shared.has_old_processes.store(has_old_processes, Ordering::Relaxed);
+    }
+
     /// What has been applied, and when that changes.
     pub fn applied(&self) -> watch::Receiver<Applied> {
         self.applied.clone()

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -121,6 +121,8 @@ pub(crate) struct Shared {
     pub(crate) session_count: AtomicUsize,
     /// Those of them that exceed a source limit and wait for their 429 response.
     pub(crate) excess_count: AtomicUsize,
+    /// Whether processes from before an upgrade still have clients.
+    pub(crate) has_old_processes: AtomicBool,
     /// How short the node runs.
     pub(crate) pressure: Arc<PressureLevel>,
     pub(crate) sources: Arc<SourceTable>,
@@ -137,6 +139,7 @@ impl Shared {
             connection_max_count,
             session_count: AtomicUsize::new(0),
             excess_count: AtomicUsize::new(0),
+            has_old_processes: AtomicBool::new(false),
             pressure: Arc::default(),
             sources: Arc::default(),
             rtt_samples: Default::default(),

@@ -62,6 +62,29 @@ async fn upgrades_under_load_lose_no_request_and_a_restart_resets_clients() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_of_the_old_process_survives_turning_http3_off_and_on() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    let connector = site.connector()?;
+    let client = connector.connect().await?;
+    let (mut upload, response) = client.open(&client.head("POST", "/length", &[])).await?;
+    client.get("/").await?;
+    site.cluster.nodes[0].upgrade(LIMIT).await?;
+    wait_for("GOAWAY", LIMIT, async || client.has_goaway()).await?;
+    for is_on in [false, true, false] {
+        site.spec["http"]["http3"] = is_on.into();
+        site.apply().await?;
+        for _ in 0..8 {
+            ensure!(connector.connect().await.is_ok() == is_on);
+        }
+        upload.write_all(&frame(DATA, b"x")).await?;
+    }
+    upload.finish()?;
+    ensure!(timeout(LIMIT, read_response(response)).await??.body == b"3");
+    let is_free = async || UdpSocket::bind(site.address(0)).await.is_ok();
+    wait_for("the port to be released", LIMIT, is_free).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_udp_port_follows_the_configuration() -> Result<()> {
     let mut site = Site::start(1).await?;
     let (connector, address) = (site.connector()?, site.address(0));

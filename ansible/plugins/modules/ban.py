@@ -76,6 +76,9 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     name, network = module.params["virtual_server"], module.params["network"]
     bans = api.send("GET", ("security", "bans"), query={"virtual_server": name, "search": network}).json()["bans"]
     is_wanted = module.params["state"] == "present"
+    if is_wanted:
+        # A ban on one of its sites does not cover the virtual server.
+        bans = [ban for ban in bans if ban["virtual_server"] == name]
     # The listed bans overlap the network. The API refuses to lift part of a wider one, and names it.
     lengths = [ip_network(ban["network"]).prefixlen - ip_network(network).prefixlen for ban in bans]
     changed = 0 not in lengths if is_wanted else any(length <= 0 for length in lengths)

@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+mod operations;
+mod warnings;
+
 struct World {
     cluster: Cluster,
     address: SocketAddr,
@@ -28,7 +31,8 @@ impl World {
         };
         let staff = json!({"users": [{"name": "ann", "password": "a long password"}]});
         let rules = json!([
-            {"name": "mark", "response_headers": {"set": {"X-Platform": "yes"}}},
+            {"name": "mark", "response_headers": {"set": {"X-Platform": "yes"}},
+             "request_headers": {"set": {"X-Edge": "1"}}},
             {"name": "login", "when": {"path": {"prefix": "/internal"}},
              "filters": {"basic_auth": {"credential_set": "platform"}}},
             {"name": "local", "when": {"path": {"prefix": "/local"}}, "allow_sources": ["127.0.0.0/8"]},
@@ -211,6 +215,8 @@ async fn teams_share_a_port_without_seeing_each_other() -> Result<()> {
     let mut read =
         vec![metrics, call(web, explain(json!({"site": "shop", "path": "/"}))).await.unwrap()];
     ensure!(read[1].contains("site:shop/all"), "{}", read[1]);
+    let login = call(web, explain(json!({"site": "shop", "path": "/internal"}))).await.unwrap();
+    ensure!(login.contains("outside your scope") && !login.contains("X-Edge"), "{login}");
     for path in [
         "status",
         "sites",
@@ -349,91 +355,6 @@ async fn a_team_does_not_choose_what_a_shared_pool_runs() -> Result<()> {
     ] {
         let problem = apply(web, declaration).await.unwrap_err();
         ensure!(problem.contains("FastCGI pool outside your scope"), "{problem}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_plan_names_the_sites_that_lose_a_certificate() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let World { web, cluster, address, .. } = &World::start(&lab).await?;
-    let leaf = TestCa::new()?.issue(&["*.web.test"])?;
-    let front = |certificates: &[&str]| {
-        json!([{"name": "front", "spec": {"protocol": "https", "addresses": [address.ip()], "ports": [address.port()],
-            "sites_only": true, "certificates": certificates, "priority": "high"}}])
-    };
-    let wild = json!({"name": "wild", "spec": {"chain_pem": leaf.chain_pem, "private_key_pem": leaf.key_pem}});
-    cluster.apply(&json!({"certificates": [wild], "virtual_servers": front(&["wild"])})).await?;
-    for (domain, is_missing) in [("a.b.web.test", true), ("a.web.test", false)] {
-        let report = apply(web, json!({"sites": [site("web", "shop", domain)]})).await.unwrap();
-        ensure!(report.contains("site_needs_certificate") == is_missing, "{report}");
-    }
-    let plan = |body: Value| {
-        call(cluster.client(), Request::api(Method::POST, ["plan"]).json(&body).unwrap())
-    };
-    let removed = plan(json!({"virtual_servers": front(&[])})).await.unwrap();
-    ensure!(removed.contains("has a certificate for a.web.test"), "{removed}");
-    let mut automatic = site("web", "shop", "a.web.test");
-    automatic["spec"]["acme"] = json!({"account": "ca"});
-    let account = json!({"name": "ca", "spec": {"directory_url": format!("https://{address}/"), "terms_of_service_agreed": true}});
-    let moved = plan(
-        json!({"virtual_servers": front(&[]), "sites": [automatic], "acme_accounts": [account]}),
-    )
-    .await
-    .unwrap();
-    ensure!(moved.contains("domain_loses_certificate"), "{moved}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn purging_a_virtual_server_purges_its_sites() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let world = World::start(&lab).await?;
-    let listener = tokio::net::TcpListener::bind((world.address.ip(), 0)).await?;
-    let member = listener.local_addr()?;
-    let origin = tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let response = b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-            if stream.read(&mut [0; 4096]).await.is_ok() {
-                stream.write_all(response).await.ok();
-            }
-        }
-    });
-    let spec = json!({"domains": ["a.test"], "virtual_servers": ["front"], "pool": "a", "filters": {"cache": {}}});
-    let pool = json!({"name": "a", "spec": {"members": [{"address": member.ip(), "port": member.port()}]}});
-    world.cluster.apply(&json!({"sites": [{"name": "a", "spec": spec}], "pools": [pool]})).await?;
-    world.get("a.test", "/", "").await?;
-    ensure!(world.get("a.test", "/", "").await?.contains("; hit"));
-    world.cluster.ctl().run(["cache", "purge", "front", "--all"]).await?;
-    ensure!(!world.get("a.test", "/", "").await?.contains("; hit"));
-    origin.abort();
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_team_is_told_of_the_shared_faults_that_affect_its_sites() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let World { web, db, cluster, address } = &World::start(&lab).await?;
-    let ca = ballast_test_kit::certificates::Ca::new("sites");
-    let [expired, valid] = [ca.issue_expired(&["*.web.test"]), ca.issue(&["own.db.test"])]
-        .map(|leaf| json!({"chain_pem": leaf.pem, "private_key_pem": leaf.key_pem}));
-    let login = json!({"name": "login", "when": {"host": ["shop.web.test"]}, "filters": {"forward_auth": {"pool": "sso", "path": "/"}}});
-    let front = json!({"protocol": "https", "addresses": [address.ip()], "ports": [address.port()], "sites_only": true,
-        "certificates": ["wild"], "site_policies": ["platform"], "priority": "high"});
-    let mut own = site("db", "own", "own.db.test");
-    own["spec"]["certificates"] = json!(["own"]);
-    let config = json!({
-        "certificates": [{"name": "wild", "spec": expired}, owned("db", "own", &valid)],
-        "pools": [{"name": "sso", "spec": {}}],
-        "policies": [{"name": "platform", "spec": {"rules": [login]}}],
-        "virtual_servers": [{"name": "front", "spec": front}],
-        "sites": [site("web", "shop", "shop.web.test"), own],
-    });
-    cluster.apply(&config).await?;
-    for (client, is_affected) in [(web, true), (db, false)] {
-        let problems = client.status().await?.problems.join("\n");
-        ensure!(problems.contains("certificate wild expired") == is_affected, "{problems}");
-        ensure!(problems.contains("requests fail") == is_affected, "{problems}");
     }
     Ok(())
 }

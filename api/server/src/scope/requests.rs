@@ -51,19 +51,21 @@ pub(crate) fn limit_explanation(
         members: _,
     } = report;
     let sees_policy = |name: &str| sees(scope, config, Kind::Policy, name);
-    // A hidden rule may have configured any of the filters, and a hidden script may have changed what later ones see.
-    let has_hidden_filters =
-        report.steps.iter().filter(|it| it.matched && !sees_policy(&it.policy)).any(|step| {
-            let mut rules =
-                config.policies.get(&step.policy).into_iter().flat_map(|it| &it.spec.rules);
-            report.site.is_none()
-                || rules.find(|it| it.name == step.rule).is_none_or(|it| {
-                    !it.filters.is_empty()
-                        || it.rewrite.is_some()
-                        || !it.request_headers.is_empty()
-                        || !it.variables.is_empty()
-                })
-        });
+    let site = report.site.as_deref().map(site::key);
+    let mut hidden = hidden_filters(scope, config, site.as_deref().unwrap_or(server));
+    // A hidden rule may have configured any of the filters. A site's team can read the requests that such rules pass on,
+    // so there only the rules' own filters and rewrites are hidden.
+    let (mut hides_rest, mut hides_rewrite) = (false, false);
+    for step in report.steps.iter().filter(|it| it.matched && !sees_policy(&it.policy)) {
+        let mut rules = config.policies.get(&step.policy).into_iter().flat_map(|it| &it.spec.rules);
+        match rules.find(|it| site.is_some() && it.name == step.rule) {
+            Some(rule) => {
+                hidden.extend(rule.filters.configured().map(|it| it.as_str().to_owned()));
+                hides_rewrite |= rule.rewrite.is_some();
+            }
+            None => (hides_rest, hides_rewrite) = (true, true),
+        }
+    }
     let mut steps = Vec::<ExplainStep>::new();
     for step in std::mem::take(&mut report.steps) {
         if sees_policy(&step.policy) {
@@ -74,19 +76,17 @@ pub(crate) fn limit_explanation(
             steps.push(ExplainStep { rule, position: 0, condition: None, why: None, does, ..step });
         }
     }
-    let site = report.site.as_deref().map(site::key);
-    let hidden = hidden_filters(scope, config, site.as_deref().unwrap_or(server));
-    let has_hidden_rule = steps.iter().any(|step| !sees_policy(&step.policy));
-    let (mut hides_rest, mut hides_verdict) = (has_hidden_filters, false);
+    let mut hides_verdict = false;
     for line in &mut report.filters {
         let name = line.split(':').next().unwrap_or_default();
+        // A hidden script may have changed what later filters see.
         hides_rest |= name == "lua" && hidden.contains(name);
         if hides_rest || hidden.contains(name) {
             *line = format!("{name}: {HIDDEN}");
         }
     }
     report.filters.dedup();
-    report.rewritten.take_if(|_| has_hidden_rule);
+    report.rewritten.take_if(|_| hides_rewrite);
     if let Some(name) =
         report.responding_filter.as_ref().filter(|it| hides_rest || hidden.contains(*it))
     {

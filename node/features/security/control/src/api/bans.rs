@@ -1,5 +1,7 @@
 //! Lists, adds and lifts bans. None of this needs a quorum.
 
+use std::collections::BTreeSet;
+
 use axum::http::{Method, StatusCode};
 use ballast_api::base::constants::NOTE;
 use ballast_api::base::failure::{self, Answer, Failure};
@@ -9,7 +11,9 @@ use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
 use ballast_model::limits::BAN_MAX_S;
 use ballast_model::security::{BanList, BanReport, BanRequest};
+use ballast_model::spec::site;
 use ballast_model::{Cidr, FieldErrors, Kind, Message, Role, message};
+use futures_util::future::join_all;
 
 use super::peer::{self, Query};
 
@@ -25,7 +29,7 @@ pub(super) fn route() -> Route {
 }
 
 pub(super) async fn list(call: &Call) -> Answer {
-    let mut query = super::query(call, call.parameter("virtual_server"))?;
+    let mut query = with_sites(call, call.parameter("virtual_server"))?;
     // A block ID stands for its client.
     if query.search.as_ref().is_some_and(|it| it.parse::<Cidr>().is_err()) {
         let event =
@@ -33,6 +37,15 @@ pub(super) async fn list(call: &Call) -> Answer {
         query.search = event.map(|it| it.client).or(query.search);
     }
     failure::json(StatusCode::OK, &read(call, query).await)
+}
+
+/// Like [`super::query`], but a virtual server includes the caller's sites on it, because its `auto_ban` bans clients there.
+fn with_sites(call: &Call, name: Option<&str>) -> Answer<Query> {
+    let (mut query, snapshot) = (super::query(call, name)?, call.snapshot());
+    let sites = name.into_iter().flat_map(|name| snapshot.state.config.sites_on(name));
+    let own = sites.filter(|it| call.scope().owns(&it.labels));
+    query.servers.extend(own.map(|it| (it.uid.clone(), site::key(&it.name))));
+    Ok(query)
 }
 
 /// Every traffic node has all bans.
@@ -45,12 +58,12 @@ async fn read(call: &Call, query: Query) -> BanList {
 
 async fn write(call: &Call) -> Answer {
     let (snapshot, name) = (call.snapshot(), call.name());
-    let query = super::query(call, Some(name))?;
+    let query = with_sites(call, Some(name))?;
     let config = &snapshot.state.config;
     let missing = || Failure::missing(Kind::VirtualServer, name);
     let uid = config.frontend(name).ok_or_else(missing)?.uid.to_owned();
     // A site has the exemptions of its virtual servers.
-    let site = ballast_model::spec::site::of_key(name).and_then(|name| config.sites.get(name));
+    let site = site::of_key(name).and_then(|name| config.sites.get(name));
     let hosts = site.into_iter().flat_map(|site| config.servers_of(&site.spec));
     let exempt: Vec<_> = hosts
         .chain(config.virtual_servers.get(name))
@@ -58,7 +71,9 @@ async fn write(call: &Call) -> Answer {
         .collect();
     let request: BanRequest = call.json()?;
     let BanRequest { network, duration_s, .. } = request;
-    let overlapping = read(call, Query { search: Some(network.to_string()), ..query }).await.bans;
+    let mut overlapping =
+        read(call, Query { search: Some(network.to_string()), ..query }).await.bans;
+    overlapping.retain(|ban| duration_s == 0 || ban.virtual_server == name);
     let banned: Vec<Cidr> = overlapping.iter().filter_map(|ban| ban.network.parse().ok()).collect();
     let mut errors = FieldErrors::default();
     errors.range("duration_s", duration_s, 0, BAN_MAX_S);
@@ -70,7 +85,15 @@ async fn write(call: &Call) -> Answer {
     }
     accesses::banned(call, &accesses::with_note(call, format!("{name}: {network}"))?, duration_s)
         .await;
-    let (results, mut pending_nodes) = peer::BAN.gather(call, &(uid, request)).await;
+    let on_sites = overlapping
+        .iter()
+        .filter(|ban| duration_s == 0 && ban.network.parse().is_ok_and(|it: Cidr| it == network))
+        .filter_map(|ban| config.sites.get(site::of_key(&ban.virtual_server)?));
+    let uids: BTreeSet<_> = on_sites.map(|it| it.uid.clone()).chain([uid]).collect();
+    let changes: Vec<_> = uids.into_iter().map(|uid| (uid, request.clone())).collect();
+    let gathered = join_all(changes.iter().map(|it| peer::BAN.gather(call, it))).await;
+    let (results, silent): (Vec<_>, Vec<_>) = gathered.into_iter().unzip();
+    let (results, mut pending_nodes) = (results.concat(), BTreeSet::from_iter(silent.concat()));
     let failures = results.iter().filter_map(|(node, result)| Some((node, result.as_ref().err()?)));
     if results.iter().all(|(_, result)| result.is_err()) {
         let silent = pending_nodes.iter().map(|node| format!("{node}: no response"));
@@ -84,9 +107,10 @@ async fn write(call: &Call) -> Answer {
         return Err(Failure::new(409, "ban_failed", "Ban failed", detail));
     }
     pending_nodes.extend(failures.map(|(node, _)| node.clone()));
+    let was_banned = banned.contains(&network);
     failure::json(
         StatusCode::OK,
-        &BanReport { was_banned: banned.contains(&network), pending_nodes },
+        &BanReport { was_banned, pending_nodes: pending_nodes.into_iter().collect() },
     )
 }
 

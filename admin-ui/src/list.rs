@@ -174,21 +174,22 @@ fn compare(a: &Cell, b: &Cell) -> Ordering {
 /// The sort rank of a member's condition. Lower ranks need attention sooner.
 fn urgency(condition: Condition) -> u8 {
     match condition {
-        Condition::Down => 0,
+        Condition::Down | Condition::Failing => 0,
         Condition::Partial => 1,
         Condition::Checking => 2,
         Condition::Draining => 3,
         Condition::Disabled => 4,
         Condition::Offline => 5,
         Condition::Standby => 6,
-        Condition::Up => 7,
+        Condition::Unmonitored => 7,
+        Condition::Up => 8,
     }
 }
 
 /// The number of members that are down, on all nodes or on some.
 pub(crate) fn bad_count(counts: &Counts) -> usize {
     let of = |condition| counts.get(&condition).copied().unwrap_or_default();
-    of(Condition::Down) + of(Condition::Partial)
+    of(Condition::Down) + of(Condition::Failing) + of(Condition::Partial)
 }
 
 /// Which of `count` rows to render for a viewport of `height` at scroll offset `top`. All lengths are in px.

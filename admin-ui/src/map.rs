@@ -99,7 +99,7 @@ impl Pool {
         }
         let counts = counts(&rows);
         let mut members: Vec<_> = rows.into_iter().map(|row| (row.name, row.condition)).collect();
-        let is_well = |condition| !matches!(condition, Condition::Down | Condition::Partial);
+        let is_well = |condition: Condition| !condition.is_bad();
         members.sort_by_key(|(_, condition)| is_well(*condition));
         let more_count = members.len().saturating_sub(MEMBER_MAX_COUNT);
         members.truncate(MEMBER_MAX_COUNT);

@@ -60,11 +60,20 @@ pub(crate) struct Reports<'a> {
     traffic: BTreeMap<&'a str, VirtualServerStatus>,
     /// By virtual server: a node whose kernel should forward its packets, and why it does not where nobody serves it.
     forwarding: BTreeMap<&'a str, Vec<(&'a str, Option<String>)>>,
+    /// The problems of pools and members that fail their requests, by pool and member.
+    failing: BTreeMap<(&'a str, Option<&'a str>), &'a Diagnostic>,
 }
 
 impl<'a> Reports<'a> {
     pub(crate) fn new(status: Option<&'a ClusterStatus>) -> Self {
         let mut reports = Self::default();
+        for problem in status.into_iter().flat_map(|status| &status.diagnostics) {
+            if let ("member_failing" | "pool_failing", Some(it)) =
+                (problem.code.as_str(), &problem.resource)
+            {
+                reports.failing.insert((&it.name, it.member.as_deref()), problem);
+            }
+        }
         let nodes = status.into_iter().flat_map(|status| &status.nodes);
         for node in nodes.filter_map(|report| report.status.as_ref()) {
             let name = node.name.as_str();
@@ -198,7 +207,18 @@ impl<'a> Reports<'a> {
         };
         let mut rows: Vec<_> = spec.members.iter().map(row).collect();
         rows.extend(seen.into_iter().filter_map(|(name, seen)| resolved(spec, name, seen)));
+        for row in rows.iter_mut().filter(|row| row.condition.serves()) {
+            if self.failure(pool, &row.name).is_some() {
+                row.condition = Condition::Failing;
+            }
+        }
         rows
+    }
+
+    /// The problem that says that a member, or its whole pool, fails its requests.
+    pub(crate) fn failure(&self, pool: &str, member: &str) -> Option<&'a Diagnostic> {
+        let failing: &BTreeMap<(&str, Option<&str>), &'a Diagnostic> = &self.failing;
+        [Some(member), None].into_iter().find_map(|member| failing.get(&(pool, member)).copied())
     }
 }
 
@@ -249,10 +269,14 @@ pub(crate) struct Seen {
 pub(crate) enum Condition {
     /// Answers as it should, everywhere.
     Up,
+    /// Gets traffic, but nothing checks it.
+    Unmonitored,
     /// Healthy, but without the role that the pool requires.
     Standby,
     /// Answers some nodes and not others.
     Partial,
+    /// Not marked down, but the status reports that it fails its requests.
+    Failing,
     /// Answers nobody.
     Down,
     /// Not known yet.
@@ -263,6 +287,18 @@ pub(crate) enum Condition {
     Disabled,
     /// The operator took it out of all load.
     Offline,
+}
+
+impl Condition {
+    /// Whether the member gets new clients on every node, and is not known to fail them.
+    pub(crate) fn serves(self) -> bool {
+        matches!(self, Self::Up | Self::Unmonitored)
+    }
+
+    /// Whether it fails, on all nodes or on some.
+    pub(crate) fn is_bad(self) -> bool {
+        matches!(self, Self::Down | Self::Failing | Self::Partial)
+    }
 }
 
 /// How many members of a pool are in which condition.
@@ -299,7 +335,11 @@ fn resolved(spec: &PoolView, name: &str, seen: Vec<Seen>) -> Option<MemberRow> {
         ..member
     };
     Some(MemberRow {
-        condition: condition(&spec, &seen),
+        condition: match condition(&spec, &seen) {
+            // Its sidecar checks it.
+            Condition::Unmonitored if is_workload => Condition::Up,
+            other => other,
+        },
         lagging: Vec::new(),
         seen,
         name: name.to_owned(),
@@ -447,6 +487,7 @@ fn condition(spec: &MemberSpec, seen: &[Seen]) -> Condition {
         (false, true) if seen.iter().all(|seen| seen.status.is_standby()) => Condition::Standby,
         (false, true) => Condition::Down,
         _ if seen.is_empty() || any(&[Health::Checking]) => Condition::Checking,
+        _ if !any(&[Health::Up]) => Condition::Unmonitored,
         _ => Condition::Up,
     }
 }

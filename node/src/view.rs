@@ -224,6 +224,7 @@ impl NodeView for View {
             members: traffic.map(Traffic::member_statuses).unwrap_or_default(),
             unavailable_roots: self.file_roots.unavailable(),
             pool_outages: traffic.map(Traffic::pool_outages).unwrap_or_default(),
+            pools: traffic.map(Traffic::pool_statuses).unwrap_or_default(),
             virtual_servers: traffic.map(|t| t.plane.virtual_server_statuses()).unwrap_or_default(),
             listener_max_count: traffic.map(|t| t.plane.listener_max_count()),
             sites: traffic.map(|t| t.plane.site_statuses()).unwrap_or_default(),

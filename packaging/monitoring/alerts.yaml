@@ -217,36 +217,39 @@ groups:
           summary: "The ACME order for certificate {{ $labels.certificate }} has failed"
           description: "The current certificate, if any, stays in use, but does not cover names added since it was issued. `ballastctl certificate status` shows the CA's error and the time of the next attempt."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastcertificateorderfailed"
-      # This matches the threshold of the status problem `virtual_server_failing`: 90% of responses, and ten errors a minute.
+      # This follows the status problem `virtual_server_failing`.
       - alert: BallastVirtualServerFailing
         expr: |-
-          sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m]))
-            / sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class!="none"}[2m]))
-            >= 0.9
-            and on (job, cluster, virtual_server)
-              sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m])) > 0.15
+          max by (job, cluster, virtual_server) (ballast_virtual_server_failure_ratio) >= 0.9
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Nearly all responses from virtual server {{ $labels.virtual_server }} are 5xx errors"
-          description: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their health checks pass. In that case, roll back the last release."
+          summary: "Nearly all clients of virtual server {{ $labels.virtual_server }} are failing"
+          description: "Run `ballastctl tail --virtual-server NAME`. 5xx errors without a reason come from the members, even if their health checks pass. In that case, roll back the last release."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastvirtualserverfailing"
       # One site can fail entirely while its virtual server stays below the thresholds of the other alerts.
       - alert: BallastSiteFailing
         expr: |-
-          sum by (job, cluster, site) (rate(ballast_site_requests_total{class="5xx"}[2m]))
-            / sum by (job, cluster, site) (rate(ballast_site_requests_total{class!="none"}[2m]))
-            >= 0.9
-            and on (job, cluster, site)
-              sum by (job, cluster, site) (rate(ballast_site_requests_total{class="5xx"}[2m])) > 0.15
+          max by (job, cluster, site) (ballast_site_failure_ratio) >= 0.9
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Nearly all responses from site {{ $labels.site }} are 5xx errors"
-          description: "Run `ballastctl tail --site NAME --status 5xx`. A site in maintenance also responds with 503, so silence this alert for planned work."
+          summary: "Nearly all requests to site {{ $labels.site }} are failing"
+          description: "Run `ballastctl tail --site NAME`."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastsitefailing"
+      # A canary can fail entirely while most clients of its site are served.
+      - alert: BallastPoolFailing
+        expr: |-
+          max by (job, cluster, pool) (ballast_pool_failure_ratio) >= 0.9
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nearly everything that is sent to pool {{ $labels.pool }} is failing"
+          description: "Run `ballastctl tail --pool NAME`. If the pool is a canary, set its share to 0."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastpoolfailing"
       # A 5% error rate is more than a deployment normally causes. Below six errors a minute, the percentage is not meaningful.
       - alert: BallastErrors
         expr: |-

@@ -251,7 +251,7 @@ test("who would turn clients away is told first, and can go back", async ({ page
     spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [lonePort], pool: "lone" },
   });
   await signIn(page, "/pools/lone");
-  await expect(state(page, "only")).toContainText("Up");
+  await expect(state(page, "only")).toContainText("Not monitored");
   await act(page, "only", "Drain…");
   await page.getByRole("dialog", { name: "Drain only" }).getByRole("button", { name: "Drain" }).click();
   const last = page.getByRole("dialog", { name: "Drain the last healthy member?" });

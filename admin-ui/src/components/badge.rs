@@ -49,6 +49,8 @@ impl Condition {
     pub(crate) fn look(self) -> (Symbol, Tone, &'static str) {
         match self {
             Self::Up => (Symbol::Up, Tone::Good, tr!("Up")),
+            Self::Unmonitored => (Symbol::Up, Tone::Neutral, tr!("Not monitored")),
+            Self::Failing => (Symbol::Down, Tone::Bad, tr!("Failing" @ "site")),
             Self::Standby => (Symbol::Waiting, Tone::Neutral, tr!("Standby")),
             Self::Partial => (Symbol::Partial, Tone::Warning, tr!("Partially up")),
             Self::Down => (Symbol::Down, Tone::Bad, tr!("Down")),

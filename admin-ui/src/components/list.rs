@@ -19,7 +19,6 @@ use super::{
 };
 use crate::i18n::{say, tr};
 use crate::list::{self, Cell, Row, Sort, State, WHOLE_MAX_COUNT};
-use crate::summary::Condition;
 
 /// The height of a row of a long list, in px.
 const ROW_HEIGHT: usize = 44;
@@ -421,7 +420,7 @@ fn draw(cell: &Cell, class: &'static str) -> AnyView {
             view! { <td class=class><HealthBar counts=counts.clone() /></td> }.into_any()
         }
         Cell::Member(condition, reason, monitor) => {
-            let is_bad = matches!(condition, Condition::Down | Condition::Partial);
+            let is_bad = condition.is_bad();
             let kind = if is_bad { "reason note" } else { "quiet small note" };
             let link = monitor.as_deref().map(monitor_link);
             let reason =

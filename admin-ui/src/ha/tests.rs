@@ -56,6 +56,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         listeners: Vec::new(),
         members: Vec::new(),
         pool_outages: Vec::new(),
+        pools: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -13,7 +13,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde_json::Value;
 
-use crate::components::{Button, Failure, Icon, Look, Said, Symbol, Toasts};
+use crate::components::{Button, Failure, Icon, Look, Symbol, Toasts};
 use crate::declared::PoolView;
 use crate::format;
 use crate::i18n::{tr, translated};
@@ -71,23 +71,6 @@ pub(crate) fn drain_preview(pool: String, members: Vec<String>) -> Option<AnyVie
         Some(Err(problem)) => verdict(Verdict::CannotTell, &problem.to_message()),
     };
     Some(view! { <div role="status">{line}</div> }.into_any())
-}
-
-/// What the adaptive algorithm has found in a pool. Its members may all count as up.
-pub(crate) fn problems(live: Live, pool: String) -> AnyView {
-    let problems = Memo::new(move |_| {
-        live.status.with(|status| {
-            let all = status
-                .iter()
-                .flat_map(|it| &it.diagnostics)
-                .filter(|it| it.code.starts_with("adaptive_"));
-            all.filter(|it| it.resource.as_ref().is_some_and(|it| it.name == pool))
-                .cloned()
-                .collect::<Vec<_>>()
-        })
-    });
-    let notice = |diagnostic| view! { <div class="notice warning"><Icon symbol=Symbol::Warning /><p><Said diagnostic /></p></div> };
-    (move || problems.get().into_iter().map(notice).collect_view()).into_any()
 }
 
 fn recording_card(page: Page) -> AnyView {

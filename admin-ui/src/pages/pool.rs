@@ -3,11 +3,11 @@
 mod changes;
 mod members;
 
-use ballast_model::{Kind, Resource};
+use ballast_model::{Diagnostic, Kind, Resource};
 use leptos::prelude::*;
 use leptos_router::hooks::use_params_map;
 
-use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
+use super::object::{BackToAll, ObjectHead, ObjectTabs, pair, problems_where};
 use super::{algorithm_text, name_page};
 use crate::components::{Empty, HealthBar, Loading, Symbol, UsedBy, Uses};
 use crate::declared::PoolView;
@@ -68,10 +68,20 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
             pool.as_ref().map(members).unwrap_or_default()
         })
     });
+    // The table shows why members are down.
+    let is_of_pool = move |it: &Diagnostic| {
+        let subject = it.resource.as_ref().filter(|it| it.kind == Kind::Pool.singular());
+        subject.is_some_and(|it| it.name == *stored.read_value())
+            && (it.code.starts_with("adaptive_")
+                || matches!(
+                    it.code.as_str(),
+                    "member_failing" | "pool_failing" | "pool_fails_on_node"
+                ))
+    };
     view! {
         <ObjectHead kind=Kind::Pool name=name.clone() />
         <ObjectTabs kind=Kind::Pool name>
-            {super::autopilot::problems(live, stored.get_value())}
+            {problems_where(is_of_pool)}
             <section class="card" aria-label=tr!("Summary")>
                 {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
                 {move || troubled(&rows.read(), live.now_ms.get())}

@@ -28,6 +28,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             listeners: Vec::new(),
             members: Vec::new(),
             pool_outages: Vec::new(),
+            pools: Vec::new(),
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

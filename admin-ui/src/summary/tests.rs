@@ -59,6 +59,7 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             listeners: Vec::new(),
             members: members.clone(),
             pool_outages: Vec::new(),
+            pools: Vec::new(),
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

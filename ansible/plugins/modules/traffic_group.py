@@ -58,7 +58,7 @@ options:
     description:
       - >-
         Announces the addresses with BGP instead of electing an owner with VRRP. Of the other fields, only C(enabled),
-        C(addresses), C(nodes) and C(tracking.pools) then apply.
+        C(addresses), C(nodes), C(tracking.automatic) and C(tracking.pools) then apply.
       - >-
         How a traffic group's addresses are announced with BGP. Every healthy node announces each address as a host
         route, so that routers can spread traffic over the nodes (ECMP).
@@ -193,6 +193,12 @@ options:
         the node's priority, and a node with any failed check hands the group to a node with none.
     type: dict
     suboptions:
+      automatic:
+        description:
+          - >-
+            Moves the group, or withdraws its BGP routes, when a node cannot serve its virtual servers and another
+            node can. This covers their pools and listeners, and the node's default route and gateway.
+        type: bool
       gateways:
         description:
           - Gateways that must respond to ARP or neighbor discovery on one of the group's interfaces (up to 16).

@@ -300,7 +300,7 @@ fn next_after_problem(problem: &Problem) -> Option<&'static str> {
         ("too_many_deletions", _) => "if this is intended, pass --delete-max-percent 100",
         ("referenced", _) => "first update or delete the resources that use it",
         ("no_quorum", _) => {
-            "nothing was changed and traffic is not affected; run `ballastctl status` to see which nodes are down"
+            "nothing was changed, and nodes keep serving the last configuration; run `ballastctl status` to see which nodes are down"
         }
         ("outcome_unknown", _) => {
             "the change may still take effect; check the current state before you retry"

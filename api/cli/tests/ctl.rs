@@ -73,6 +73,7 @@ impl NodeView for View {
             listeners: Vec::new(),
             members: Vec::new(),
             pool_outages: Vec::new(),
+            pools: Vec::new(),
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

@@ -28,6 +28,7 @@ mod loops;
 mod mesh;
 mod modes;
 mod monitors;
+pub mod needs;
 mod paths;
 mod pools;
 mod quic;

@@ -24,6 +24,7 @@ mod killed_stores;
 mod life;
 mod linearizable;
 mod mesh;
+mod outcomes;
 mod outside;
 mod provisional;
 mod quorum;

@@ -29,6 +29,9 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_audit_export_entries_lost", "no syslog receiver is configured"),
     ("ballast_audit_export_failing", "no syslog receiver is configured"),
     ("ballast_audit_export_lag_seconds", "no syslog receiver is configured"),
+    ("ballast_pool_failure_ratio", "no pool fails"),
+    ("ballast_site_failure_ratio", "there are no sites"),
+    ("ballast_virtual_server_failure_ratio", "no virtual server fails"),
     ("ballast_bfd_session_up", "there are no BGP peers"),
     ("ballast_bgp_route_peers", "there are no BGP peers"),
     ("ballast_bgp_session_up", "there are no BGP peers"),
@@ -52,7 +55,6 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_pool_retries_total", "no request was sent again"),
     ("ballast_script_errors_total", "there are no scripts"),
     ("ballast_security_blocked_total", "no request was refused"),
-    ("ballast_site_requests_total", "there are no sites; sites.rs has some"),
     ("ballast_waf_requests_total", "there is no WAF"),
     ("ballast_virtual_server_failures_total", "no request has failed"),
 ];

@@ -28,6 +28,7 @@ mod packet_routes;
 mod packet_selection;
 mod packet_takeover;
 mod pair;
+mod serving;
 mod starved;
 mod strangers;
 mod takeover;

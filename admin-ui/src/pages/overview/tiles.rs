@@ -76,12 +76,13 @@ fn connections(live: Live) -> u64 {
 fn members(live: Live) -> AnyView {
     let counted = Memo::new(move |_| {
         let pools = pool_counts(live);
-        let up = |counts: &Counts| counts.get(&Condition::Up).copied().unwrap_or_default();
+        let of =
+            |condition| move |counts: &Counts| counts.get(&condition).copied().unwrap_or_default();
         let all = |counts: &Counts| counts.values().sum::<usize>();
         let sum = |count: &dyn Fn(&Counts) -> usize| {
             pools.iter().map(|(_, counts)| count(counts)).sum::<usize>()
         };
-        (sum(&up), sum(&all), pools.len())
+        (sum(&of(Condition::Up)), sum(&all), pools.len(), sum(&of(Condition::Unmonitored)))
     });
     view! {
         <div class="tile">
@@ -89,7 +90,12 @@ fn members(live: Live) -> AnyView {
             <span class="tile-value">
                 {move || counted.get().0} <small>{move || format!(" / {}", counted.get().1)}</small>
             </span>
-            <span class="tile-note">{move || i18n::in_pools(counted.get().2)}</span>
+            <span class="tile-note">
+                {move || match counted.get() {
+                    (.., pool_count, 0) => i18n::in_pools(pool_count),
+                    (.., count) => i18n::say!("{count} not monitored", count),
+                }}
+            </span>
         </div>
     }
     .into_any()

@@ -20,7 +20,7 @@ use crate::pages::object::mesh_link;
 use crate::problem_groups::monitor_of;
 use crate::rates::{Meter, Subject};
 use crate::session::Session;
-use crate::summary::{Condition, MemberRow};
+use crate::summary::MemberRow;
 
 /// A list of up to this many members needs no summary of the unhealthy ones.
 const FEW_COUNT: usize = 10;
@@ -167,8 +167,7 @@ fn MemberList(
 
 /// A summary of the members that are down or partially down. `None` for a pool small enough to scan at a glance.
 pub(super) fn troubled(rows: &[MemberRow], now_ms: u64) -> Option<AnyView> {
-    let is_troubled =
-        |row: &&MemberRow| matches!(row.condition, Condition::Down | Condition::Partial);
+    let is_troubled = |row: &&MemberRow| row.condition.is_bad();
     let line = |row: &MemberRow| {
         let (name, note) = (row.name.clone(), note(row, None, now_ms));
         view! { <li><strong>{name}</strong> ": " {note}</li> }

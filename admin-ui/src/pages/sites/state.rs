@@ -132,11 +132,14 @@ impl<'a> Observed<'a> {
         let spec = self.pools.get(name)?;
         let members = self.reports.members(name, spec);
         let has = |wanted| members.iter().any(|member| member.condition == wanted);
-        let is_up = has(Condition::Up) || has(Condition::Partial);
+        let is_up = has(Condition::Up) || has(Condition::Unmonitored) || has(Condition::Partial);
         if !is_up && has(Condition::Checking) {
             return Some(SiteState::new(State::Waiting, tr!("Checking"), String::new()));
         }
         let down = members.iter().find_map(|member| {
+            if member.condition == Condition::Failing {
+                return self.reports.failure(name, &member.name).map(sentence);
+            }
             let (name, why) = (&member.name, sentence(&down_reason(member)?));
             Some(say!("{name} is down. {why}", name, why))
         });
@@ -190,6 +193,7 @@ fn of_problem(problem: &Diagnostic) -> Option<SiteState> {
             return None;
         }
         ("site_without_certificate", _) => (State::Bad, tr!("Certificate error")),
+        ("site_degraded", _) => (State::Warning, tr!("Degraded" @ "site")),
         (_, Severity::Critical) => (State::Bad, tr!("Failing" @ "site")),
         _ => (State::Warning, tr!("Needs attention")),
     };

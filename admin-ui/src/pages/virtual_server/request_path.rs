@@ -297,7 +297,7 @@ fn pool_and_members(site: Site, pool: String) -> AnyView {
 fn drawn(rows: &[MemberRow]) -> Vec<String> {
     let mut rows: Vec<_> = rows.iter().collect();
     if rows.len() > MEMBER_MAX_COUNT {
-        rows.sort_by_key(|row| row.condition == Condition::Up);
+        rows.sort_by_key(|row| row.condition.serves());
         rows.truncate(MEMBER_MAX_COUNT);
     }
     rows.into_iter().map(|row| row.name.clone()).collect()

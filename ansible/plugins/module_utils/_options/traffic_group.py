@@ -40,6 +40,7 @@ OPTIONS = {
     "tracking": {
         "type": "dict",
         "options": {
+            "automatic": {"type": "bool"},
             "gateways": {
                 "type": "list",
                 "elements": "dict",

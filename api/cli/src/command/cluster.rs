@@ -88,7 +88,9 @@ pub(super) async fn status(context: &Context) -> Result<(), Failure> {
 pub(super) fn render(info: &ClusterInfo, colours: bool) -> String {
     let writable = match info.writable {
         true => Tone::Good.paint("yes", colours),
-        false => Tone::Bad.paint("no (no quorum; traffic is not affected)", colours),
+        false => {
+            Tone::Bad.paint("no (no quorum; nodes keep serving the last configuration)", colours)
+        }
     };
     let mut nodes = Table::new(&["NODE", "ID", "ROLE", "VOTER", "CLUSTER ADDRESS", "API"]);
     for node in &info.nodes {

@@ -366,6 +366,7 @@ fn cluster_status() -> ClusterStatus {
             member("c", Health::Up, AdminState::Draining),
         ],
         pool_outages: vec![],
+        pools: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
@@ -451,7 +452,7 @@ fn cluster_status_shows_who_votes() {
     insta::assert_snapshot!(cluster::render(&info, false), @"
     cluster      prod
     leader       none
-    writable     no (no quorum; traffic is not affected)
+    writable     no (no quorum; nodes keep serving the last configuration)
     CA           abcd (SHA-256)
     join tokens  1 unused
     reported by  lb1

@@ -53,7 +53,7 @@ fn what_to_do_next_is_said() {
         (403, "forbidden", "role"),
         (404, "not_found", "ballastctl get"),
         (412, "revision_mismatch", "fetch the current version"),
-        (503, "no_quorum", "traffic is not affected"),
+        (503, "no_quorum", "nodes keep serving"),
         (504, "outcome_unknown", "before you retry"),
     ] {
         let said = rendered(Problem::new(status, code, "Title", "detail"));

@@ -19,3 +19,5 @@ pub const IDENTITIES: u32 = 7;
 
 /// The first format with sites and teams.
 pub const SITES: u32 = IDENTITIES;
+/// The first format in which failover on what a node can serve can be turned off.
+pub const HEALTH: u32 = IDENTITIES;

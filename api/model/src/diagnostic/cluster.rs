@@ -18,7 +18,7 @@ diagnoses! {
             #[serde(default)]
             advertising: Vec<String>,
         }
-        says "no quorum, so the configuration is read-only (traffic is not affected): {answering_count} of \
+        says "no quorum, so the configuration is read-only (nodes keep serving the last one): {answering_count} of \
             {voter_count} voting nodes are responding, {needed_count} required; {causes}",
             needed_count = voter_count / 2 + 1,
             causes = clauses(QuorumCause::all(*voter_count, missing, disk_full, advertising).iter().map(quorum_cause));

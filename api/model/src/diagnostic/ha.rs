@@ -87,6 +87,17 @@ diagnoses! {
         says "traffic group {group}: {node} is degraded: {causes}",
             causes = clauses(causes.iter().map(Phrase::cause))
                 .in_english(short(&clauses(causes.iter().map(|cause| &cause.message)).english()));
+        /// A standby could serve clients that fail on the owner. The group stays, because `tracking.automatic` is false or
+        /// because only one of several teams is affected.
+        FailoverAdvised(Warning, "failover_advised") { group: String, node: String, other: String }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: {other} could serve clients that fail on {node}; to move the group, run \
+            `ballastctl ha failover {group} --to {other}`";
+        /// A node cannot serve a pool that another node can serve. The cause is usually that node's network.
+        PoolFailsOnNode(Warning, "pool_fails_on_node") { pool: String, node: String, other: String }
+        about Subject::new(Kind::Pool, pool).on(node);
+        says "pool {pool}: {node} can use none of its members, but {other} can; check the network between {node} and \
+            the members";
         /// A node has just started and is not taking any groups yet.
         NodeHeldDown(Warning, "node_held_down") { node: String, awaited: String }
         about Subject::new(Kind::Node, node);
@@ -190,6 +201,16 @@ diagnoses! {
             kind = term("tracked", kind.as_str()),
             colon = if *kind == TrackedKind::Network && *loss != Loss::Recovering { ":" } else { "" },
             loss = loss.phrase();
+        /// The node has no default route, although it had one or another node has one.
+        NoDefaultRoute(Warning, "no_default_route") { is_ipv6: bool }
+        says "the node has no {family} default route, so it cannot reply to clients on other networks",
+            family = if *is_ipv6 { "IPv6" } else { "IPv4" };
+        /// Pools of the group's virtual servers fail on this node, and are not known to fail on the others.
+        PoolsFailing(Warning, "pools_fail_here") { pool_count: usize }
+        says "pools of the group's virtual servers fail on this node (pools affected: {pool_count})";
+        /// Virtual servers of the group are not listening on this node, and are not known to fail on the others.
+        ListenersFailing(Warning, "listeners_fail_here") {}
+        says "virtual servers of the group are not listening on this node";
         /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}
         says "the node has not reached the cluster since it started, so its configuration may be out of date";

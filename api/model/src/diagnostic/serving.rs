@@ -33,7 +33,7 @@ diagnoses! {
             virtual_servers = some_of(virtual_servers),
             nodes = on(nodes),
             cause = Phrase::cause(cause).in_english(cause.message.clone());
-        /// At least 90% of a virtual server's recent responses have a 5xx status.
+        /// At least 90% of a virtual server's recent requests or connections have failed.
         ServerErrors(Critical, "virtual_server_failing") {
             virtual_server: String,
             error_count: u64,
@@ -41,8 +41,30 @@ diagnoses! {
             nodes: Vec<String>,
         }
         about Subject::new(Kind::VirtualServer, virtual_server);
-        says "virtual server {virtual_server}: {error_count} of the last {response_count} responses{nodes} were \
-            5xx errors; `ballastctl tail --status 5xx` shows where they come from",
+        says "virtual server {virtual_server}: {error_count} of the last {response_count} requests or \
+            connections{nodes} failed; `ballastctl tail --virtual-server {virtual_server}` shows why",
+            nodes = on(nodes);
+        /// At least 5% of a virtual server's recent requests or connections have failed.
+        Degraded(Warning, "virtual_server_degraded") {
+            virtual_server: String,
+            error_count: u64,
+            response_count: u64,
+            nodes: Vec<String>,
+        }
+        about Subject::new(Kind::VirtualServer, virtual_server);
+        says "virtual server {virtual_server} is degraded: {error_count} of the last {response_count} requests or \
+            connections{nodes} failed; `ballastctl tail --virtual-server {virtual_server}` shows why",
+            nodes = on(nodes);
+        /// At least 90% of what was recently sent to a pool has failed, whatever its monitors say.
+        PoolFailing(Critical, "pool_failing") {
+            pool: String,
+            error_count: u64,
+            response_count: u64,
+            nodes: Vec<String>,
+        }
+        about Subject::new(Kind::Pool, pool);
+        says "pool {pool}: {error_count} of the last {response_count} requests or connections{nodes} failed; \
+            `ballastctl tail --pool {pool}` shows why",
             nodes = on(nodes);
         /// A node is not listening on one of a virtual server's addresses.
         NotListening(Critical, "not_listening") {

@@ -26,7 +26,7 @@ diagnoses! {
             nodes = on(nodes),
             cause = Phrase::cause(cause).in_english(cause.message.clone());
 
-        /// At least 90% of a site's recent responses have a 5xx status.
+        /// At least 90% of a site's recent requests have failed.
         ServerErrors(Critical, "site_failing") {
             site: String,
             error_count: u64,
@@ -34,8 +34,20 @@ diagnoses! {
             nodes: Vec<String>,
         }
         about Subject::new(Kind::Site, site);
-        says "site {site}: {error_count} of the last {response_count} responses{nodes} were 5xx errors; \
-              `ballastctl tail --site {site} --status 5xx` shows where they come from",
+        says "site {site}: {error_count} of the last {response_count} requests{nodes} failed; \
+              `ballastctl tail --site {site}` shows why",
+            nodes = on(nodes);
+
+        /// At least 5% of a site's recent requests have failed.
+        Degraded(Warning, "site_degraded") {
+            site: String,
+            error_count: u64,
+            response_count: u64,
+            nodes: Vec<String>,
+        }
+        about Subject::new(Kind::Site, site);
+        says "site {site} is degraded: {error_count} of the last {response_count} requests{nodes} failed; \
+              `ballastctl tail --site {site}` shows why",
             nodes = on(nodes);
 
         /// Nodes cannot serve a site as declared. They keep its previous settings if they have any, and otherwise respond

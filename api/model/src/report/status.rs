@@ -12,6 +12,7 @@ use crate::spec::pool::AdminState;
 mod files;
 mod kernel;
 mod old_process;
+mod outcomes;
 mod site;
 mod store;
 
@@ -22,6 +23,7 @@ pub use kernel::{
     KernelSysctl, KernelTable, KernelVirtualServer, ServedBy, SysctlState,
 };
 pub use old_process::OldProcess;
+pub use outcomes::{Outcomes, PoolStatus, Trouble, Verdict};
 pub use site::SiteStatus;
 pub use store::{DiskStatus, PendingMember};
 
@@ -98,6 +100,9 @@ pub struct NodeStatus {
     /// Pools that have no member available for new clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pool_outages: Vec<PoolOutage>,
+    /// Pools that have had traffic within the last minute.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<PoolStatus>,
     /// Root directories that this node cannot serve static files from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unavailable_roots: Vec<UnavailableRoot>,
@@ -521,6 +526,9 @@ pub struct VirtualServerStatus {
     /// Number of those recent responses that had a 5xx status.
     #[serde(default)]
     pub recent_5xx_count: u64,
+    /// What its clients got, apart from those of its sites. Absent on older nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recent: Option<Outcomes>,
     /// Memory that it uses now to buffer, compress and inspect bodies, in bytes.
     #[serde(default)]
     pub buffered_bytes: u64,

@@ -77,7 +77,7 @@ pub struct TrafficGroupSpec {
     #[field(default)]
     pub virtual_mac: bool,
     /// Announces the addresses with BGP instead of electing an owner with VRRP. Of the other fields, only `enabled`,
-    /// `addresses`, `nodes` and `tracking.pools` then apply.
+    /// `addresses`, `nodes`, `tracking.automatic` and `tracking.pools` then apply.
     #[field(since = OPERATIONS)]
     pub bgp: Option<GroupBgp>,
 }
@@ -174,6 +174,10 @@ pub struct Failback {
 #[settings(default)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tracking {
+    /// Moves the group, or withdraws its BGP routes, when a node cannot serve its virtual servers and another node can.
+    /// This covers their pools and listeners, and the node's default route and gateway.
+    #[field(default = true, since = HEALTH)]
+    pub automatic: bool,
     /// Gateways that must respond to ARP or neighbor discovery on one of the group's interfaces.
     #[field(omit_default, count = 0..=TRACKED_MAX_COUNT)]
     pub gateways: Vec<TrackedGateway>,

@@ -404,8 +404,8 @@ impl Declared {
                 let (kind, name) = (draft.kind(), draft.name());
                 let message = message!(
                     "warning.dropped_node_omitted",
-                    "traffic group {name} is applied without node {node}, which was dropped; apply \
-                     it again after the node rejoins",
+                    "traffic group {name} is applied without node {node}, which was dropped; the node gets \
+                     its former place back when it rejoins",
                     name,
                     node
                 );

@@ -47,6 +47,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         listeners: _,
         members: _,
         pool_outages: _,
+        pools: _,
         unavailable_roots: _,
         virtual_servers: _,
         sites: _,
@@ -104,6 +105,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
     }
     status.members.retain(|it| sees(Kind::Pool, &it.pool));
     status.pool_outages.retain(|it| sees(Kind::Pool, &it.pool));
+    status.pools.retain(|it| sees(Kind::Pool, &it.name));
     limit_roots(config, status, sees);
     call.app.features.iter().for_each(|it| it.limit_status(status, &sees));
     status.dns.retain(|it| sees(Kind::Pool, &it.pool));

@@ -43,6 +43,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         listeners: Vec::new(),
         members: Vec::new(),
         pool_outages: Vec::new(),
+        pools: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
@@ -107,7 +108,7 @@ fn lost_quorum_says_who_is_missing() {
     let problems = said(&raft(false), &[report("a", 1), silent("b"), silent("c")]);
     assert_eq!(
         problems[0],
-        "no quorum, so the configuration is read-only (traffic is not affected): 1 of 3 voting nodes are responding, 2 \
+        "no quorum, so the configuration is read-only (nodes keep serving the last one): 1 of 3 voting nodes are responding, 2 \
          required; missing: ID 2, ID 3"
     );
     assert_eq!(problems[1], "node b is not responding: connection refused");

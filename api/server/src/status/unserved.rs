@@ -6,18 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::diagnostic::{Clients, MeshProblem, ServingProblem, Shortage, Withheld};
-use ballast_model::spec::filters::Filters;
-use ballast_model::spec::filters::static_files::StaticFallback;
+use ballast_model::plan::needs::{self, Need};
 use ballast_model::status::{Health, MemberStatus, NodeReport, NodeStatus, OutageCause};
-use ballast_model::{
-    Action, AdminState, Condition, Config, Diagnostic, INGRESS, Kind, NodeRole, Persistence,
-    Resource, UnmatchedName, VirtualServerSpec,
-};
+use ballast_model::{AdminState, Config, Diagnostic, INGRESS, Kind, NodeRole, Persistence};
 
 mod sites;
-
-/// A pool or provider of tokens that requests may depend on.
-type Need<'a> = (Kind, &'a str);
 
 /// What befalls several virtual servers alike; the gravest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +40,7 @@ fn denied_by_mesh(config: &Config) -> Vec<Diagnostic> {
         .collect();
     let mut problems = sites::denied_by_mesh(config, &closed);
     for server in config.virtual_servers.iter().filter(|it| it.spec.enabled && !closed.is_empty()) {
-        for (need, (clients, hosts)) in needs(config, server) {
+        for (need, (clients, hosts)) in needs::of_server(config, server) {
             let Some(service) = closed.get(&need) else { continue };
             let cause = MeshProblem::CallsDenied {
                 service: (*service).clone(),
@@ -75,7 +68,7 @@ fn shortages(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     }
     let mut outages = BTreeMap::<Outage, Vec<String>>::new();
     for server in config.virtual_servers.iter().filter(|server| server.spec.enabled) {
-        for (need, (clients, hosts)) in needs(config, server) {
+        for (need, (clients, hosts)) in needs::of_server(config, server) {
             for (fault, nodes) in faults.get(&need).into_iter().flatten() {
                 let keeps_sessions = server.spec.persistence != Persistence::None;
                 let outage = Outage {
@@ -183,130 +176,6 @@ fn withheld(member: &MemberStatus) -> Withheld {
         AdminState::Enabled => Withheld::Weightless,
         AdminState::ForcedOffline => Withheld::ForcedOffline,
     }
-}
-
-/// Whether `static_files` responds to every request, so that none reaches a pool.
-fn serves_only_files(filters: &Filters) -> bool {
-    let files = filters.static_files.as_ref();
-    files.is_some_and(|it| it.root.is_some() && it.fallback != StaticFallback::Pool)
-}
-
-/// What the requests of a virtual server depend on, and which of them.
-fn needs<'a>(
-    config: &'a Config,
-    server: &'a Resource<VirtualServerSpec>,
-) -> BTreeMap<Need<'a>, (Clients, Vec<String>)> {
-    let spec = &server.spec;
-    let mut needs = BTreeMap::new();
-    let mut note = |need: Need<'a>, clients: Clients, hosts: &[String]| {
-        let (known, known_hosts) =
-            needs.entry(need).or_insert_with(|| (clients.clone(), hosts.to_vec()));
-        if clients != *known || hosts.is_empty() {
-            known_hosts.clear();
-        } else if !known_hosts.is_empty() {
-            known_hosts.extend_from_slice(hosts);
-        }
-        if clients < *known {
-            *known = clients;
-        }
-    };
-    if spec.http.force_https.is_some() {
-        return needs;
-    }
-    let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
-    let filters = policies.flat_map(|it| &it.spec.rules).map(|rule| &rule.filters);
-    let lists = filters.chain([&spec.http.filters]).filter_map(|filters| filters.lua.as_ref());
-    for script in lists.flat_map(|lua| &lua.scripts).filter_map(|name| config.scripts.get(name)) {
-        for pool in &script.spec.pools {
-            note((Kind::Pool, pool), Clients::Script(script.name.clone()), &[]);
-        }
-    }
-    if let Some(auth) = &spec.http.filters.forward_auth {
-        let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
-        let has_exceptions = policies.flat_map(|it| &it.spec.rules).any(|rule| {
-            rule.filters.forward_auth.is_some()
-                || rule.filters.disable.contains(&ballast_model::FilterName::ForwardAuth)
-        });
-        note(
-            (Kind::Pool, &auth.pool),
-            if has_exceptions { Clients::Rest } else { Clients::All },
-            &[],
-        );
-    }
-    // Whether nothing has taken requests away yet.
-    let mut is_whole = true;
-    let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
-    for (policy, rule) in policies.flat_map(|it| it.spec.rules.iter().map(move |rule| (it, rule))) {
-        let is_for_all = rule.when.is_none();
-        let clients = if is_whole && is_for_all {
-            Clients::All
-        } else {
-            Clients::Policy(policy.name.clone())
-        };
-        let hosts = match &rule.when {
-            Some(Condition::Host(hosts)) => hosts.as_slice(),
-            _ => &[],
-        };
-        if let Some(auth) = &rule.filters.forward_auth {
-            note((Kind::Pool, &auth.pool), clients.clone(), hosts);
-        }
-        if let Some(required) = &rule.require_jwt {
-            note((Kind::JwtProvider, &required.provider), clients.clone(), hosts);
-        }
-        match &rule.action {
-            Action::Continue => continue,
-            _ if serves_only_files(&rule.filters) => {}
-            Action::Stop if spec.pool.is_empty() => {}
-            Action::Stop => note((Kind::Pool, &spec.pool), clients, hosts),
-            Action::Pool(pool) => note((Kind::Pool, pool), clients, hosts),
-            Action::Split(split) => {
-                for part in split.pools.iter().filter(|part| part.percent > 0) {
-                    let is_all = part.percent == 100;
-                    let clients =
-                        if is_all { clients.clone() } else { Clients::Policy(policy.name.clone()) };
-                    note((Kind::Pool, &part.pool), clients, if is_all { hosts } else { &[] });
-                }
-            }
-            Action::Close | Action::Redirect(_) | Action::Respond(_) => {}
-        }
-        if is_for_all {
-            return needs;
-        }
-        is_whole = false;
-    }
-    if let Some(passthrough) = &spec.tls_passthrough {
-        for route in &passthrough.routes {
-            let name = route.server_names.first().map_or("", String::as_str);
-            note((Kind::Pool, &route.pool), Clients::Route(name.to_owned()), &[]);
-            is_whole = false;
-        }
-        for route in &passthrough.non_tls_routes {
-            let prefix = route.prefix.as_deref().or(route.prefix_hex.as_deref());
-            note(
-                (Kind::Pool, &route.pool),
-                Clients::Route(prefix.unwrap_or("non-TLS").to_owned()),
-                &[],
-            );
-            is_whole = false;
-        }
-        if let Some(pool) = &passthrough.silent_pool {
-            note((Kind::Pool, pool), Clients::Route("silent_pool".to_owned()), &[]);
-            is_whole = false;
-        }
-        if passthrough.unmatched == UnmatchedName::Refuse {
-            return needs;
-        }
-    }
-    for region in &spec.packet_settings().region_pools {
-        if region.pool != spec.pool {
-            note((Kind::Pool, &region.pool), Clients::Region(region.region.clone()), &[]);
-            is_whole = false;
-        }
-    }
-    if !spec.pool.is_empty() {
-        note((Kind::Pool, &spec.pool), if is_whole { Clients::All } else { Clients::Rest }, &[]);
-    }
-    needs
 }
 
 #[cfg(test)]

@@ -337,7 +337,11 @@ fn compile(
         state.notes.set_agent(advice.map(|advice| advice.to_string()));
         let learned = Learned {
             at_ms: with.now_ms,
-            written_at_ms: resource.updated_at_ms,
+            // A change without a quorum keeps the pool's revision and time. It was made on this node, by this clock.
+            written_at_ms: match same.filter(|it| it.revision() == resource.revision) {
+                Some(_) => with.now_ms,
+                None => resource.updated_at_ms,
+            },
             is_news: with.is_news,
         };
         let order = Order {

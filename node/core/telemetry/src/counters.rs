@@ -5,16 +5,16 @@
 
 use std::array;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Instant;
+use std::sync::{Arc, OnceLock};
 
-use ballast_model::status::VirtualServerStatus;
+use ballast_model::status::{Outcomes, VirtualServerStatus};
 
 use crate::histogram::{Histogram, HistogramShard};
 use crate::memory::MemoryUse;
+use crate::outcome::{Outcome, OutcomeCounters};
 use crate::phase::{Phase, Phases};
 use crate::reason::FailureReason;
-use crate::recent::{ResponseWindow, Responses};
+use crate::recent::Recent;
 
 /// A number that one thread adds to and any thread reads.
 #[derive(Debug, Default)]
@@ -36,8 +36,8 @@ impl Counter {
 pub struct VirtualServerCounters {
     name: String,
     shards: Box<[Arc<CounterShard>]>,
-    /// Locked by sampling and status reports only.
-    window: Mutex<ResponseWindow>,
+    recent_responses: Recent,
+    recent_outcomes: Recent,
 }
 
 /// What one worker counts for one virtual server. On cache lines of its own.
@@ -52,6 +52,8 @@ pub struct CounterShard {
     unanswered: Counter,
     /// The responses that are judged in the status of a site instead: those below 500, and 5xx.
     of_sites: [Counter; 2],
+    /// Without the requests of its sites.
+    pub outcomes: OutcomeCounters,
     tls_full: Counter,
     tls_resumed: Counter,
     http2_connections: Counter,
@@ -86,6 +88,7 @@ impl Default for CounterShard {
             responses: array::from_fn(|_| Counter::default()),
             unanswered: Counter::default(),
             of_sites: Default::default(),
+            outcomes: OutcomeCounters::default(),
             tls_full: Counter::default(),
             tls_resumed: Counter::default(),
             http2_connections: Counter::default(),
@@ -184,6 +187,12 @@ impl CounterShard {
         self.failures[reason.index()].add(1);
     }
 
+    /// Counts a connection that was not admitted.
+    pub fn refused(&self, reason: FailureReason) {
+        self.failure(reason);
+        self.outcomes.count(Outcome::of_connection(0, Some(reason)));
+    }
+
     /// Counts bytes that came from clients.
     pub fn received_bytes(&self, count: u64) {
         self.received_bytes.add(count);
@@ -204,8 +213,8 @@ impl VirtualServerCounters {
     /// Counters at zero, for `worker_count` workers.
     pub fn new(name: &str, worker_count: usize) -> Self {
         let shards = (0..worker_count.max(1)).map(|_| Arc::default()).collect();
-        let window = Mutex::new(ResponseWindow::new(Instant::now()));
-        Self { name: name.to_owned(), shards, window }
+        let (recent_responses, recent_outcomes) = Default::default();
+        Self { name: name.to_owned(), shards, recent_responses, recent_outcomes }
     }
 
     /// The virtual server's name.
@@ -267,10 +276,11 @@ impl VirtualServerCounters {
     /// What this node reports of the virtual server.
     pub fn status(&self) -> VirtualServerStatus {
         let totals = self.totals();
-        let recent = self.window().recent(Instant::now(), self.responses());
+        let recent = self.recent_responses.until(self.responses());
         VirtualServerStatus {
             recent_response_count: recent.count,
-            recent_5xx_count: recent.error_count,
+            recent_5xx_count: recent.failed_count,
+            recent: Some(self.recent_outcomes.until(self.outcomes())),
             buffered_bytes: self.shards.iter().map(|shard| shard.memory.total_bytes()).sum(),
             is_short_of_memory: self.shards.iter().any(|shard| shard.memory.is_short()),
             name: self.name.clone(),
@@ -287,11 +297,16 @@ impl VirtualServerCounters {
     /// Records the totals from which the status derives recent responses. Call it every
     /// [`SAMPLE_INTERVAL`](crate::recent::SAMPLE_INTERVAL).
     pub fn sample(&self) {
-        self.window().sample(Instant::now(), self.responses());
+        self.recent_responses.sample(self.responses());
+        self.recent_outcomes.sample(self.outcomes());
+    }
+
+    fn outcomes(&self) -> Outcomes {
+        OutcomeCounters::sum(self.shards.iter().map(|shard| &shard.outcomes))
     }
 
     /// Without the 503s for lack of a member: the status reports that as a problem of its own, and only while it lasts.
-    fn responses(&self) -> Responses {
+    fn responses(&self) -> Outcomes {
         let unserved = self.sum(|shard| &shard.failures[FailureReason::NoMember.index()]);
         let [others @ .., errors]: [u64; STATUS_CLASS_COUNT] =
             array::from_fn(|class| self.sum(|shard| &shard.responses[class]));
@@ -299,11 +314,7 @@ impl VirtualServerCounters {
             [0, 1].map(|class| self.sum(|shard| &shard.of_sites[class]));
         let error_count = errors.saturating_sub(unserved + site_errors);
         let count = others.into_iter().fold(error_count, u64::wrapping_add);
-        Responses { count: count.saturating_sub(site_others), error_count }
-    }
-
-    fn window(&self) -> MutexGuard<'_, ResponseWindow> {
-        self.window.lock().unwrap_or_else(PoisonError::into_inner)
+        Outcomes { count: count.saturating_sub(site_others), failed_count: error_count }
     }
 
     fn sum(&self, counter: impl Fn(&CounterShard) -> &Counter) -> u64 {

@@ -13,6 +13,7 @@ pub mod counters;
 pub mod histogram;
 pub mod memory;
 pub mod otlp;
+pub mod outcome;
 pub mod phase;
 pub mod pool;
 pub mod process;
@@ -30,6 +31,7 @@ pub use access_log::{
 };
 pub use counters::{CounterShard, VirtualServerCounters, VirtualServerTotals};
 pub use histogram::Histogram;
+pub use outcome::Outcome;
 pub use phase::{Phase, Phases};
 pub use pool::{PoolCounters, PoolShard, RetryKind};
 pub use prometheus::{MetricKind, Metrics};

@@ -8,10 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use ballast_model::RetryCause;
+use ballast_model::status::Outcomes;
 
 use crate::counters::{Counter, STATUS_CLASS_COUNT, status_class};
 use crate::histogram::{Histogram, HistogramShard};
+use crate::outcome::OutcomeCounters;
 use crate::reason::FailureReason;
+use crate::recent::Recent;
 
 /// Why a request was sent again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,11 +73,14 @@ pub struct PoolShard {
     /// 1xx to 5xx.
     responses: [Counter; STATUS_CLASS_COUNT],
     unanswered: Counter,
+    /// What its clients got.
+    pub outcomes: OutcomeCounters,
     retries_refused: Counter,
     failures: OnceLock<Box<[Counter; FailureReason::COUNT]>>,
     retries: OnceLock<Box<[Counter; RetryKind::COUNT]>>,
     queue: OnceLock<Box<HistogramShard>>,
     connect: OnceLock<Box<HistogramShard>>,
+    response: OnceLock<Box<HistogramShard>>,
 }
 
 impl Default for PoolShard {
@@ -87,6 +93,8 @@ impl Default for PoolShard {
             retries: OnceLock::new(),
             queue: OnceLock::new(),
             connect: OnceLock::new(),
+            response: OnceLock::new(),
+            outcomes: OutcomeCounters::default(),
         }
     }
 }
@@ -123,6 +131,11 @@ impl PoolShard {
         self.queue.get_or_init(Box::default).record(waited_us);
     }
 
+    /// Counts how long a request waited for the first byte of its response.
+    pub fn responded(&self, took_us: u64) {
+        self.response.get_or_init(Box::default).record(took_us);
+    }
+
     /// Counts how long it took to connect to a member, without TLS.
     pub fn connected(&self, took_us: u64) {
         self.connect.get_or_init(Box::default).record(took_us);
@@ -135,6 +148,7 @@ impl PoolShard {
 pub struct PoolCounters {
     name: String,
     shards: Box<[Arc<PoolShard>]>,
+    recent: Recent,
     /// Off the request path.
     members: Mutex<BTreeMap<String, Arc<PoolCounters>>>,
 }
@@ -143,7 +157,7 @@ impl PoolCounters {
     /// Counters at zero, for `worker_count` workers.
     pub fn new(name: &str, worker_count: usize) -> Self {
         let shards = (0..worker_count.max(1)).map(|_| Arc::default()).collect();
-        Self { name: name.to_owned(), shards, members: Mutex::default() }
+        Self { name: name.to_owned(), shards, recent: Recent::default(), members: Mutex::default() }
     }
 
     /// The pool's or the member's name.
@@ -175,6 +189,21 @@ impl PoolCounters {
         members.values().cloned().collect()
     }
 
+    /// What its clients got recently.
+    pub fn recent(&self) -> Outcomes {
+        self.recent.until(self.outcomes())
+    }
+
+    /// Records the totals from which [`recent`](Self::recent) is derived. Call it every
+    /// [`SAMPLE_INTERVAL`](crate::recent::SAMPLE_INTERVAL).
+    pub fn sample(&self) {
+        self.recent.sample(self.outcomes());
+    }
+
+    fn outcomes(&self) -> Outcomes {
+        OutcomeCounters::sum(self.shards.iter().map(|shard| &shard.outcomes))
+    }
+
     /// Everything that was counted, of all workers.
     pub fn totals(&self) -> PoolTotals {
         let mut totals = PoolTotals::default();
@@ -194,6 +223,7 @@ impl PoolCounters {
             }
             shard.queue.get().into_iter().for_each(|queue| totals.queue.add(queue));
             shard.connect.get().into_iter().for_each(|connect| totals.connect.add(connect));
+            shard.response.get().into_iter().for_each(|it| totals.response.add(it));
         }
         totals
     }
@@ -216,6 +246,8 @@ pub struct PoolTotals {
     pub queue: Histogram,
     /// Time to connect to a member.
     pub connect: Histogram,
+    /// Time to the first byte of a response.
+    pub response: Histogram,
 }
 
 impl Default for PoolTotals {
@@ -228,6 +260,7 @@ impl Default for PoolTotals {
             retries: [0; RetryKind::COUNT],
             queue: Histogram::default(),
             connect: Histogram::default(),
+            response: Histogram::default(),
         }
     }
 }

@@ -1,9 +1,12 @@
-//! A virtual server's recent responses, derived from samples of its counters. Requests do no extra work for it.
+//! Recent outcomes, derived from samples of the counters. Requests do no extra work for it.
 //!
 //! Invariant: at most [`WINDOW_MAX`] of samples is kept.
 
 use std::collections::VecDeque;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use ballast_model::status::Outcomes;
 
 /// Time between two samples.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -14,37 +17,50 @@ const WINDOW_MAX: Duration = Duration::from_secs(60);
 /// The window grows until it holds this many responses.
 const WANTED_COUNT: u64 = 20;
 
-/// Numbers of HTTP responses.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Responses {
-    pub(crate) count: u64,
-    /// Those with a 5xx status.
-    pub(crate) error_count: u64,
-}
-
 /// Past totals, the oldest first.
 #[derive(Debug)]
-pub(crate) struct ResponseWindow(VecDeque<(Instant, Responses)>);
+struct ResponseWindow(VecDeque<(Instant, Outcomes)>);
+
+/// A window that sampling and status reports share. Requests never lock it.
+#[derive(Debug)]
+pub(crate) struct Recent(Mutex<ResponseWindow>);
+
+impl Default for Recent {
+    fn default() -> Self {
+        Self(Mutex::new(ResponseWindow::new(Instant::now())))
+    }
+}
+
+impl Recent {
+    pub(crate) fn sample(&self, totals: Outcomes) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).sample(Instant::now(), totals);
+    }
+
+    /// The outcomes in the window that ends now with these `totals`.
+    pub(crate) fn until(&self, totals: Outcomes) -> Outcomes {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).recent(Instant::now(), totals)
+    }
+}
 
 impl ResponseWindow {
     /// For counters that are zero at `now`.
-    pub(crate) fn new(now: Instant) -> Self {
-        Self(VecDeque::from([(now, Responses::default())]))
+    fn new(now: Instant) -> Self {
+        Self(VecDeque::from([(now, Outcomes::default())]))
     }
 
-    pub(crate) fn sample(&mut self, now: Instant, totals: Responses) {
+    fn sample(&mut self, now: Instant, totals: Outcomes) {
         // Of equal samples only the newest matters, so an idle virtual server keeps one.
         self.0.retain(|(at, past)| now.duration_since(*at) <= WINDOW_MAX && *past != totals);
         self.0.push_back((now, totals));
     }
 
     /// The responses in the window that ends at `now` with these `totals`.
-    pub(crate) fn recent(&self, now: Instant, totals: Responses) -> Responses {
-        let mut recent = Responses::default();
+    fn recent(&self, now: Instant, totals: Outcomes) -> Outcomes {
+        let mut recent = Outcomes::default();
         for (at, past) in self.0.iter().rev() {
             let count = totals.count.saturating_sub(past.count);
-            let error_count = totals.error_count.saturating_sub(past.error_count).min(count);
-            recent = Responses { count, error_count };
+            let failed_count = totals.failed_count.saturating_sub(past.failed_count).min(count);
+            recent = Outcomes { count, failed_count };
             if count >= WANTED_COUNT && now.duration_since(*at) >= WINDOW_MIN {
                 break;
             }

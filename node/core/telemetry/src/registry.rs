@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ballast_model::status::VirtualServerStatus;
+use ballast_model::status::{PoolStatus, VirtualServerStatus};
 
 use crate::counters::VirtualServerCounters;
 use crate::pool::PoolCounters;
@@ -92,6 +92,13 @@ impl CounterRegistry {
     /// The counters of all pools, by name.
     pub fn pools(&self) -> BTreeMap<String, Arc<PoolCounters>> {
         self.lock_pools().clone()
+    }
+
+    /// The pools that have had traffic recently.
+    pub fn pool_statuses(&self) -> Vec<PoolStatus> {
+        let all =
+            self.pools().into_iter().map(|(name, it)| PoolStatus { name, recent: it.recent() });
+        all.filter(|it| !it.recent.is_empty()).collect()
     }
 
     /// Forgets one pool.

@@ -3,24 +3,23 @@
 //! Invariant: a shard is written by one worker only.
 
 use std::array;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Instant;
+use std::sync::OnceLock;
 
-use ballast_model::status::SiteStatus;
+use ballast_model::status::{Outcomes, SiteStatus};
 
 use crate::counters::{Counter, STATUS_CLASS_COUNT, status_class};
 use crate::histogram::{Histogram, HistogramShard};
 use crate::memory::MemoryUse;
+use crate::outcome::OutcomeCounters;
 use crate::reason::FailureReason;
-use crate::recent::{ResponseWindow, Responses};
+use crate::recent::Recent;
 
 /// Counters of one site, on all its virtual servers.
 #[derive(Debug)]
 pub struct SiteCounters {
     name: String,
     shards: Box<[OnceLock<Box<SiteShard>>]>,
-    /// Locked by sampling and status reports only.
-    window: Mutex<ResponseWindow>,
+    recent: Recent,
 }
 
 /// What one worker counts for one site.
@@ -29,6 +28,8 @@ pub struct SiteCounters {
 pub struct SiteShard {
     /// 1xx to 5xx, and then requests without a response.
     responses: [Counter; STATUS_CLASS_COUNT + 1],
+    /// What its clients got.
+    pub outcomes: OutcomeCounters,
     received_bytes: Counter,
     sent_bytes: Counter,
     latency: HistogramShard,
@@ -76,7 +77,7 @@ impl SiteShard {
 impl SiteCounters {
     pub(crate) fn new(name: &str, worker_count: usize) -> Self {
         let shards = (0..worker_count.max(1)).map(|_| OnceLock::new()).collect();
-        Self { name: name.to_owned(), shards, window: ResponseWindow::new(Instant::now()).into() }
+        Self { name: name.to_owned(), shards, recent: Recent::default() }
     }
 
     /// The site's name.
@@ -117,40 +118,26 @@ impl SiteCounters {
     /// The traffic that this node reports of the site.
     pub fn status(&self) -> SiteStatus {
         let (totals, mut status) = (self.totals(), SiteStatus::default());
-        let recent = self.window().recent(Instant::now(), totals.judged_responses());
         status.name.clone_from(&self.name);
         status.requests_total = totals.responses.iter().sum();
         status.failures_total = totals.failures.iter().sum();
         status.received_bytes_total = totals.received_bytes_total;
         status.sent_bytes_total = totals.sent_bytes_total;
-        (status.recent_response_count, status.recent_5xx_count) =
-            (recent.count, recent.error_count);
+        status.recent = self.recent.until(self.outcomes());
         status.is_short_of_memory = self.used_shards().any(|shard| shard.memory.is_short());
         status
     }
 
     /// Like [`VirtualServerCounters::sample`](crate::VirtualServerCounters::sample).
     pub fn sample(&self) {
-        self.window().sample(Instant::now(), self.totals().judged_responses());
+        self.recent.sample(self.outcomes());
     }
 
     fn used_shards(&self) -> impl Iterator<Item = &SiteShard> {
         self.shards.iter().filter_map(|shard| shard.get().map(Box::as_ref))
     }
 
-    fn window(&self) -> MutexGuard<'_, ResponseWindow> {
-        self.window.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl SiteTotals {
-    /// Without the 503s that the status reports as problems of their own, and only while they last.
-    fn judged_responses(&self) -> Responses {
-        let reasons =
-            [FailureReason::NoMember, FailureReason::SiteFailed, FailureReason::SiteMaintenance];
-        let explained: u64 = reasons.iter().filter_map(|it| self.failures.get(it.index())).sum();
-        let [others @ .., errors, _unanswered] = self.responses;
-        let error_count = errors.saturating_sub(explained);
-        Responses { count: others.into_iter().fold(error_count, u64::wrapping_add), error_count }
+    fn outcomes(&self) -> Outcomes {
+        OutcomeCounters::sum(self.used_shards().map(|shard| &shard.outcomes))
     }
 }

@@ -1,14 +1,17 @@
 //! The data plane, as VRRP and BGP see it.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use ballast_ha::{Forwarding, Quiet, TrafficView};
+use ballast_ha::{Forwarding, PoolSight, Quiet, TrafficView};
 use futures_util::future::BoxFuture;
 
 use crate::Traffic;
+
+mod pools;
 
 /// How long a worker may show no sign of life before the node gives its floating addresses up.
 pub(crate) const STALL_LIMIT: Duration = Duration::from_millis(500);
@@ -90,6 +93,25 @@ impl TrafficView for View {
 
     fn pool_up_percent(&self, pool: &str) -> Option<u8> {
         self.traffic.prober.pool_up_percent(pool)
+    }
+
+    fn pools(&self, note: &mut dyn FnMut(&str, PoolSight)) {
+        let (all, now_ms) =
+            (Arc::clone(&self.traffic.plane.pools().borrow()), ballast_clock::now_ms());
+        all.values().for_each(|pool| note(pool.name(), pools::sight(pool, now_ms)));
+    }
+
+    fn reaches(&self, pool: &str) -> BoxFuture<'static, Option<bool>> {
+        let pool = self.traffic.plane.pools().borrow().get(pool).cloned();
+        Box::pin(async move { pools::reaches(&*pool?).await })
+    }
+
+    fn not_listening(&self) -> BTreeSet<String> {
+        let listeners = Arc::clone(&self.traffic.plane.applied().borrow().listeners);
+        let failed = listeners.iter().filter(|it| !it.listening && !it.http3 && it.error.is_some());
+        // During a takeover, the previous process still has some listeners.
+        let is_taking_over = self.traffic.inherited_status.load().is_some();
+        failed.filter(|_| !is_taking_over).map(|it| it.virtual_server.clone()).collect()
     }
 
     fn quiesce(&self, addresses: Vec<IpAddr>, limit: Duration) -> BoxFuture<'static, Quiet> {

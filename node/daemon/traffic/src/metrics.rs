@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use ballast_model::status::{DnsStatus, KernelStatus, NodeStatus};
+use ballast_model::status::{DnsStatus, KernelStatus, NodeStatus, Outcomes};
 use ballast_telemetry::prometheus::families::{self, FamilyDescription};
 use ballast_telemetry::prometheus::{self, Metrics};
 use ballast_workers::pool_metrics;
@@ -19,6 +19,7 @@ impl Traffic {
         prometheus::write_virtual_servers(metrics, &self.records.counters);
         prometheus::write_sites(metrics, &self.records.counters);
         prometheus::write_members(metrics, &status.members);
+        write_failure_ratios(metrics, status);
         let pools = self.plane.pools();
         let pools = Arc::clone(&pools.borrow());
         pool_metrics::write(metrics, &pools, &self.records.counters);
@@ -108,6 +109,22 @@ impl Traffic {
         family.sample(&[("resource", "memory")], pressure.memory_percent);
         metrics.single(families::WORKER_LAG, pressure.lag_ms as f64 / 1_000.0);
     }
+}
+
+/// Writes the failure ratios that this node's outcomes alone would make a problem in the status.
+fn write_failure_ratios(metrics: &mut Metrics, status: &NodeStatus) {
+    let mut write = |family, label, all: &mut dyn Iterator<Item = (&String, Outcomes)>| {
+        let mut family = metrics.family(family);
+        for (name, it) in all.filter(|(_, it)| Outcomes::judge(&[("", *it)]).is_some()) {
+            family.sample(&[(label, name)], it.failed_count as f64 / it.count as f64);
+        }
+    };
+    let mut servers = status.virtual_servers.iter().filter_map(|it| Some((&it.name, it.recent?)));
+    write(families::VIRTUAL_SERVER_FAILURE_RATIO, "virtual_server", &mut servers);
+    let mut sites = status.sites.iter().map(|it| (&it.name, it.recent));
+    write(families::SITE_FAILURE_RATIO, "site", &mut sites);
+    let mut pools = status.pools.iter().map(|it| (&it.name, it.recent));
+    write(families::POOL_FAILURE_RATIO, "pool", &mut pools);
 }
 
 /// Writes counters without labels.

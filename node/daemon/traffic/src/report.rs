@@ -6,7 +6,7 @@ use ballast_balance::NoMember;
 use ballast_clock::{now_ms, now_s};
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::status::{
-    CertificateStatus, JwtProviderStatus, OutageCause, PlaneStatus, PoolOutage,
+    CertificateStatus, JwtProviderStatus, OutageCause, PlaneStatus, PoolOutage, PoolStatus,
 };
 use ballast_telemetry::recent::SAMPLE_INTERVAL;
 use tokio::time::sleep;
@@ -39,7 +39,13 @@ impl Traffic {
                 server.sample();
             }
             self.records.counters.used_sites().iter().for_each(|site| site.sample());
+            self.records.counters.pools().values().for_each(|pool| pool.sample());
         }
+    }
+
+    /// Pools that have had traffic recently.
+    pub fn pool_statuses(&self) -> Vec<PoolStatus> {
+        self.records.counters.pool_statuses()
     }
 
     /// Pools that have no member for new clients.

@@ -158,6 +158,8 @@ pub(crate) fn judge_all(inner: &Inner) {
     let mut next =
         Judgements { began: before.began, has_ended: before.has_ended, ..Judgements::default() };
     let published = inner.published.load();
+    // Before the eyes take their lock, which the comparison takes while it holds its own.
+    let unserved = inner.serving_hindrances();
     let eyes = Eyes::open(inner, config, &published);
     let now_ms = now_ms();
     next.hold_down(snapshot.index, || inner.view.ready().and_then(|()| eyes.first_look(config)));
@@ -175,6 +177,7 @@ pub(crate) fn judge_all(inner: &Inner) {
         contact: inner.contact(),
         owned: active.map(|group| group.name.clone()).collect(),
         has_just_caught_up: false,
+        unserved,
     };
     next.behind_at = observed.is_behind.then(Instant::now).or(before.behind_at);
     observed.has_just_caught_up =

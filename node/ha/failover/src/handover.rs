@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::engine::{Command, LINGER_MAX_TIME, Neighbour, PeerInterface};
 use crate::finishing::{self, CLIENTS_FINISHED};
 use crate::heartbeat::{self, HEARTBEAT};
+use crate::serving::{self, SERVES};
 use crate::{Ha, Inner};
 
 /// Path below `/peer/v1/`.
@@ -69,6 +70,7 @@ impl Ha {
             .route(&format!("/{TAKE_OVER}"), post(take_over))
             .route(&format!("/{CLIENTS_FINISHED}"), post(finishing::handle_clients_finished))
             .route(&format!("/{HEARTBEAT}"), post(heartbeat::report))
+            .route(&format!("/{SERVES}"), post(serving::respond))
             .with_state(Arc::clone(&self.0))
     }
 
@@ -238,7 +240,7 @@ impl Inner {
         })
     }
 
-    fn state_of(&self, group: &str) -> Option<State> {
+    pub(crate) fn state_of(&self, group: &str) -> Option<State> {
         let published = self.published.load();
         published.groups.iter().find(|running| running.name == group).map(|g| g.view.state)
     }

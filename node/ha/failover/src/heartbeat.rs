@@ -214,7 +214,7 @@ pub(crate) async fn report(Extract(inner): Extract<Arc<Inner>>) -> Result<Body, 
 
 impl Inner {
     /// Numbers of the other traffic nodes.
-    fn peer_ids(&self) -> Vec<u64> {
+    pub(crate) fn peer_ids(&self) -> Vec<u64> {
         let snapshot = self.snapshot.load();
         let nodes = snapshot.state.config.nodes.iter();
         let others =
@@ -313,6 +313,12 @@ impl Inner {
             linger_ms: millis(LINGER_MAX_TIME),
             groups: groups.collect(),
         }
+    }
+
+    /// Whether the node with that ID reports.
+    pub(crate) fn hears(&self, id: u64) -> bool {
+        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        heard.0.get(&id).is_some_and(LastReport::is_fresh)
     }
 
     /// Whether any other node reports.

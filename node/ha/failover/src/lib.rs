@@ -26,6 +26,7 @@ mod heartbeat;
 mod leaving;
 mod management;
 mod pulse;
+mod serving;
 mod standing;
 mod status;
 mod succession;
@@ -57,6 +58,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use serving::{PoolSight, Unfit};
 pub use succession::OwnedGroups;
 
 use control::Judgements;
@@ -107,6 +109,19 @@ pub trait TrafficView: Send + Sync + 'static {
 
     /// Share of a pool's members that are up; none while that is unknown.
     fn pool_up_percent(&self, pool: &str) -> Option<u8>;
+
+    /// Calls `note` with each pool.
+    fn pools(&self, _note: &mut dyn FnMut(&str, PoolSight)) {}
+
+    /// Whether a member of the pool accepts a TCP connection. None if the pool has none to try.
+    fn reaches(&self, _pool: &str) -> BoxFuture<'static, Option<bool>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// The virtual servers that cannot accept clients on some address.
+    fn not_listening(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
 
     /// Lets idle clients of these addresses go, and others after their next answer, until what it returns is dropped.
     /// Returns when none is left, after `limit` at most.
@@ -175,6 +190,8 @@ pub(crate) struct Inner {
     judgements: ArcSwap<Judgements>,
     /// What is seen of gateways and devices.
     seen: Mutex<Seen>,
+    /// Locked before `seen`, where both are needed.
+    serving: Mutex<serving::Serving>,
     hooks: hooks::Hooks,
     management: management::Management,
     timeline: Mutex<Timeline>,
@@ -252,6 +269,7 @@ impl Ha {
                 false => Judgements::default(),
             }),
             seen: Mutex::default(),
+            serving: Mutex::default(),
             hooks: hooks::Hooks::default(),
             management: management::Management::default(),
             timeline: Mutex::new(Timeline::open(&options.state_dir)),
@@ -275,6 +293,8 @@ impl Ha {
         let stop = inner.stop.clone();
         inner.tasks.spawn(recordings::write(options.state_dir, recording_receiver, stop));
         inner.tasks.spawn(tracking::run(Arc::clone(&inner)));
+        inner.tasks.spawn(serving::run(Arc::clone(&inner)));
+        inner.tasks.spawn(serving::routes::run(Arc::clone(&inner)));
         Ok(Self(inner))
     }
 

@@ -3,6 +3,7 @@
 //!
 //! Pure, but for what it is given.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ const OWNER_GRACE: Duration = Duration::from_secs(1);
 const BEGIN_STEP_MS: u32 = 1_000;
 /// What it costs a node that its data plane is slow: as much as anything that is tracked can.
 const SLOW_WEIGHT: u8 = 100;
+/// What it costs a node that another would serve the group's clients better: as much as anything that is tracked by default.
+const SERVING_WEIGHT: u8 = 20;
 /// Nodes beyond so many begin with the last of them.
 const BEGIN_STEPS_COUNT: u32 = 3;
 /// How much later a node begins where something that the group tracks has failed for it.
@@ -42,6 +45,8 @@ pub(crate) struct Observed {
     pub(crate) contact: Contact,
     /// Groups that it owns now.
     pub(crate) owned: Vec<String>,
+    /// By group: what fails here that another node can serve.
+    pub(crate) unserved: BTreeMap<String, Vec<Hindrance>>,
 }
 
 /// What the node sees of what is tracked.
@@ -62,6 +67,8 @@ pub(crate) struct Judgement {
     pub(crate) unable: Option<Hindrance>,
     /// What failed of what is tracked.
     pub(crate) degraded: Vec<Hindrance>,
+    /// Whether nothing speaks against it, apart from what another node serves better.
+    pub(crate) is_otherwise_fit: bool,
     /// Everything that is tracked.
     pub(crate) tracked: Vec<Tracked>,
 }
@@ -123,6 +130,14 @@ pub(crate) fn judge(
     if own.availability == Availability::Maintenance {
         degraded.push(Hindrance::InMaintenance {});
     }
+    let is_otherwise_fit = degraded.is_empty();
+    if let Some(unserved) = observed.unserved.get(group) {
+        failed_weights.push(SERVING_WEIGHT);
+        // A group may also list the gateway of the default route.
+        let unlisted: Vec<_> =
+            unserved.iter().filter(|it| !degraded.contains(it)).cloned().collect();
+        degraded.extend(unlisted);
+    }
     let others = observed.owned.iter().filter(|owned| *owned != group);
     let load: u32 = others
         .filter_map(|owned| config.traffic_groups.get(owned))
@@ -153,7 +168,8 @@ pub(crate) fn judge(
         contact: observed.contact,
         begin_after_ms: begin_after_ms(&fitness, load.saturating_mul(100) / own.capacity.max(1)),
     };
-    Some(Judgement { standing, unable: why, degraded, tracked })
+    let is_otherwise_fit = is_otherwise_fit && why.is_none();
+    Some(Judgement { standing, unable: why, degraded, is_otherwise_fit, tracked })
 }
 
 /// How much later than the fittest node this one begins with a new group; `load_percent` is that of the groups that it
@@ -215,7 +231,7 @@ fn tracked(
 
 /// How far apart two nodes can find that a pool's members went or came back: each begins its probes at
 /// a moment of its own, and shifts each of those that it takes by up to a tenth of the interval.
-fn pool_grace(config: &Config, pool: &str) -> Duration {
+pub(crate) fn pool_grace(config: &Config, pool: &str) -> Duration {
     let monitors = config.pools.get(pool).into_iter().flat_map(|pool| &pool.spec.monitors);
     let monitors = monitors.filter_map(|name| config.monitors.get(name));
     let apart_ms = monitors.map(|monitor| {

@@ -44,6 +44,7 @@ impl Ha {
             faults.push(HaFault::GatewaysNotWatched { gateway_count, watched_count });
         }
         let mut diagnostics: Vec<_> = faults.into_iter().map(Diagnostic::from).collect();
+        diagnostics.extend(self.0.serving_problems());
         diagnostics.extend(self.0.hooks.problems(&self.0.node_name));
         diagnostics.extend(self.0.management.problem(&self.0.node_name, &published));
         let node_called = |id| self.0.named(id);

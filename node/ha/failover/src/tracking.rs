@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Inner;
 use crate::engine::{GroupPublished, Published};
 use crate::kernel::{Device, NeighbourSocket};
+use crate::serving::routes::DefaultRoute;
 use crate::wanted::has_subnet_of;
 
 mod solicit;
@@ -62,6 +63,8 @@ pub(crate) struct Seen {
     links: BTreeMap<String, Link>,
     /// By the pool's name and the share of it that should be up.
     pools: BTreeMap<(String, u8), Pool>,
+    /// For IPv4, and for IPv6.
+    pub(crate) routes: [DefaultRoute; 2],
 }
 
 #[derive(Debug)]
@@ -69,6 +72,8 @@ struct Asked {
     verdict: Verdict,
     /// Why it can't be asked, in a sentence.
     obstacle: Option<String>,
+    /// Whether a group lists it, as opposed to a default route naming it.
+    is_listed: bool,
     stop: CancellationToken,
 }
 
@@ -175,10 +180,11 @@ impl Seen {
 
     /// What keeps gateways from being asked.
     pub(crate) fn obstacles(&self) -> Vec<HaFault> {
-        let obstacles = self.gateways.iter().filter_map(|(target, asked)| {
-            let (gateway, error) = (target.gateway.to_string(), asked.obstacle.clone()?);
-            Some(HaFault::GatewayNotWatched { gateway, error })
-        });
+        let obstacles =
+            self.gateways.iter().filter(|it| it.1.is_listed).filter_map(|(target, asked)| {
+                let (gateway, error) = (target.gateway.to_string(), asked.obstacle.clone()?);
+                Some(HaFault::GatewayNotWatched { gateway, error })
+            });
         obstacles.collect()
     }
 }
@@ -210,7 +216,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         let snapshot = inner.snapshot.load();
         let mut targets = targets(&snapshot.state.config, &inner.published.load());
         targets.truncate(GATEWAY_MAX_COUNT);
+        let listed_count = targets.len();
         let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        targets.extend(seen.routes.iter().filter_map(|it| it.gateway.clone()));
         seen.gateways.retain(|target, asked| {
             let is_kept = targets.contains(target);
             if !is_kept {
@@ -218,8 +226,11 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             }
             is_kept
         });
-        for target in targets {
-            if seen.gateways.contains_key(&target) {
+        // In reverse, so that a listed gateway has the last word.
+        for (at, target) in targets.into_iter().enumerate().rev() {
+            let is_listed = at < listed_count;
+            if let Some(asked) = seen.gateways.get_mut(&target) {
+                asked.is_listed = is_listed;
                 continue;
             }
             let stop = inner.stop.child_token();
@@ -228,7 +239,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 target.clone(),
                 stop.clone(),
             ));
-            let asked = Asked { verdict: Verdict::default(), obstacle: None, stop };
+            let asked = Asked { verdict: Verdict::default(), obstacle: None, is_listed, stop };
             seen.gateways.insert(target, asked);
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use ballast_balance::{Basis, InFlight, Member, Pool};
 use ballast_l4_packet::server_name::{NameRules, NameVerdict, Scanner};
 use ballast_model::Protocol;
-use ballast_telemetry::{AccessRecord, CounterShard, FailureReason, Phase, Phases};
+use ballast_telemetry::{AccessRecord, CounterShard, FailureReason, Outcome, Phase, Phases};
 use ballast_tls::{Security, fault};
 use ballast_virtual_servers::{Admission, PoolSlot, VirtualServer, client_tls, member_tls};
 use ballast_workers::descriptors::within_limit;
@@ -293,7 +293,8 @@ impl Session {
                     let took_us = context.clock.now_us().saturating_sub(begin_us);
                     record.connect_us = Some(took_us);
                     self.worker.observe(&pool, &chosen.member, took_us, false);
-                    let Chosen { member, in_flight } = chosen;
+                    let Chosen { member, mut in_flight } = chosen;
+                    in_flight.responded(0, context.clock.coarse_unix_ms());
                     record.awaited = pool.learns().then_some((in_flight.basis, begin_us + took_us));
                     return Ok(Connected { side, announcement, member, in_flight });
                 }
@@ -464,6 +465,8 @@ impl Session {
         let clock = &self.worker.context.clock;
         let total_us = clock.now_us().saturating_sub(self.start_us);
         self.counters.request_unanswered(total_us);
+        let outcome = Outcome::of_connection(record.sent_bytes, record.reason);
+        self.counters.outcomes.count(outcome);
         if let Some(reason) = record.reason {
             self.counters.failure(reason);
         }
@@ -473,7 +476,7 @@ impl Session {
             phases.set(Phase::Connect, connect_us);
         }
         if let Some(slot) = &record.slot {
-            self.worker.count(slot, record.reason, record.connect_us);
+            self.worker.count(slot, (outcome, record.reason), record.connect_us);
         }
         self.worker.log(&AccessRecord {
             host: record.server_name.as_deref().unwrap_or_default().as_bytes(),

@@ -11,7 +11,7 @@ use ballast_balance::{
     Attempt, Basis, InFlight, Member, MemberKey, NoMember, PickInput, PickState, Pool, Timing,
 };
 use ballast_model::Protocol;
-use ballast_telemetry::{AccessLog, AccessLogWriter, AccessRecord, FailureReason, Tail};
+use ballast_telemetry::{AccessLog, AccessLogWriter, AccessRecord, FailureReason, Outcome, Tail};
 use ballast_tls::{Alpn, MemberTls};
 use ballast_virtual_servers::PoolSlot;
 use ballast_workers::{
@@ -164,11 +164,12 @@ impl TcpWorker {
     pub(crate) fn count(
         &self,
         slot: &PoolSlot,
-        reason: Option<FailureReason>,
+        (outcome, reason): (Outcome, Option<FailureReason>),
         connect_us: Option<u64>,
     ) {
         let shard = slot.counters.shard(self.context.index);
         shard.request(0);
+        shard.outcomes.count(outcome);
         if let Some(reason) = reason {
             shard.failure(reason);
         }

@@ -8,6 +8,7 @@
 //! ```
 //! Invariant: nothing is retried once a byte of the final response has been sent to the client.
 
+mod abandoned;
 mod accept;
 mod attempt;
 mod attempts;
@@ -166,7 +167,11 @@ impl<'a> Exchange<'a> {
 
     /// Counts the outcome for the pool and the member.
     fn count(&self, request: &Request<'_>, status: u16, reason: Option<FailureReason>) {
-        request.pool.count(self.record.chosen.as_ref(), status, reason);
+        let outcome = self.record.outcome(status, reason);
+        request.pool.count(self.record.chosen.as_ref(), (status, reason), outcome);
+        if let Some(took_us) = self.record.first_byte_us {
+            request.pool.shard().responded(took_us);
+        }
     }
 }
 

@@ -189,7 +189,7 @@ impl SessionAdmission {
     }
 
     fn count_refused(&self, counters: &CounterShard, reason: FailureReason) {
-        counters.failure(reason);
+        counters.refused(reason);
         self.shared.events.refused.fetch_add(1, Relaxed);
         self.context.connections.refused.notify_one();
     }

@@ -373,7 +373,7 @@ impl Worker {
                 if worker == own { self.serve(arrival) } else { self.hand_over(worker, arrival) }
             }
             Err(reason) => {
-                slot.counters.shard(own).failure(reason);
+                slot.counters.shard(own).refused(reason);
                 self.refuse(
                     ClientStream::new(stream),
                     &Refused { peer, server: Arc::clone(server), reason },
@@ -438,7 +438,7 @@ impl Worker {
         match connection.announced(open).await {
             Ok(connection) => Some(connection),
             Err((stream, refused)) => {
-                counters.failure(refused.reason);
+                counters.refused(refused.reason);
                 self.refuse(stream, &refused);
                 None
             }

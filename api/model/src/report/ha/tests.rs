@@ -97,6 +97,7 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         listeners: Vec::new(),
         members: Vec::new(),
         pool_outages: Vec::new(),
+        pools: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

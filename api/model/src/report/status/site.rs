@@ -18,10 +18,8 @@ pub struct SiteStatus {
     pub received_bytes_total: u64,
     /// Bytes sent to clients.
     pub sent_bytes_total: u64,
-    /// Responses in the last 10 to 60 s, depending on traffic. Excludes 503s for maintenance or for lack of a member.
-    pub recent_response_count: u64,
-    /// Number of those recent responses that had a 5xx status.
-    pub recent_5xx_count: u64,
+    /// What its clients got.
+    pub recent: super::Outcomes,
     /// Whether a request has failed within the last minute because buffering memory was short.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_short_of_memory: bool,

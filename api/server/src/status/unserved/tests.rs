@@ -1,6 +1,9 @@
 use ballast_model::spec::policy::{RequireJwt, Respond};
 use ballast_model::status::{JwtProviderStatus, PoolOutage, RaftStatus};
-use ballast_model::{AnyDraft, Condition, Draft, Edit, PolicyRule, PolicySpec, PoolSpec, Protocol};
+use ballast_model::{
+    Action, AnyDraft, Condition, Draft, Edit, PolicyRule, PolicySpec, PoolSpec, Protocol,
+    VirtualServerSpec,
+};
 use serde_json::json;
 
 use super::*;

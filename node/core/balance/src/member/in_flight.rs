@@ -18,6 +18,7 @@ use crate::recorder::Basis;
 pub struct InFlight {
     shard: Arc<Padded<Shard>>,
     has_failed: Cell<bool>,
+    has_error_status: bool,
     /// How the member was selected, for the recorder.
     pub basis: Basis,
     permit: Option<Permit>,
@@ -32,6 +33,7 @@ impl InFlight {
         Self {
             shard,
             has_failed: Cell::new(false),
+            has_error_status: false,
             basis: Basis::default(),
             permit: None,
             trial: None,
@@ -64,6 +66,13 @@ impl InFlight {
         if let Some(permit) = &mut self.permit {
             permit.response_began();
         }
+    }
+
+    /// Notes that the member has responded with `status`, or has accepted a TCP connection if that is 0.
+    pub fn responded(&mut self, status: u16, now_ms: u64) {
+        self.shard.responded_at_ms.store(now_ms, Relaxed);
+        self.has_failed.set(false);
+        self.has_error_status = status >= 500;
     }
 
     /// Notes that this one failed on the member's side; it is counted when it ends.
@@ -113,8 +122,8 @@ impl Drop for Slot {
 impl Drop for InFlight {
     fn drop(&mut self) {
         self.shard.in_flight.fetch_sub(1, Relaxed);
-        if self.has_failed.get() {
-            self.shard.count_failure();
+        if self.has_failed.get() || self.has_error_status {
+            self.shard.count_failure(!self.has_failed.get());
         }
     }
 }

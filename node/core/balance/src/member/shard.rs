@@ -1,6 +1,6 @@
 //! What one worker counts of a member.
 //!
-//! Invariant: a request that goes well writes two counters only. Failures in a row are worked out where a request
+//! Invariant: a request that goes well writes two counters and a time only. Failures in a row are worked out where a request
 //! fails.
 
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,6 +14,10 @@ pub(super) struct Shard {
     pub(super) in_flight: AtomicU32,
     pub(super) requests_total: AtomicU64,
     pub(super) failures_total: AtomicU64,
+    /// Requests that got a 5xx status from the member. They are not in `failures_total`, but count toward a row.
+    errors_total: AtomicU64,
+    /// When the member last responded or accepted a TCP connection, in ms since the Unix epoch.
+    pub(super) responded_at_ms: AtomicU64,
     /// Failures since the last request that did not fail, and how many had not failed at the last failure.
     failures_in_row: AtomicU64,
     others_at_failure: AtomicU64,
@@ -28,9 +32,9 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    /// Counts one that has ended and failed.
-    pub(super) fn count_failure(&self) {
-        self.failures_total.fetch_add(1, Relaxed);
+    /// Counts one that has ended and failed. `has_response`: it only had a 5xx status.
+    pub(super) fn count_failure(&self, has_response: bool) {
+        if has_response { &self.errors_total } else { &self.failures_total }.fetch_add(1, Relaxed);
         let others = self.others_total();
         if self.others_at_failure.swap(others, Relaxed) != others {
             self.failures_in_row.store(0, Relaxed);
@@ -40,7 +44,8 @@ impl Shard {
 
     /// Requests or connections that have ended and did not fail.
     fn others_total(&self) -> u64 {
-        let open = u64::from(self.in_flight.load(Relaxed)) + self.failures_total.load(Relaxed);
+        let failed = self.failures_total.load(Relaxed) + self.errors_total.load(Relaxed);
+        let open = u64::from(self.in_flight.load(Relaxed)) + failed;
         self.requests_total.load(Relaxed).saturating_sub(open)
     }
 

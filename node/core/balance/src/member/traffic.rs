@@ -76,6 +76,11 @@ impl MemberTraffic {
         self.shards().map(|shard| shard.failures_total.load(Relaxed)).sum()
     }
 
+    /// When the member last responded or accepted a TCP connection, in ms since the Unix epoch. 0 if it never has.
+    pub fn responded_at_ms(&self) -> u64 {
+        self.shards().map(|shard| shard.responded_at_ms.load(Relaxed)).max().unwrap_or_default()
+    }
+
     /// How many failed one after the other until now; 0 where the last one of some worker did not.
     pub fn failures_in_row(&self) -> u64 {
         let used = self.shards().filter(|shard| shard.requests_total.load(Relaxed) > 0);

@@ -81,6 +81,17 @@ fn member_keeps_its_state_across_edits() {
 }
 
 #[test]
+fn a_drain_without_a_quorum_ends_at_its_deadline() {
+    let (mut registry, now_ms) = (registry(), 1_200_000);
+    registry.reconcile(&put(&Config::default(), 1, "a", spec([member(1)])), 1);
+    // The pool keeps its revision, and the time of its last committed change.
+    let drain_until_ms = Some(now_ms + 3_000);
+    let drained = MemberSpec { admin_state: AdminState::Draining, drain_until_ms, ..member(1) };
+    registry.reconcile(&put(&Config::default(), 1, "a", spec([drained])), now_ms);
+    assert_eq!(state(&registry, "a", 0).admin.cut_ms(now_ms), drain_until_ms);
+}
+
+#[test]
 fn member_serves_by_what_was_declared_before_until_that_is_settled() {
     let mut registry = registry();
     let config = put(&Config::default(), 1, "a", spec([member(1), member(2)]));

@@ -59,6 +59,9 @@ families! {
         VIRTUAL_SERVER_REQUESTS_TOTAL = Counter "ballast_virtual_server_requests_total" ["virtual_server", "class"];
         /// Failed requests and connections, by reason. A series appears once its reason has occurred.
         VIRTUAL_SERVER_FAILURES_TOTAL = Counter "ballast_virtual_server_failures_total" ["virtual_server", "reason"];
+        /// The share of recent requests or connections that failed, apart from those of its sites. The series exists only
+        /// while that is at least 5%.
+        VIRTUAL_SERVER_FAILURE_RATIO = Gauge "ballast_virtual_server_failure_ratio" ["virtual_server"];
         /// Time from the first byte of a request to the last byte of its response.
         VIRTUAL_SERVER_REQUEST_DURATION = Histogram "ballast_virtual_server_request_duration_seconds" ["virtual_server"];
         /// Duration of each request phase. A series appears once a request has gone through its phase.
@@ -96,6 +99,8 @@ families! {
         SITE_REQUESTS_TOTAL = Counter "ballast_site_requests_total" ["site", "class"];
         /// Failed requests, by reason. A series appears once its reason has occurred.
         SITE_FAILURES_TOTAL = Counter "ballast_site_failures_total" ["site", "reason"];
+        /// The share of recent requests that failed. The series exists only while that is at least 5%.
+        SITE_FAILURE_RATIO = Gauge "ballast_site_failure_ratio" ["site"];
         /// Time from the first byte of a request to the last byte of its response, for at most 1,000 sites.
         SITE_REQUEST_DURATION = Histogram "ballast_site_request_duration_seconds" ["site"];
         /// Bytes received from clients.
@@ -232,6 +237,10 @@ families! {
         POOL_QUEUE_DURATION = Histogram "ballast_pool_queue_duration_seconds" ["pool"];
         /// Time to connect to a member, excluding TLS. Requests on a reused connection are not counted.
         POOL_CONNECT_DURATION = Histogram "ballast_pool_connect_duration_seconds" ["pool"];
+        /// Time from a request's headers to the first byte of the member's response, including queueing and retries.
+        POOL_RESPONSE_DURATION = Histogram "ballast_pool_response_duration_seconds" ["pool"];
+        /// The share of recent requests or connections that failed. The series exists only while that is at least 5%.
+        POOL_FAILURE_RATIO = Gauge "ballast_pool_failure_ratio" ["pool"];
         /// Retries, by cause. A series appears once its cause has occurred.
         POOL_RETRIES_TOTAL = Counter "ballast_pool_retries_total" ["pool", "cause"];
         /// Requests that were not retried because the retry budget was exhausted.

@@ -111,6 +111,7 @@ fn write_counters(metrics: &mut Metrics, pools: &[(&str, PoolTotals)]) {
     };
     times(families::POOL_QUEUE_DURATION, |totals| &totals.queue);
     times(families::POOL_CONNECT_DURATION, |totals| &totals.connect);
+    times(families::POOL_RESPONSE_DURATION, |totals| &totals.response);
 }
 
 fn write_labelled<'a>(

@@ -2,17 +2,17 @@ use super::*;
 
 /// The window after these numbers of good and failed responses, one pair for each interval.
 fn after(intervals: &[(u64, u64)]) -> (u64, u64) {
-    let (mut now, mut totals) = (Instant::now(), Responses::default());
+    let (mut now, mut totals) = (Instant::now(), Outcomes::default());
     let mut window = ResponseWindow::new(now);
     for (good, failed) in intervals {
         now += SAMPLE_INTERVAL;
         totals.count += good + failed;
-        totals.error_count += failed;
+        totals.failed_count += failed;
         window.sample(now, totals);
         assert!(window.0.len() <= 13);
     }
     let recent = window.recent(now, totals);
-    (recent.count, recent.error_count)
+    (recent.count, recent.failed_count)
 }
 
 #[test]

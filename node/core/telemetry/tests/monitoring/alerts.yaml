@@ -331,15 +331,13 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastErrors", alertstate="firing", severity="warning", job="lb", virtual_server="shop"}', value: 1 }
 
-  # The first fails entirely, the second half of its requests, the third its only request of each minute.
+  # The first fails entirely, the second half of its requests, the third only briefly.
   - name: nearly only errors
     interval: 15s
     input_series:
-      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="shop", class="2xx"}', values: "0+1x40" }
-      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="shop", class="5xx"}', values: "0+99x40" }
-      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="api", class="2xx"}', values: "0+50x40" }
-      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="api", class="5xx"}', values: "0+50x40" }
-      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="rare", class="5xx"}', values: "0+0.25x40" }
+      - { series: 'ballast_virtual_server_failure_ratio{job="lb", instance="lb1", virtual_server="shop"}', values: "0.99x40" }
+      - { series: 'ballast_virtual_server_failure_ratio{job="lb", instance="lb1", virtual_server="api"}', values: "0.5x40" }
+      - { series: 'ballast_virtual_server_failure_ratio{job="lb", instance="lb1", virtual_server="brief"}', values: "_x14 1 1 stale" }
     promql_expr_test:
       - expr: 'ALERTS{alertname="BallastVirtualServerFailing", alertstate="firing"}'
         eval_time: 4m
@@ -349,10 +347,14 @@ tests:
   - name: one site fails
     interval: 15s
     input_series:
-      - { series: 'ballast_site_requests_total{job="lb", instance="lb1", site="shop", class="5xx"}', values: "0+99x40" }
-      - { series: 'ballast_site_requests_total{job="lb", instance="lb1", site="api", class="2xx"}', values: "0+50x40" }
-      - { series: 'ballast_site_requests_total{job="lb", instance="lb1", site="api", class="5xx"}', values: "0+50x40" }
+      - { series: 'ballast_site_failure_ratio{job="lb", instance="lb1", site="shop"}', values: "1x40" }
+      - { series: 'ballast_site_failure_ratio{job="lb", instance="lb1", site="api"}', values: "0.25x40" }
+      - { series: 'ballast_pool_failure_ratio{job="lb", instance="lb1", pool="canary"}', values: "1x40" }
     promql_expr_test:
+      - expr: 'ALERTS{alertname="BallastPoolFailing", alertstate="firing"}'
+        eval_time: 4m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastPoolFailing", alertstate="firing", severity="critical", job="lb", pool="canary"}', value: 1 }
       - expr: 'ALERTS{alertname="BallastSiteFailing", alertstate="firing"}'
         eval_time: 4m
         exp_samples:

@@ -16,7 +16,7 @@ use ballast_api::TaskGroup;
 use ballast_clock::now_ms;
 use ballast_gslb::{Credentials, Gslb, GslbOptions, GslbView};
 use ballast_ha::Ha;
-use ballast_model::bgp::BgpStatus;
+use ballast_model::bgp::{BgpStatus, RouteState};
 use ballast_raft_store::Identity;
 use ballastd_config::NodeConfig;
 use ballastd_traffic::Traffic;
@@ -57,7 +57,6 @@ enum Command {
 struct Task {
     traffic: Arc<Traffic>,
     serving: Arc<Serving>,
-    ha: Ha,
     announcer: Announcer,
     gslb: Gslb,
     bgp: Arc<ArcSwapOption<BgpStatus>>,
@@ -84,13 +83,13 @@ impl Routing {
             worker_count: config.workers,
             geoip: Arc::clone(&traffic.geoip.databases),
         };
-        let serving = Arc::new(Serving::new(Arc::clone(traffic), &config.name, is_successor));
+        let serving =
+            Arc::new(Serving::new(Arc::clone(traffic), ha.clone(), &config.name, is_successor));
         let task = Task {
             traffic: Arc::clone(traffic),
             announcer: Announcer::new(Arc::clone(traffic), identity),
             gslb: Gslb::new(options, Arc::<Serving>::clone(&serving), is_successor),
             serving,
-            ha: ha.clone(),
             bgp: Arc::default(),
             awaits_predecessor: is_successor,
             withdrawal: None,
@@ -196,8 +195,16 @@ impl Task {
         let pools = Arc::clone(&self.traffic.plane.pools().borrow());
         self.gslb.update(config, &pools, self.serving.is_ready(), now_ms());
         if !self.awaits_predecessor {
-            self.announcer.update(&snapshot, &self.serving, &self.gslb, self.ha.is_stale()).await;
-            self.bgp.store(self.announcer.status().map(Arc::new));
+            self.announcer
+                .update(&snapshot, &self.serving, &self.gslb, self.serving.ha.is_stale())
+                .await;
+            let status = self.announcer.status();
+            let announced = status.iter().flat_map(|bgp| {
+                let routes = bgp.routes.iter().filter(|it| it.state == RouteState::Announced);
+                routes.filter(|it| bgp.announces(it.address)).map(|it| it.group.clone())
+            });
+            self.serving.ha.set_announced(announced.collect());
+            self.bgp.store(status.map(Arc::new));
         }
         if let Some(done) = self.withdrawal.take_if(|_| self.announcer.is_silent()) {
             // An error means that the node has stopped waiting.

@@ -190,11 +190,8 @@ pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
                     .is_some_and(|site| site.spec.virtual_servers.contains(&defense.virtual_server))
             });
             let count = server
-                .map(|it| {
-                    it.recent_response_count
-                        + hosted.map(|it| it.recent_response_count).sum::<u64>()
-                })
-                .or(of_site.map(|it| it.recent_response_count));
+                .map(|it| it.recent_response_count + hosted.map(|it| it.recent.count).sum::<u64>())
+                .or(of_site.map(|it| it.recent.count));
             let sum = sums.entry(&defense.virtual_server).or_default();
             sum.0 += defense.recent_request_count.max(count.unwrap_or(0));
             sum.1 += defense.recent_blocked_count;

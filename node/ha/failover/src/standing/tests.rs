@@ -28,6 +28,7 @@ fn well() -> Observed {
         has_just_caught_up: false,
         contact: Contact::There,
         owned: Vec::new(),
+        unserved: BTreeMap::new(),
     }
 }
 

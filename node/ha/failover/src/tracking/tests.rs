@@ -152,7 +152,7 @@ fn the_first_verdict_is_awaited_unless_it_can_not_come() {
     let mut seen = Seen::default();
     assert!(seen.is_awaited(&target));
     let (verdict, stop) = (Verdict::default(), CancellationToken::new());
-    seen.gateways.insert(target.clone(), Asked { verdict, obstacle: None, stop });
+    seen.gateways.insert(target.clone(), Asked { verdict, obstacle: None, is_listed: true, stop });
     assert!(seen.is_awaited(&target));
     let asked = seen.gateways.get_mut(&target).unwrap();
     asked.obstacle = Some("no right to".to_owned());

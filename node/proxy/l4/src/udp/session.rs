@@ -14,7 +14,7 @@ use std::task::{Context, Poll};
 
 use ballast_balance::{InFlight, Member, NoMember, Pool};
 use ballast_model::AnnouncedDatagrams;
-use ballast_telemetry::{AccessRecord, FailureReason};
+use ballast_telemetry::{AccessRecord, FailureReason, Outcome};
 use ballast_workers::{
     Admitted, Delivery, Interrupted, MovedFacts, MovedSession, Receipt, proxy_protocol,
 };
@@ -475,7 +475,9 @@ impl Facts {
         if let Some(reason) = reason {
             self.admitted.counters.failure(reason);
         }
-        self.worker.count(&self.admitted.server.pool, reason, None);
+        let outcome = Outcome::of_connection(sent_bytes, reason);
+        self.admitted.counters.outcomes.count(outcome);
+        self.worker.count(&self.admitted.server.pool, (outcome, reason), None);
         let start_ms = clock.coarse_unix_ms().saturating_sub(total_us / 1_000);
         self.worker.log(&AccessRecord {
             reason,

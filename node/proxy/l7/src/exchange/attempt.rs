@@ -8,6 +8,7 @@ use ballast_http::{Field, Headers, HeadersRef, ResponseHead};
 use ballast_model::{ClientHalfClose, RetryCause};
 use ballast_telemetry::FailureReason;
 
+use super::abandoned;
 use super::backlog::Backlog;
 use super::download::Download;
 use super::failed_attempt::Tried;
@@ -148,6 +149,14 @@ impl Exchange<'_> {
                 {
                     in_flight.end_trial();
                 }
+                if polled.is_pending() && !self.record.is_abandoned && !asked.is_subrequest {
+                    let sent_us = begin_us.max(relay.last_sent_us());
+                    if clock.coarse_us().saturating_sub(sent_us) >= abandoned::HALF_CLOSED_MIN_US
+                        && relay.has_client_left()
+                    {
+                        abandoned::count(session, self.record, (chosen, in_flight), sent_us);
+                    }
+                }
                 polled
             });
             let arrived = arrived.await;
@@ -169,6 +178,7 @@ impl Exchange<'_> {
         // Nothing is retried from here on.
         (self.record.status, self.record.retry_permit) = (response.status, None);
         in_flight.response_began();
+        in_flight.responded(response.status, clock.coarse_unix_ms());
         let sent_us = begin_us.max(relay.last_sent_us());
         let row = timings::record_attempt(
             &worker.context,

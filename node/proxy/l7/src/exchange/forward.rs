@@ -4,11 +4,12 @@ use std::task::{Context, Waker};
 
 use ballast_balance::{InFlight, NoMember};
 
+use super::abandoned;
 use super::attempt::Answered;
 use super::attempts::{AttemptFailure, Attempts};
 use super::failed_attempt::Tried;
 use super::filtering::Filtering;
-use super::relay::upload_failure;
+use super::relay::{AttemptError, upload_failure};
 use super::tunnel::Tunnel;
 use super::{Ending, Exchange, Request};
 use crate::io::buffer::BUFFER_BYTES;
@@ -115,6 +116,19 @@ impl Exchange<'_> {
                 && self.record.status == 0
             {
                 tried.chosen.was_closed(idle_ms);
+            }
+            if let AttemptError::Failed(failure) = &error
+                && self.record.status == 0
+                && request.body.has_ended()
+                && !request.is_grpc_stream
+                && !request.is_subrequest
+            {
+                let waited_us =
+                    session.worker.context.clock.now_us().saturating_sub(tried.asked_us);
+                if abandoned::is_abandoned(failure.reason, waited_us) {
+                    let attempt = (&tried.chosen, &tried.in_flight);
+                    abandoned::count(session, self.record, attempt, tried.asked_us);
+                }
             }
             if let Some(ending) = self.handle_error(&mut attempts, tried, error)? {
                 return Ok(ending);

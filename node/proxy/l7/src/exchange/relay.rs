@@ -405,6 +405,11 @@ impl<'a> Relay<'a> {
         self.can_be_repeated_if(true)
     }
 
+    /// Whether the client has sent its whole request, and has then closed its side of the connection.
+    pub(super) fn has_client_left(&mut self) -> bool {
+        self.state == UploadState::Sent && self.client.link().has_left()
+    }
+
     fn can_be_repeated_on_reset(&self) -> bool {
         !self.member.has_input() && self.can_be_repeated_if(self.settings.repeats_on_reset)
     }

@@ -215,7 +215,8 @@ async fn run(
     };
     let failure: Option<Failure> = result.err();
     let status = failure.map_or(record.status, |failure| failure.status);
-    request.pool.count(record.chosen.as_ref(), status, failure.map(|failure| failure.reason));
+    let reason = failure.map(|failure| failure.reason);
+    request.pool.count(record.chosen.as_ref(), (status, reason), record.outcome(status, reason));
     request.release(&session.worker);
     result
 }

@@ -12,7 +12,8 @@ pub(super) fn count(caller: &Caller, record: &Record) {
     }
     // UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
     let is_grpc_error = matches!(record.grpc_status, Some(2 | 4 | 13..=15));
-    let is_cut_short = record.reason.is_some_and(FailureReason::is_members_fault);
+    let is_cut_short =
+        record.is_abandoned || record.reason.is_some_and(FailureReason::is_members_fault);
     caller.count(record.first_byte_us, record.status >= 500 || is_grpc_error || is_cut_short);
 }
 

@@ -10,7 +10,9 @@ use ballast_http::{Field, FieldName, Headers, HeadersRef, RequestHead};
 use ballast_model::AccessLogSettings;
 use ballast_telemetry::otlp::{Attempt, RequestSpans};
 use ballast_telemetry::trace::uuid_text;
-use ballast_telemetry::{AccessRecord, FailureReason, HeaderValues, Phase, Phases, RetryKind};
+use ballast_telemetry::{
+    AccessRecord, FailureReason, HeaderValues, Outcome, Phase, Phases, RetryKind,
+};
 
 use crate::codec::Rule;
 use crate::codec::request::ParsedRequest;
@@ -43,6 +45,8 @@ pub(crate) struct Record {
     /// Of a call of gRPC.
     pub(crate) grpc_status: Option<u8>,
     pub(crate) reason: Option<FailureReason>,
+    /// Whether its client gave up waiting. Its outcome was counted at that moment.
+    pub(crate) is_abandoned: bool,
     /// The rule that client or member have broken, where that is the reason.
     rule: Option<Rule>,
     /// What filters added, if there were any.
@@ -308,6 +312,12 @@ impl Record {
         }
     }
 
+    /// What is still to be counted for the request, if it ended like this.
+    #[inline]
+    pub(crate) fn outcome(&self, status: u16, reason: Option<FailureReason>) -> Outcome {
+        if self.is_abandoned { Outcome::Neutral } else { Outcome::of_request(status, reason) }
+    }
+
     /// Counts the request, and tells whoever wants to know.
     pub(crate) fn finish(&mut self, session: &Session) {
         let (worker, counters) = (&session.worker, &session.counters);
@@ -322,6 +332,7 @@ impl Record {
         if let Some(reason) = self.reason {
             counters.failure(reason);
         }
+        session.outcomes().count(self.outcome(self.status, self.reason));
         if let Some(site) = session.site_counters() {
             counters.request_of_site(self.status, self.reason);
             site.request(self.status, total_us, self.received_bytes, self.sent_bytes);

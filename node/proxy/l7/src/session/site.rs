@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ballast_telemetry::outcome::OutcomeCounters;
 use ballast_telemetry::site::SiteShard;
 use ballast_virtual_servers::VirtualServer;
 
@@ -18,6 +19,12 @@ impl Session {
     #[inline]
     pub(crate) fn site_counters(&self) -> Option<&SiteShard> {
         Some(self.server.site.as_ref()?.counters.shard(self.worker.context.index))
+    }
+
+    /// Where the request's outcome counts: for its site, or else for the virtual server.
+    #[inline]
+    pub(crate) fn outcomes(&self) -> &OutcomeCounters {
+        self.site_counters().map_or(&self.counters.outcomes, |site| &site.outcomes)
     }
 
     /// Switches to the site that a request's host selects, or back to the virtual server.

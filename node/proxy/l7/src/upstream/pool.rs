@@ -12,7 +12,7 @@ use ballast_balance::{
     PoolQueue, Priority, Slot,
 };
 use ballast_model::{HashKey, MemberProtocol, QueueSettings};
-use ballast_telemetry::{FailureReason, PoolShard};
+use ballast_telemetry::{FailureReason, Outcome, PoolShard};
 use ballast_virtual_servers::PoolSlot;
 use ballast_workers::WorkerContext;
 
@@ -184,11 +184,12 @@ impl WorkerPool {
     pub(crate) fn count(
         &self,
         chosen: Option<&Chosen>,
-        status: u16,
-        reason: Option<FailureReason>,
+        (status, reason): (u16, Option<FailureReason>),
+        outcome: Outcome,
     ) {
         let count = |shard: &PoolShard| {
             shard.request(status);
+            shard.outcomes.count(outcome);
             if let Some(reason) = reason {
                 shard.failure(reason);
             }

@@ -10,7 +10,7 @@ use ballast_bgp::route::Route;
 use ballast_bgp::{PeerSettings, Speaker};
 use ballast_clock::now_ms;
 use ballast_gslb::Gslb;
-use ballast_ha::{Quiet, TrafficView};
+use ballast_ha::{Quiet, TrafficView, Unfit};
 use ballast_model::bgp::{BgpStatus, RouteReason, RouteState};
 use ballast_model::{
     Availability, BgpPeerSpec, Config, GroupBgp, Resource, Snapshot, TrafficGroupSpec, WithdrawWhen,
@@ -257,8 +257,11 @@ impl Address {
         }
         let has =
             |state| self.virtual_servers.iter().any(|name| serving.server(name) == Some(state));
+        let unfit = serving.ha.unfit_for(&self.group.name);
         match self.bgp.withdraw_when {
+            _ if unfit == Some(Unfit::NoRoute) => Some(RouteReason::DataPlaneFailed),
             WithdrawWhen::Never => None,
+            _ if unfit.is_some() => Some(RouteReason::VirtualServerDown),
             _ if self.virtual_servers.is_empty() => {
                 (!serves_dns && !self.is_snat_source).then_some(RouteReason::Unused)
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ballast_clock::now_ms;
 use ballast_gslb::LocalNode;
-use ballast_ha::{Forwarding, TrafficView};
+use ballast_ha::{Forwarding, Ha, TrafficView};
 use ballast_model::bgp::RouteReason;
 use ballast_model::status::ServedBy;
 use ballast_model::{Action, Availability, Config, Kind, Spec, VirtualServerSpec};
@@ -21,6 +21,7 @@ pub(super) struct Serving {
     traffic: Arc<Traffic>,
     node_name: String,
     view: View,
+    pub(super) ha: Ha,
     state: Mutex<State>,
 }
 
@@ -50,10 +51,16 @@ struct State {
 }
 
 impl Serving {
-    pub(super) fn new(traffic: Arc<Traffic>, node_name: &str, is_taking_over: bool) -> Self {
+    pub(super) fn new(
+        traffic: Arc<Traffic>,
+        ha: Ha,
+        node_name: &str,
+        is_taking_over: bool,
+    ) -> Self {
         Self {
             view: View::new(Arc::clone(&traffic)),
             traffic,
+            ha,
             node_name: node_name.to_owned(),
             state: Mutex::new(State { is_taking_over, ..State::default() }),
         }
@@ -71,9 +78,7 @@ impl Serving {
         if !state.is_taking_over
             && state.surveyed_at.is_none_or(|it| it.elapsed() >= SURVEY_INTERVAL)
         {
-            let listeners = self.traffic.plane.listener_statuses().into_iter();
-            let failed = listeners.filter(|it| !it.listening && !it.http3 && it.error.is_some());
-            state.not_listening = failed.map(|it| it.virtual_server).collect();
+            state.not_listening = self.view.not_listening();
             let forwarded =
                 self.traffic.kernel_status().map(|it| it.virtual_servers).unwrap_or_default();
             state.kernel_flow_count = forwarded.iter().map(|it| it.open_flows).sum();
@@ -181,6 +186,11 @@ fn serving_pools(config: &Config, server: &VirtualServerSpec) -> BTreeSet<String
 impl LocalNode for Serving {
     fn serves(&self, virtual_server: &str) -> Option<bool> {
         let is_up = self.server(virtual_server)? != ServerState::Down;
+        let snapshot = Arc::clone(&self.traffic.snapshot.borrow());
+        let spec = &snapshot.state.config.virtual_servers.get(virtual_server)?.spec;
+        // A standby must not vouch for its site. During a takeover, the previous process still owns the groups.
+        let is_up =
+            is_up && (self.is_taking_over() || self.ha.gets_and_serves(virtual_server, spec));
         Some(is_up && self.obstacle().is_none() && self.availability() != Availability::Offline)
     }
 

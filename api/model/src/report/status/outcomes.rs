@@ -1,0 +1,73 @@
+//! What clients got, and when that is a problem. The status and the metrics both use this verdict.
+
+use serde::{Deserialize, Serialize};
+
+/// The outcomes of the last 10 to 60 s, depending on traffic. Refusals that the configuration intends, quick cancellations
+/// and 503s for lack of a member are not failures.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Outcomes {
+    /// Requests, or connections for `tcp` and `udp`.
+    pub count: u64,
+    /// Those that got a 5xx status, were cut short or refused, or whose client gave up waiting.
+    pub failed_count: u64,
+}
+
+/// How badly something fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// At least 5% of the outcomes are failures.
+    Degraded,
+    /// At least 90% are.
+    Failing,
+}
+
+/// The verdict on the outcomes of several nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict<'a> {
+    /// How bad it is.
+    pub trouble: Trouble,
+    /// The sum over the nodes where it is that bad.
+    pub outcomes: Outcomes,
+    /// Those nodes, or none if all nodes with traffic are affected.
+    pub nodes: Vec<&'a str>,
+}
+
+/// The recent outcomes of a pool on one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct PoolStatus {
+    /// The pool.
+    pub name: String,
+    /// What its clients got.
+    pub recent: Outcomes,
+}
+
+impl Outcomes {
+    /// Whether nothing was counted.
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// The verdict on the outcomes of each node, or none if all is well. One node is enough, however little of the traffic
+    /// it has.
+    pub fn judge<'a>(by_node: &[(&'a str, Self)]) -> Option<Verdict<'a>> {
+        let active = || by_node.iter().filter(|(_, it)| !it.is_empty());
+        // Fewer failures than the minimum are not significant.
+        let levels = [(Trouble::Failing, 90, 10), (Trouble::Degraded, 5, 5)];
+        levels.into_iter().find_map(|(trouble, min_percent, min_count)| {
+            let (mut outcomes, mut nodes) = (Self::default(), Vec::new());
+            for (node, own) in active() {
+                if own.failed_count.saturating_mul(100) >= own.count.saturating_mul(min_percent) {
+                    outcomes.count = outcomes.count.saturating_add(own.count);
+                    outcomes.failed_count = outcomes.failed_count.saturating_add(own.failed_count);
+                    nodes.push(*node);
+                }
+            }
+            if nodes.len() == active().count() {
+                nodes.clear();
+            }
+            (outcomes.failed_count >= min_count).then_some(Verdict { trouble, outcomes, nodes })
+        })
+    }
+}

@@ -1,0 +1,36 @@
+use ballast_model::status::VirtualServerStatus;
+
+use super::*;
+use crate::status::tests::report;
+
+/// The problem with these numbers of failures and outcomes on node `a`, and on the older node `b`.
+fn problem([a, b]: [(u64, u64); 2]) -> Option<String> {
+    let mut nodes = [report("a", 1), report("b", 2)];
+    let shop = VirtualServerStatus { name: "shop".to_owned(), ..VirtualServerStatus::default() };
+    let recent = Some(Outcomes { failed_count: a.0, count: a.1 });
+    let statuses = [
+        VirtualServerStatus { recent, ..shop.clone() },
+        VirtualServerStatus { recent_5xx_count: b.0, recent_response_count: b.1, ..shop },
+    ];
+    for (node, status) in nodes.iter_mut().zip(statuses) {
+        node.status.as_mut().unwrap().virtual_servers.push(status);
+    }
+    let problem = problems(&Config::default(), &nodes).pop()?;
+    let of = |name: &str| &problem.parameters[name];
+    Some(format!("{} {}/{} {}", problem.code, of("error_count"), of("response_count"), of("nodes")))
+}
+
+#[test]
+fn a_virtual_server_is_judged_by_the_nodes_where_it_fails() {
+    for (counts, expected) in [
+        ([(5, 5), (5, 5)], Some("virtual_server_failing 10/10 []")),
+        ([(90, 100), (0, 0)], Some("virtual_server_failing 90/100 []")),
+        ([(50, 50), (0, 900)], Some(r#"virtual_server_failing 50/50 ["a"]"#)),
+        ([(89, 100), (89, 100)], Some("virtual_server_degraded 178/200 []")),
+        ([(4, 4), (5, 5)], Some("virtual_server_degraded 9/9 []")),
+        ([(0, 9_000), (5, 100)], Some(r#"virtual_server_degraded 5/100 ["b"]"#)),
+        ([(49, 1_000), (4, 4)], None),
+    ] {
+        assert_eq!(problem(counts).as_deref(), expected, "{counts:?}");
+    }
+}

@@ -1,0 +1,290 @@
+//! Finds out whether another node would serve a group's clients better than this one ([ADR 37]).
+//!
+//! ```text
+//! outcomes, monitors ──► probes ──┐
+//! listeners, default routes ──────┴─► failing here ──► asks the other nodes ──► compare ──► VRRP priority, BGP routes
+//! ```
+//!
+//! Invariant: while nothing fails, no member is probed and no node is asked.
+//!
+//! [ADR 37]: ../../../../docs/adr/0037-health-by-outcomes.md
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use ballast_model::diagnostic::{HaProblem, Hindrance};
+use ballast_model::{Config, Diagnostic, VirtualServerSpec};
+use ballast_vrrp::State;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::standing::pool_grace;
+use crate::{Ha, Inner};
+
+mod compare;
+mod needs;
+mod peers;
+mod probes;
+pub(crate) mod routes;
+
+use compare::{Advantage, Peer};
+use needs::{AllNeeds, Need};
+pub(crate) use peers::{SERVES, respond};
+pub use probes::PoolSight;
+use probes::Probes;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// How long another node must have been better before this one yields. That is longer than two nodes can be apart in
+/// noticing a fault or a recovery that they have in common.
+const GRACE: Duration = Duration::from_secs(2);
+/// A node counts as getting a group's traffic for this long after a failover, until the new owner has reported.
+const ATTRACTS_AFTER: Duration = Duration::from_secs(2);
+
+/// What is known of this node and of the others.
+#[derive(Debug, Default)]
+pub(crate) struct Serving {
+    probes: Probes,
+    /// What fails on this node.
+    failing: BTreeSet<Need>,
+    /// By node ID.
+    peers: BTreeMap<u64, Peer>,
+    /// Worked out when it is first needed, for the configuration with that index.
+    needs: Option<(u64, Arc<AllNeeds>)>,
+    /// By group: since when another node has been better.
+    worse_since: BTreeMap<String, Instant>,
+    /// By group: why this node yields.
+    hindrances: BTreeMap<String, Vec<Hindrance>>,
+    problems: Vec<Diagnostic>,
+    /// The BGP groups that routers have routes for.
+    announced: BTreeSet<String>,
+    /// By group: when this node last owned or announced it.
+    attracted_at: BTreeMap<String, Instant>,
+}
+
+/// Why this node should not attract a BGP group's traffic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unfit {
+    /// It cannot reply to clients.
+    NoRoute,
+    /// Virtual servers fail here that another node can serve.
+    VirtualServers,
+}
+
+impl Ha {
+    /// Why this node should leave a BGP group's clients to the others.
+    pub fn unfit_for(&self, group: &str) -> Option<Unfit> {
+        Some(match self.0.serving().hindrances.get(group)?.first()? {
+            Hindrance::PoolsFailing { .. } | Hindrance::ListenersFailing {} => {
+                Unfit::VirtualServers
+            }
+            _ => Unfit::NoRoute,
+        })
+    }
+
+    /// Sets the BGP groups that routers have routes for. Other nodes yield only to a node that announces.
+    pub fn set_announced(&self, groups: BTreeSet<String>) {
+        self.0.serving().announced = groups;
+    }
+
+    /// Whether clients of a virtual server come to this node, and nothing that all of them need fails here.
+    pub fn gets_and_serves(&self, name: &str, spec: &VirtualServerSpec) -> bool {
+        let (snapshot, mut serving) = (self.0.snapshot.load(), self.0.serving());
+        let config = &snapshot.state.config;
+        let attracts = |group: &str| {
+            self.0.state_of(group) == Some(State::Active)
+                || serving.attracted_at.get(group).is_some_and(|at| at.elapsed() < ATTRACTS_AFTER)
+        };
+        // Whether clients of an address come here. None for a wildcard that no floating address leads to.
+        let gets = |address: &IpAddr| {
+            let groups = config.traffic_groups.iter().filter(|it| {
+                // A BGP group beside a wildcard listener is often only for DNS.
+                let is_candidate = it.spec.bgp.is_none() || !address.is_unspecified();
+                it.spec.enabled && is_candidate && needs::listens_on(*address, &it.spec)
+            });
+            let gets = groups.map(|it| attracts(&it.name)).max();
+            let gets = gets.or((!address.is_unspecified()).then_some(true))?;
+            Some(gets && self.0.lost_route(address.is_ipv6()).is_none())
+        };
+        if spec.addresses.iter().filter_map(gets).max() == Some(false) {
+            return false;
+        }
+        serving.failing.is_empty() || {
+            let needs = serving.needs(snapshot.index, config);
+            !needs.servers.get(name).is_some_and(|it| it.has_only(&serving.failing))
+        }
+    }
+}
+
+impl Inner {
+    fn serving(&self) -> MutexGuard<'_, Serving> {
+        self.serving.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Why this node yields to another, by group.
+    pub(crate) fn serving_hindrances(&self) -> BTreeMap<String, Vec<Hindrance>> {
+        self.serving().hindrances.clone()
+    }
+
+    /// The problems that the comparison has found, apart from those that a group's status shows.
+    pub(crate) fn serving_problems(&self) -> Vec<Diagnostic> {
+        self.serving().problems.clone()
+    }
+}
+
+/// Runs until the node stops.
+pub(crate) async fn run(inner: Arc<Inner>) {
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut is_first = true;
+    while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        let snapshot = inner.snapshot.load_full();
+        let config = &snapshot.state.config;
+        let mut serving = inner.serving();
+        if config.global_sites.is_empty() && config.traffic_groups.iter().all(|it| !it.spec.enabled)
+        {
+            *serving = Serving::default();
+            continue;
+        }
+        let now = Instant::now();
+        // A group must not fail back to a node that has started without a path to the members.
+        let fails_back = || config.vrrp_groups().any(|it| it.spec.failback.enabled);
+        let is_in_doubt = serving.observe(&inner, now)
+            | peers::follow(&inner, &mut serving, now)
+            | (std::mem::take(&mut is_first) && fails_back());
+        if is_in_doubt {
+            let needs = serving.needs(snapshot.index, config);
+            needs.sample().for_each(|pool| serving.probes.doubt(pool));
+        }
+        serving.probe(&inner, (snapshot.index, config), now);
+        serving.compare(&inner, (snapshot.index, config), now);
+    }
+}
+
+impl Serving {
+    fn needs(&mut self, index: u64, config: &Config) -> Arc<AllNeeds> {
+        self.needs.take_if(|(known, _)| *known != index);
+        Arc::clone(&self.needs.get_or_insert_with(|| (index, Arc::new(AllNeeds::of(config)))).1)
+    }
+
+    /// Finds what fails on this node. Returns whether a pool has begun to fail.
+    fn observe(&mut self, inner: &Inner, now: Instant) -> bool {
+        self.probes.observe(|note| inner.view.pools(note), now);
+        let pools = self.probes.failing().map(|it| Need::Pool(it.to_owned()));
+        let listeners = inner.view.not_listening().into_iter().map(Need::Listener);
+        let routes = [false, true].into_iter().filter(|it| inner.route_fault(*it).is_some());
+        let failing: BTreeSet<_> =
+            pools.chain(listeners).chain(routes.map(|is_ipv6| Need::Route { is_ipv6 })).collect();
+        let is_news = failing.difference(&self.failing).any(|it| matches!(it, Need::Pool(_)));
+        self.failing = failing;
+        let published = inner.published.load();
+        let owned = published.groups.iter().filter(|it| it.view.state == State::Active);
+        self.attracted_at.retain(|_, at| now.duration_since(*at) < ATTRACTS_AFTER);
+        for group in owned.map(|it| &it.name).chain(&self.announced) {
+            self.attracted_at.insert(group.clone(), now);
+        }
+        is_news
+    }
+
+    /// Starts the probes that are due.
+    fn probe(&mut self, inner: &Arc<Inner>, (index, config): (u64, &Config), now: Instant) {
+        let due = self.probes.due(now);
+        if due.is_empty() {
+            return;
+        }
+        let needs = self.needs(index, config);
+        for pool in due {
+            if !needs.probed.contains(&pool) {
+                self.probes.finish(&pool, None, now);
+                continue;
+            }
+            let inner = Arc::clone(inner);
+            inner.tasks.clone().spawn(async move {
+                let reached = inner.stop.run_until_cancelled(inner.view.reaches(&pool)).await;
+                inner.serving().probes.finish(&pool, reached.flatten(), Instant::now());
+            });
+        }
+    }
+
+    /// Compares this node with the others, for each group.
+    fn compare(&mut self, inner: &Inner, (index, config): (u64, &Config), now: Instant) {
+        let (worse_since, before) =
+            (std::mem::take(&mut self.worse_since), std::mem::take(&mut self.hindrances));
+        self.problems.clear();
+        if self.failing.is_empty() {
+            return;
+        }
+        let (needs, node) = (self.needs(index, config), &inner.node_name);
+        let lost_routes = [false, true].map(|it| inner.lost_route(it));
+        let mut routes: Vec<_> = lost_routes.iter().flatten().cloned().collect();
+        let (mut shown, mut pools) = (Vec::new(), BTreeMap::new());
+        let had_route = |is_ipv6: bool| lost_routes[usize::from(is_ipv6)].is_some();
+        for group in
+            config.traffic_groups.iter().filter(|it| it.spec.enabled && it.spec.may_run_on(node))
+        {
+            let Some(needs) = needs.groups.get(&group.name) else { continue };
+            let is_bgp = group.spec.bgp.is_some();
+            let attracts = is_bgp || inner.state_of(&group.name) == Some(State::Active);
+            let own = compare::Own {
+                group: &group.name,
+                needs,
+                failing: &self.failing,
+                attracts,
+                is_bgp,
+            };
+            let others = self.peers.values().filter(|it| group.spec.may_run_on(&it.name));
+            let Some(advantage) = compare::best(&own, others, had_route) else { continue };
+            let since = worse_since.get(&group.name).copied().unwrap_or(now);
+            self.worse_since.insert(group.name.clone(), since);
+            let has_lasted = now.duration_since(since) >= self.grace(config, &advantage);
+            let hindrances = hindrances(inner, &advantage);
+            let other = || advantage.node.to_owned();
+            if has_lasted && advantage.is_confirmed {
+                pools.extend(advantage.pools().map(|pool| (pool.to_owned(), other())));
+                routes.extend(advantage.routes().filter_map(|it| inner.route_fault(it)));
+            }
+            if group.spec.tracking.automatic && !needs.would_harm_others(&advantage.gain) {
+                // A standby steps back at once, so that it never takes a group that it cannot serve.
+                if has_lasted || !attracts || before.contains_key(&group.name) {
+                    shown.extend(hindrances.iter().filter(|_| !is_bgp).cloned());
+                    self.hindrances.insert(group.name.clone(), hindrances);
+                }
+            } else if has_lasted && advantage.is_confirmed && attracts && !is_bgp {
+                let (group, node) = (group.name.clone(), node.clone());
+                self.problems
+                    .push(HaProblem::FailoverAdvised { group, node, other: other() }.into());
+            }
+        }
+        for fault in routes {
+            if !shown.contains(&fault) {
+                self.problems.push(fault.clone().into());
+                shown.push(fault);
+            }
+        }
+        self.problems.extend(pools.into_iter().map(|(pool, other)| {
+            Diagnostic::from(HaProblem::PoolFailsOnNode { pool, node: node.clone(), other })
+        }));
+    }
+
+    /// Monitors on two nodes are further apart than probes.
+    fn grace(&self, config: &Config, advantage: &Advantage<'_>) -> Duration {
+        let of_need = |need: &&Need| match need {
+            Need::Pool(pool) if !self.probes.is_unreachable(pool) => {
+                GRACE.max(pool_grace(config, pool))
+            }
+            _ => GRACE,
+        };
+        advantage.gain.iter().map(of_need).min().unwrap_or(GRACE)
+    }
+}
+
+/// What fails on this node and not on the better one, the routes first.
+fn hindrances(inner: &Inner, advantage: &Advantage<'_>) -> Vec<Hindrance> {
+    let pool_count = advantage.pools().count();
+    let has_listeners = advantage.gain.iter().any(|it| matches!(it, Need::Listener(_)));
+    let routes = advantage.routes().filter_map(|it| inner.route_fault(it));
+    routes
+        .chain((pool_count > 0).then_some(Hindrance::PoolsFailing { pool_count }))
+        .chain(has_listeners.then_some(Hindrance::ListenersFailing {}))
+        .collect()
+}

@@ -1,0 +1,196 @@
+//! Decides whether another node is better for a group than this one. Pure.
+//!
+//! Invariant: a node that gets a group's traffic yields only to one that serves more, and nothing less.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+
+use super::needs::{Need, Needs};
+
+/// What a node says when it is asked about the needs that fail on another.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// Those of them that it has found to work since it was first asked.
+    pub(super) served: BTreeSet<Need>,
+    /// What fails there.
+    pub(super) failing: BTreeSet<Need>,
+    /// The groups that it could take, or that it announces.
+    pub(super) groups: BTreeSet<String>,
+}
+
+/// What is known of another traffic node.
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    pub(super) name: String,
+    /// Whether its heartbeats arrive.
+    pub(super) is_heard: bool,
+    pub(super) report: Report,
+    /// What it did not serve when it last responded.
+    pub(super) unserved: BTreeSet<Need>,
+    pub(super) asked_at: Option<Instant>,
+    pub(super) is_being_asked: bool,
+}
+
+/// This node's part in a group.
+pub(super) struct Own<'a> {
+    pub(super) group: &'a str,
+    pub(super) needs: &'a Needs,
+    pub(super) failing: &'a BTreeSet<Need>,
+    /// Whether it owns the group, or the group is announced by BGP.
+    pub(super) attracts: bool,
+    pub(super) is_bgp: bool,
+}
+
+/// How another node is better.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Advantage<'a> {
+    pub(super) node: &'a str,
+    /// What fails here and not there.
+    pub(super) gain: Vec<&'a Need>,
+    /// False if the node is only presumed to be better, because it cannot be asked.
+    pub(super) is_confirmed: bool,
+}
+
+impl Advantage<'_> {
+    pub(super) fn pools(&self) -> impl Iterator<Item = &str> {
+        self.gain
+            .iter()
+            .filter_map(|it| if let Need::Pool(pool) = it { Some(pool.as_str()) } else { None })
+    }
+
+    /// For each route, whether it is the IPv6 one.
+    pub(super) fn routes(&self) -> impl Iterator<Item = bool> {
+        self.gain
+            .iter()
+            .filter_map(|it| if let Need::Route { is_ipv6 } = it { Some(*is_ipv6) } else { None })
+    }
+}
+
+/// The node that is better by the most, if any is. `had_route` tells whether this node had the default route that it lacks.
+pub(super) fn best<'a>(
+    own: &Own<'a>,
+    others: impl Iterator<Item = &'a Peer>,
+    had_route: impl Fn(bool) -> bool,
+) -> Option<Advantage<'a>> {
+    let better = others.filter_map(|peer| match peer.is_heard {
+        true => confirmed(own, peer),
+        false => presumed(own, peer, &had_route),
+    });
+    better.filter(|it| !it.gain.is_empty()).max_by_key(|it| (it.is_confirmed, it.gain.len()))
+}
+
+fn failing<'a>(own: &Own<'a>) -> impl Iterator<Item = &'a Need> {
+    own.failing.iter().filter(|it| own.needs.all.contains_key(it))
+}
+
+fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
+    let gain = failing(own).filter(|it| peer.report.served.contains(it)).collect();
+    let advantage = Advantage { node: &peer.name, gain, is_confirmed: true };
+    // Without a route a node serves nobody, so that outweighs any pool.
+    let gains_route = advantage.routes().next().is_some();
+    let mut loss =
+        peer.report.failing.difference(own.failing).filter(|it| own.needs.all.contains_key(it));
+    let is_worse = loss.any(|it| matches!(it, Need::Route { .. }) || own.attracts && !gains_route);
+    (peer.report.groups.contains(own.group) && !is_worse).then_some(advantage)
+}
+
+/// The fault may have cut the cluster connection too. With VRRP, a standby that has the same fault is degraded as well, and
+/// takes nothing over. BGP has no such check, so there a node yields only if it serves nobody.
+fn presumed<'a>(
+    own: &Own<'a>,
+    peer: &'a Peer,
+    had_route: impl Fn(bool) -> bool,
+) -> Option<Advantage<'a>> {
+    let gain = failing(own).filter(|it| match it {
+        Need::Route { is_ipv6 } if !had_route(*is_ipv6) => false,
+        _ => !peer.unserved.contains(it),
+    });
+    let advantage = Advantage { node: &peer.name, gain: gain.collect(), is_confirmed: false };
+    let serves_nobody = || advantage.routes().next().is_some() || own.needs.has_only(own.failing);
+    (!own.is_bgp || serves_nobody()).then_some(advantage)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `r` is the route, and any other letter a pool.
+    fn set(letters: &str) -> BTreeSet<Need> {
+        let need = |it: char| {
+            if it == 'r' { Need::Route { is_ipv6: false } } else { Need::Pool(it.to_string()) }
+        };
+        letters.chars().map(need).collect()
+    }
+
+    /// Whether a node yields for a group that needs `a`, `b` and `r`. `role` is `owner`, `standby` or `bgp`.
+    fn yields(role: &str, here: &str, there: &str, is_heard: bool) -> bool {
+        let needs = Needs {
+            all: set("abr").into_iter().map(|it| (it, None)).collect(),
+            ..Needs::default()
+        };
+        let (failing, there) = (set(here), set(there));
+        let report = Report {
+            served: &failing - &there,
+            failing: there.clone(),
+            groups: ["g".to_owned()].into(),
+        };
+        let peer = Peer { is_heard, report, unserved: there, ..Peer::default() };
+        let own = Own {
+            group: "g",
+            needs: &needs,
+            failing: &failing,
+            attracts: role != "standby",
+            is_bgp: role == "bgp",
+        };
+        best(&own, [&peer].into_iter(), |_| true).is_some()
+    }
+
+    #[test]
+    fn a_node_yields_only_to_one_that_serves_more() {
+        for (here, there, [owner, standby]) in [
+            ("a", "", [true, true]),
+            ("x", "", [false, false]),
+            ("a", "a", [false, false]),
+            ("ab", "a", [true, true]),
+            ("a", "ab", [false, false]),
+            ("a", "b", [false, true]),
+            ("a", "x", [true, true]),
+            ("r", "b", [true, true]),
+            ("a", "r", [false, false]),
+            ("ar", "r", [true, true]),
+        ] {
+            let found = ["owner", "standby", "bgp"].map(|role| yields(role, here, there, true));
+            assert_eq!(found, [owner, standby, owner], "{here} here, {there} there");
+        }
+    }
+
+    #[test]
+    fn a_silent_node_is_presumed_to_serve_what_it_served() {
+        for (here, there, expected) in [
+            ("a", "", [true, false]),
+            ("a", "a", [false, false]),
+            ("ab", "a", [true, true]),
+            ("r", "", [true, true]),
+        ] {
+            let found = ["owner", "bgp"].map(|role| yields(role, here, there, false));
+            assert_eq!(found, expected, "{here} here, {there} there");
+        }
+    }
+
+    #[test]
+    fn one_team_does_not_move_what_others_use() {
+        let team = |name: &str| Some(name.to_owned());
+        let all: Vec<_> = set("abc").into_iter().collect();
+        let mut needs = Needs {
+            all: all.iter().cloned().zip([team("web"), team("db"), None]).collect(),
+            tenants: [team("web"), team("db")].into(),
+        };
+        assert!(needs.would_harm_others(&[&all[0]]));
+        assert!(!needs.would_harm_others(&[&all[0], &all[1]]));
+        assert!(!needs.would_harm_others(&[&all[2]]));
+        needs.tenants = [team("web")].into();
+        assert!(!needs.would_harm_others(&[&all[0]]));
+    }
+}

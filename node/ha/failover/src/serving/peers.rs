@@ -1,0 +1,113 @@
+//! Asks the other traffic nodes whether they serve what fails on this one, and responds when they ask.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use axum::extract::State as Extract;
+use ballast_raft_store::PeerError;
+use ballast_vrrp::State;
+
+use super::Serving;
+use super::compare::Report;
+use super::needs::Need;
+use crate::Inner;
+
+/// Path below `/peer/v1/`.
+pub(crate) const SERVES: &str = "ha/serves";
+const ASK_INTERVAL: Duration = Duration::from_millis(500);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Most needs in a request or a response.
+const NEED_MAX_COUNT: usize = 2_000;
+
+/// Asks the nodes whose turn it is. Returns whether one has gone silent: the same fault may have cut off the members.
+pub(super) fn follow(inner: &Arc<Inner>, serving: &mut Serving, now: Instant) -> bool {
+    let (ids, mut has_gone_silent) = (inner.peer_ids(), false);
+    serving.peers.retain(|id, _| ids.contains(id));
+    for id in ids {
+        let (peer, is_heard) = (serving.peers.entry(id).or_default(), inner.hears(id));
+        has_gone_silent |= peer.is_heard && !is_heard;
+        (peer.name, peer.is_heard) = (inner.named(id), is_heard);
+        peer.unserved.retain(|it| serving.failing.contains(it));
+        if !is_heard || serving.failing.is_empty() {
+            peer.report = Report::default();
+        } else if !peer.is_being_asked && peer.asked_at.is_none_or(|at| now - at >= ASK_INTERVAL) {
+            (peer.is_being_asked, peer.asked_at) = (true, Some(now));
+            let failing = serving.failing.iter().take(NEED_MAX_COUNT).cloned().collect();
+            inner.tasks.spawn(ask(Arc::clone(inner), id, failing));
+        }
+    }
+    has_gone_silent
+}
+
+async fn ask(inner: Arc<Inner>, id: u64, failing: BTreeSet<Need>) {
+    let called = match inner.attached.load_full() {
+        Some(attached) => {
+            let peers = attached.store.peers();
+            attached
+                .stop
+                .run_until_cancelled(peers.call::<_, Report>(id, SERVES, &failing, ASK_TIMEOUT))
+                .await
+        }
+        None => None,
+    };
+    let mut serving = inner.serving();
+    let Serving { peers, probes, .. } = &mut *serving;
+    let Some(peer) = peers.get_mut(&id) else { return };
+    peer.is_being_asked = false;
+    let report = match called {
+        Some(Ok(report)) => report,
+        // An older version serves nothing that it cannot vouch for.
+        Some(Err(PeerError::Refused { .. })) => Report::default(),
+        _ => return,
+    };
+    // A pool that has recovered there may have recovered here too, and one that has failed there may fail here.
+    let news = report
+        .served
+        .difference(&peer.report.served)
+        .chain(report.failing.difference(&peer.report.failing));
+    for need in news {
+        if let Need::Pool(pool) = need {
+            probes.doubt(pool);
+        }
+    }
+    (peer.unserved, peer.report) = (&failing - &report.served, report);
+}
+
+/// Tells another node which of the needs that fail there work here.
+pub(crate) async fn respond(
+    Extract(inner): Extract<Arc<Inner>>,
+    Json(asked): Json<BTreeSet<Need>>,
+) -> Json<Report> {
+    let (snapshot, mut serving, now) = (inner.snapshot.load(), inner.serving(), Instant::now());
+    let (mut served, mut is_news) = (BTreeSet::new(), false);
+    for need in asked.into_iter().take(NEED_MAX_COUNT) {
+        let works = match &need {
+            Need::Pool(pool) => {
+                let (is_first, works) = serving.probes.ask(pool, now);
+                is_news |= is_first;
+                works
+            }
+            Need::Route { is_ipv6 } => inner.has_route(*is_ipv6),
+            Need::Listener(_) => !serving.failing.contains(&need),
+        };
+        served.extend(works.then_some(need));
+    }
+    if is_news {
+        let needs = serving.needs(snapshot.index, &snapshot.state.config);
+        needs.sample().for_each(|pool| serving.probes.doubt(pool));
+    }
+    let (published, judgements) = (inner.published.load(), inner.judgements.load());
+    let able = published.groups.iter().filter(|group| {
+        group.view.state != State::Initialize
+            && !group.layout.is_impaired()
+            && judgements.groups.get(&group.name).is_some_and(|it| it.is_otherwise_fit)
+    });
+    let groups = able.map(|it| &it.name).chain(&serving.announced).cloned().collect();
+    Json(Report {
+        served,
+        failing: serving.failing.iter().take(NEED_MAX_COUNT).cloned().collect(),
+        groups,
+    })
+}

@@ -1,0 +1,104 @@
+//! Watches the node's default routes, without which it cannot reply to clients on other networks.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use ballast_model::diagnostic::Hindrance;
+use ballast_model::ha::TrackedKind;
+use ballast_netlink::Netlink;
+use tokio::time::sleep;
+
+use crate::Inner;
+use crate::tracking::{Seen, Sighting, Target};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// Addresses that only a default route leads to (RFC 7600, RFC 9637). They are looked up, and nothing is sent to them.
+const FAR_AWAY: [IpAddr; 2] = [
+    IpAddr::V4(Ipv4Addr::new(192, 0, 0, 8)),
+    IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1)),
+];
+
+/// The default route of one address family.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DefaultRoute {
+    /// None until it has been looked up.
+    exists: Option<bool>,
+    /// Its gateway, if that is on an Ethernet interface.
+    pub(crate) gateway: Option<Target>,
+    /// Whether it has worked since the process started.
+    has_worked: bool,
+}
+
+/// Looks the routes up for the address families that traffic groups use, until the node stops.
+pub(crate) async fn run(inner: Arc<Inner>) {
+    while inner.stop.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
+        let is_used = [false, true].map(|is_ipv6| {
+            let snapshot = inner.snapshot.load();
+            let groups = snapshot.state.config.traffic_groups.iter().filter(|it| it.spec.enabled);
+            groups.flat_map(|it| &it.spec.addresses).any(|it| it.address.is_ipv6() == is_ipv6)
+        });
+        if is_used == [false; 2] {
+            inner.seen.lock().unwrap_or_else(PoisonError::into_inner).routes = Default::default();
+            continue;
+        }
+        // The kernel can block a lookup for seconds.
+        let lookup = tokio::task::spawn_blocking(|| Netlink::open()?.routes_to(&FAR_AWAY));
+        let Some(Ok(Ok(found))) = inner.stop.run_until_cancelled(lookup).await else { continue };
+        let devices = Arc::clone(&inner.published.load().devices);
+        let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        for (family, route) in found.into_iter().enumerate() {
+            if !is_used[family] {
+                seen.routes[family] = DefaultRoute::default();
+                continue;
+            }
+            let gateway = route.as_ref().ok().and_then(|route| {
+                let device =
+                    devices.iter().find(|it| it.index == route.interface && it.mac != [0; 6])?;
+                Some(Target { device: device.name.clone(), gateway: route.gateway? })
+            });
+            let works = match (&route, &gateway) {
+                (Ok(_), Some(target)) => {
+                    matches!(seen.gateway(target, Instant::now()), Sighting::Well { .. })
+                }
+                (Ok(route), None) => route.gateway.is_none() || !devices.is_empty(),
+                (Err(_), _) => false,
+            };
+            let has_worked = seen.routes[family].has_worked || works;
+            seen.routes[family] = DefaultRoute { exists: Some(route.is_ok()), gateway, has_worked };
+        }
+    }
+}
+
+fn fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
+    let route = &seen.routes[usize::from(is_ipv6)];
+    if !route.exists? {
+        return Some(Hindrance::NoDefaultRoute { is_ipv6 });
+    }
+    let target = route.gateway.as_ref()?;
+    let Sighting::Lost { loss, .. } = seen.gateway(target, Instant::now()) else { return None };
+    Some(Hindrance::TrackedLost {
+        kind: TrackedKind::Gateway,
+        name: target.gateway.to_string(),
+        loss,
+    })
+}
+
+impl Inner {
+    /// What is wrong with a default route, whether or not the node ever had it.
+    pub(super) fn route_fault(&self, is_ipv6: bool) -> Option<Hindrance> {
+        fault(&self.seen.lock().unwrap_or_else(PoisonError::into_inner), is_ipv6)
+    }
+
+    /// What is wrong with a default route that has worked before.
+    pub(super) fn lost_route(&self, is_ipv6: bool) -> Option<Hindrance> {
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        fault(&seen, is_ipv6).filter(|_| seen.routes[usize::from(is_ipv6)].has_worked)
+    }
+
+    /// Whether a default route is known to work.
+    pub(super) fn has_route(&self, is_ipv6: bool) -> bool {
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.routes[usize::from(is_ipv6)].has_worked && fault(&seen, is_ipv6).is_none()
+    }
+}

@@ -1,0 +1,133 @@
+//! The status and the metrics judge by what clients get.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use ballast_test_support::{Cluster, Lab, Origin, wait_for};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+
+const LIMIT: Duration = Duration::from_secs(30);
+
+fn member(name: &str, address: SocketAddr) -> Value {
+    json!({"name": name, "address": address.ip(), "port": address.port()})
+}
+
+/// Applies `declaration` with a virtual server `shop` for the pool `web`, and returns its address.
+async fn serve(cluster: &Cluster, mut declaration: Value, mut spec: Value) -> Result<SocketAddr> {
+    let host = cluster.nodes[0].host();
+    let address = host.socket(host.free_port()?);
+    (spec["addresses"], spec["ports"], spec["pool"]) =
+        (json!([address.ip()]), json!([address.port()]), json!("web"));
+    declaration["virtual_servers"] = json!([{"name": "shop", "spec": spec}]);
+    cluster.apply(&declaration).await?;
+    Ok(address)
+}
+
+async fn send(address: SocketAddr, target: &str) -> Result<TcpStream> {
+    let mut stream = TcpStream::connect(address).await?;
+    let request = format!("GET {target} HTTP/1.1\r\nHost: shop.test\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    Ok(stream)
+}
+
+async fn get(address: SocketAddr, target: &str) -> Result<String> {
+    let mut response = String::new();
+    send(address, target).await?.read_to_string(&mut response).await?;
+    Ok(response)
+}
+
+async fn codes(cluster: &Cluster) -> Result<Vec<String>> {
+    Ok(cluster.client().status().await?.diagnostics.into_iter().map(|it| it.code).collect())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_canary_is_reported_and_client_errors_are_not() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    let pool =
+        |name: &str| json!({"name": name, "spec": {"members": [member("a", origin.http())]}});
+    let rules = json!([{"name": "canary", "when": {"path": {"prefix": "/new"}}, "action": {"pool": "canary"}}]);
+    let declaration = json!({"pools": [pool("web"), pool("canary")], "policies": [{"name": "p", "spec": {"rules": rules}}]});
+    let address =
+        serve(&cluster, declaration, json!({"protocol": "http", "policies": ["p"]})).await?;
+    for _ in 0..15 {
+        get(address, "/").await?;
+        get(address, "/?status=404").await?;
+        drop(send(address, "/?delay_ms=50").await?);
+    }
+    ensure!(codes(&cluster).await?.is_empty());
+    for _ in 0..15 {
+        get(address, "/new?status=500").await?;
+    }
+    let expected = ["pool_failing", "virtual_server_degraded", "member_failing"];
+    wait_for("the problems", LIMIT, async || codes(&cluster).await.is_ok_and(|it| it == expected))
+        .await?;
+    let metrics = cluster.client().metrics().await?;
+    for series in [
+        "ballast_pool_failure_ratio{pool=\"canary\"} 1\n",
+        "ballast_virtual_server_failure_ratio{virtual_server=\"shop\"} 0.",
+        "ballast_pool_response_duration_seconds_count{pool=\"canary\"} 15\n",
+    ] {
+        ensure!(metrics.contains(series), "{series} is not in {metrics}");
+    }
+    ensure!(!metrics.contains("ballast_pool_failure_ratio{pool=\"web\"}"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hung_member_is_ejected_although_its_clients_leave_before_any_timeout() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    // The kernel accepts its connections, and nothing reads them.
+    let hung = TcpListener::bind((origin.http().ip(), 0)).await?;
+    let members = [member("good", origin.http()), member("hung", hung.local_addr()?)];
+    let pool = json!({"members": members, "algorithm": "round_robin", "outlier_ejection": {}});
+    let address = serve(
+        &cluster,
+        json!({"pools": [{"name": "web", "spec": pool}]}),
+        json!({"protocol": "http"}),
+    )
+    .await?;
+    // Each client closes its connection when its own timeout expires.
+    join_all((0..30).map(|_| timeout(Duration::from_secs(2), get(address, "/")))).await;
+    let is_reported = |status: &ballast_model::status::ClusterStatus| {
+        let has = |code: &str, text: &str| {
+            status.diagnostics.iter().any(|it| it.code == code && it.message.contains(text))
+        };
+        has("virtual_server_degraded", "shop") && has("member_down", "hung")
+    };
+    cluster.wait_for_status("the ejection", LIMIT, is_reported).await?;
+    for _ in 0..4 {
+        ensure!(timeout(LIMIT, get(address, "/")).await??.starts_with("HTTP/1.1 200"));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tcp_virtual_server_is_judged_by_its_connections() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, mut origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    let pools = json!([{"name": "web", "spec": {"members": [member("a", origin.http())]}}]);
+    let address = serve(&cluster, json!({"pools": pools}), json!({"protocol": "tcp"})).await?;
+    origin.kill()?;
+    for _ in 0..12 {
+        ensure!(get(address, "/").await.unwrap_or_default().is_empty());
+    }
+    let is_failing = async || {
+        codes(&cluster).await.is_ok_and(|it| it.iter().any(|it| it == "virtual_server_failing"))
+    };
+    wait_for("the problem", LIMIT, is_failing).await?;
+    origin.resume().await?;
+    let is_well = async || {
+        get(address, "/").await.is_ok() && codes(&cluster).await.is_ok_and(|it| it.is_empty())
+    };
+    wait_for("the problem to clear", LIMIT, is_well).await
+}

@@ -1,0 +1,241 @@
+//! Traffic goes to the node that can serve it, without a `tracking` list.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use anyhow::{Result, ensure};
+use ballast_model::{NodeRole, TrafficGroupSpec};
+use ballast_test_support::peers::{Router, Software};
+use ballast_test_support::{Host, Lab, NodeOptions, Probe, Segment, wait_for};
+use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World};
+use serde_json::{Value, json};
+
+/// Creates a group that the first node owns. Returns its address, and a client that keeps using it.
+async fn float(
+    world: &World,
+    change: impl FnOnce(&mut TrafficGroupSpec),
+) -> Result<(Ipv4Addr, Probe)> {
+    let vip = world.address(100);
+    let mut group = TrafficGroupSpec::new(VRID, [vip.into()]);
+    (group.failback.enabled, group.failback.delay_s) = (true, 0);
+    change(&mut group);
+    world.put_group("floating", group).await?;
+    for index in [0, 1] {
+        world.wait_until_fit(index).await?;
+        world.wait_for_heartbeats(index).await?;
+    }
+    world.wait_for_holder(vip, 0).await?;
+    Ok((vip, world.probe(vip).await?))
+}
+
+fn cut(world: &World, nodes: &[usize], from: &Host) -> Result<()> {
+    let nodes: Vec<_> = nodes.iter().map(|it| world.cluster.nodes[*it].host()).collect();
+    world.lab.partition(Segment::Clients, &nodes, &[from])
+}
+
+async fn transition_count(world: &World) -> Result<u64> {
+    let status = world.cluster.client_of(0).node_status().await?;
+    Ok(status.ha.iter().flat_map(|it| &it.groups).map(|it| it.transitions_total).sum())
+}
+
+/// Waits until the status has a problem with this code and text.
+async fn expect_problem(world: &World, code: &str, text: &str) -> Result<()> {
+    let found = world.cluster.wait_for_status(code, RETURN_LIMIT, |status| {
+        status.diagnostics.iter().any(|it| it.code == code && it.message.contains(text))
+    });
+    found.await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_leaves_an_owner_that_cannot_reach_its_members_until_it_can() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    let moved_count = transition_count(&world).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    expect_problem(
+        &world,
+        "pool_fails_on_node",
+        "node-1 can use none of its members, but node-2 can",
+    )
+    .await?;
+    // The old owner's last failures age, and it still knows that it cannot serve.
+    let old_owner = world.cluster.client_of(0);
+    let is_idle =
+        async || old_owner.node_status().await.is_ok_and(|it| it.members[0].in_flight == 0);
+    wait_for("the old owner's requests to end", RETURN_LIMIT, is_idle).await?;
+    ensure!(transition_count(&world).await? == moved_count, "the group failed back");
+    world.lab.heal()?;
+    world.wait_for_holder(vip, 0).await?;
+    world.wait_for_problem("pool_fails_on_node", false).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_moves_when_all_nodes_lose_the_members() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (_, probe) = float(&world, |_| ()).await?;
+    let before = transition_count(&world).await?;
+    world.origins[0].kill()?;
+    // That takes longer than a failover would.
+    expect_problem(&world, "pool_failing", "pool web").await?;
+    world.origins[0].resume().await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    world.wait_for_problem("pool_failing", false).await?;
+    ensure!(transition_count(&world).await? == before, "the group moved");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_moves_although_the_fault_has_cut_the_cluster_connection_too() -> Result<()> {
+    let world =
+        World::of_a_pair(Lab::with_cluster_network()?, NodeOptions::new(NodeRole::Traffic), 1)
+            .await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    world.cluster.nodes[0].host().link_down(Segment::Cluster)?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_the_setting_off_the_status_suggests_the_failover() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, _probe) = float(&world, |group| group.tracking.automatic = false).await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    expect_problem(&world, "failover_advised", "ballastctl ha failover floating --to node-2")
+        .await?;
+    world.expect_sole_holder(&[vip.into()], 0).await
+}
+
+fn pool(name: &str, member: SocketAddr) -> Value {
+    json!({"name": name, "labels": {"team": name}, "spec": {"members": [{"address": member.ip(), "port": member.port()}]}})
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_team_does_not_move_an_address_that_others_use() -> Result<()> {
+    let world = World::start(2).await?;
+    let team = |name: &str| json!({"name": name, "spec": {"label": format!("team={name}")}});
+    let server = |name: &str, port: u16| {
+        json!({"name": name, "labels": {"team": name},
+            "spec": {"protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "pool": name}})
+    };
+    let declaration = json!({
+        "teams": [team("web"), team("db")],
+        "pools": [pool("web", world.origins[0].http()), pool("db", world.origins[1].http())],
+        "virtual_servers": [server("web", PORT), server("db", PORT + 1)],
+    });
+    world.cluster.apply(&declaration).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    expect_problem(&world, "failover_advised", "node-2").await?;
+    world.expect_sole_holder(&[vip.into()], 0).await?;
+    let _other = Probe::start(&world.client, (vip, PORT + 1).into())?;
+    cut(&world, &[0], world.origins[1].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await
+}
+
+async fn add_default_route(world: &World, index: usize, gateway: &Host) -> Result<()> {
+    let host = world.cluster.nodes[index].host();
+    host.ip_command(&format!("route replace default via {}", gateway.ip())).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_leaves_a_node_without_its_default_route_or_gateway() -> Result<()> {
+    let world = World::start(1).await?;
+    let gateway = world.lab.host("gateway", 41)?;
+    for index in [0, 1] {
+        add_default_route(&world, index, &gateway).await?;
+    }
+    let (vip, _probe) = float(&world, |_| ()).await?;
+    world.cluster.nodes[0].host().ip_command("route del default").await?;
+    world.wait_for_holder(vip, 1).await?;
+    expect_problem(
+        &world,
+        "node_degraded",
+        "node-1 is degraded: the node has no IPv4 default route",
+    )
+    .await?;
+    add_default_route(&world, 0, &gateway).await?;
+    world.wait_for_holder(vip, 0).await?;
+
+    cut(&world, &[0], &gateway)?;
+    world.wait_for_holder(vip, 1).await?;
+    expect_problem(&world, "node_degraded", "is not responding to ARP").await?;
+    world.lab.heal()?;
+    world.wait_for_holder(vip, 0).await?;
+
+    let before = transition_count(&world).await?;
+    gateway.link_down(Segment::Clients)?;
+    for node in ["node-1", "node-2"] {
+        expect_problem(&world, "node_ha_fault", &format!("node {node}: gateway")).await?;
+    }
+    gateway.link_up(Segment::Clients)?;
+    world.wait_for_problem("node_ha_fault", false).await?;
+    ensure!(transition_count(&world).await? == before, "the group moved");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_withdraws_its_routes_only_while_another_can_serve() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, host) = (IpAddr::from([10, 88, 0, 1]), world.lab.host("router", 40)?);
+    let hops = [0, 1].map(|index| IpAddr::from(world.cluster.nodes[index].host().ip()));
+    let router = Router::start(&host, Software::Bird, &hops, 65_001).await?;
+    router.serve(&world.client, &[vip]).await?;
+    for index in [0, 1] {
+        add_default_route(&world, index, &host).await?;
+    }
+    let peer = json!({"address": host.ip(), "asn": Router::ASN, "local_asn": 65_001, "password": Router::PASSWORD, "ttl_security": true});
+    let group = json!({"addresses": [{"address": vip}], "bgp": {"hold_down_s": 0}});
+    let declaration = json!({"bgp_peers": [{"name": "v4", "spec": peer}], "traffic_groups": [{"name": "anycast", "spec": group}]});
+    world.cluster.apply(&declaration).await?;
+    router.wait_for_next_hops(vip, &hops).await?;
+
+    world.cluster.nodes[0].host().ip_command("route del default").await?;
+    router.wait_for_next_hops(vip, &hops[1..]).await?;
+    expect_problem(&world, "node_ha_fault", "node node-1: the node has no IPv4 default route")
+        .await?;
+    add_default_route(&world, 0, &host).await?;
+    router.wait_for_next_hops(vip, &hops).await?;
+
+    let _client = Probe::start(&world.client, (hops[1], PORT).into())?;
+    cut(&world, &[1], world.origins[0].host())?;
+    router.wait_for_next_hops(vip, &hops[..1]).await?;
+    // Equally bad nodes announce, so that clients get an error instead of a timeout.
+    let _other = Probe::start(&world.client, (hops[0], PORT).into())?;
+    cut(&world, &[0], world.origins[0].host())?;
+    router.wait_for_next_hops(vip, &hops).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_does_not_vouch_for_its_site_in_global_dns() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, _probe) = float(&world, |group| group.tracking.automatic = false).await?;
+    let hosts = [0, 1].map(|index| world.cluster.nodes[index].host().ip());
+    let zone = json!({"domain": "g.test", "addresses": hosts, "name_servers": [{"host": "ns.g.test", "addresses": hosts}]});
+    let targets = json!([{"site": "fra", "pool": "fra", "virtual_server": "web"}]);
+    let declaration = json!({
+        "pools": [pool("fra", (vip, PORT).into())],
+        "global_sites": [{"name": "fra", "spec": {"ca_fingerprints": [world.cluster.identity.ca_fingerprint_sha256], "hosts": hosts}}],
+        "dns_zones": [{"name": "g", "spec": zone}],
+        "global_names": [{"name": "www", "spec": {"zone": "g", "domain": "www.g.test", "method": "failover", "targets": targets}}],
+    });
+    world.cluster.apply(&declaration).await?;
+    let expect = async |wanted: &str| {
+        let found = world.cluster.wait_for_status(wanted, RETURN_LIMIT, |status| {
+            let mut all = status.nodes.iter().filter_map(|it| it.status.as_ref()?.gslb.as_ref());
+            all.clone().count() == 2
+                && all.all(|it| {
+                    it.sites[0].reporting_count == 2
+                        && it.names[0].targets[0].state.as_str() == wanted
+                })
+        });
+        found.await.map(drop)
+    };
+    expect("up").await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    expect("reported_down").await?;
+    world.lab.heal()?;
+    expect("up").await
+}

@@ -48,6 +48,8 @@ pub(crate) enum Source {
     AcmeWithNewAccount { directory_url: String, email: String, terms_agreed: bool },
     /// The name of an existing certificate.
     Existing(String),
+    /// The site uses those of its virtual server.
+    Inherited,
     /// A chain and its key.
     Pem(String),
 }
@@ -213,6 +215,7 @@ impl Site {
                 spec["certificates"] =
                     json!([documents.create(Kind::Certificate, &self.name, chain)]);
             }
+            Source::Inherited => {}
             Source::Acme(account) => spec["acme"] = json!({ "account": account }),
             Source::AcmeWithNewAccount { directory_url, email, terms_agreed } => {
                 let account = json!({
@@ -240,7 +243,11 @@ impl Site {
             (self.address.trim().parse::<IpAddr>().is_err(), Part::Address),
             (self.port.trim().parse::<u16>().is_err(), Part::Address),
             (!self.domains.iter().all(|domain| hosts::is_domain(domain)), Part::Domains),
-            (self.domains.is_empty() && source.is_some_and(Source::is_acme), Part::Domains),
+            (
+                self.domains.is_empty()
+                    && source.is_some_and(|it| it.is_acme() || *it == Source::Inherited),
+                Part::Domains,
+            ),
             (matches!(source, Some(Source::Pem(pem)) if pem.trim().is_empty()), Part::Certificate),
             (
                 matches!(source, Some(Source::AcmeWithNewAccount { terms_agreed: false, .. })),

@@ -44,6 +44,7 @@ const RISKS: [&str; 2] = ["sites_skip_protection", "site_takes_host"];
 /// Special values of select fields. They start with a space, so they can't collide with a resource name.
 const NEW: &str = " new";
 const ACME: &str = " acme";
+const INHERITED: &str = " inherited";
 const HTTP_CHECK: &str = " http";
 const TCP_CHECK: &str = " tcp";
 const NO_CHECK: &str = " none";
@@ -167,6 +168,7 @@ impl SiteForm {
                 terms_agreed: self.terms_agreed.get(),
             },
             (ACME, account) => Source::Acme(account.to_owned()),
+            (INHERITED, _) => Source::Inherited,
             (NEW, _) => Source::Pem(self.pem.get()),
             (name, _) => Source::Existing(name.to_owned()),
         }
@@ -398,7 +400,7 @@ impl Checks {
                 if let Some(domain) = domains.iter().find(|domain| !hosts::is_domain(domain)) {
                     return say!("“{domain}” is not a valid domain", domain);
                 }
-                tr!("An automatic certificate needs at least one domain")
+                tr!("This choice of certificate needs at least one domain")
             }
             Part::Terms => tr!("You must accept the terms to order a certificate"),
             Part::Takeover => tr!("Confirm the move, or remove these domains"),

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use super::parts::{checkbox, choice, error_unless};
-use super::{ACME, Checks, NEW, SiteForm};
+use super::{ACME, Checks, INHERITED, NEW, SiteForm};
 use crate::certificate::{self, chain, joined};
 use crate::components::{Button, Icon, SelectField, Symbol, TextField, TextOrFiles};
 use crate::editor::Editor;
@@ -38,6 +38,7 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
     let sources = vec![
         (ACME.to_owned(), tr!("Automatic (ACME)").to_owned()),
         (NEW.to_owned(), tr!("Upload or paste").to_owned()),
+        (INHERITED.to_owned(), tr!("Use the virtual server's certificate").to_owned()),
     ];
     let error = error_unless(is_uploaded, checks.error(Part::Certificate));
     // Scoped accounts can't create ACME accounts.
@@ -133,7 +134,7 @@ fn coverage_warning(checks: Checks) -> Option<AnyView> {
         let names = match &site.certificate {
             Source::Existing(name) => checks.hosts.with(|it| it.certificates.get(name).cloned())?,
             Source::Pem(pem) => certificate::read(pem)?.names,
-            Source::Acme(_) | Source::AcmeWithNewAccount { .. } => return None,
+            Source::Acme(_) | Source::AcmeWithNewAccount { .. } | Source::Inherited => return None,
         };
         Some(shown_all(&certificate::uncovered(&names, &site.domains)))
     });

@@ -33,6 +33,8 @@ pub(crate) struct Observed<'a> {
     problems: BTreeMap<&'a str, Vec<&'a Diagnostic>>,
     /// By site resource.
     site_problems: BTreeMap<&'a str, Vec<&'a Diagnostic>>,
+    /// Expired revocation lists, by virtual server.
+    ended_lists: BTreeMap<&'a str, &'a Diagnostic>,
     reports: Reports<'a>,
     hosts: &'a Hosts,
     now_ms: u64,
@@ -63,13 +65,16 @@ impl<'a> Observed<'a> {
         now_ms: u64,
     ) -> Self {
         let mut problems = BTreeMap::<&str, Vec<&Diagnostic>>::new();
-        let mut site_problems = problems.clone();
+        let (mut site_problems, mut ended_lists) = (problems.clone(), BTreeMap::new());
         for diagnostic in status.iter().flat_map(|status| &status.diagnostics) {
             sites_of(diagnostic)
                 .for_each(|site| site_problems.entry(site).or_default().push(diagnostic));
             let subject = diagnostic.resource.as_ref();
             if let Some(it) = subject.filter(|it| it.kind == Kind::Certificate.singular()) {
                 problems.entry(&it.name).or_default().push(diagnostic);
+            } else if let Some(it) = subject.filter(|_| diagnostic.code == "revocation_list_ended")
+            {
+                ended_lists.insert(it.name.as_str(), diagnostic);
             }
         }
         Self {
@@ -77,6 +82,7 @@ impl<'a> Observed<'a> {
             pools: declared.pools.iter().map(|it| (it.name.as_str(), &it.spec)).collect(),
             problems,
             site_problems,
+            ended_lists,
             reports: Reports::new(status),
             hosts,
             now_ms,
@@ -102,6 +108,8 @@ impl<'a> Observed<'a> {
             let why = say!("No certificate covers {domains}", domains);
             SiteState::new(State::Bad, tr!("Certificate error"), why)
         });
+        let inherited: Vec<_> =
+            enabled.iter().filter_map(|server| self.inherited(site, server)).collect();
         let listeners = enabled.into_iter().filter_map(|server| self.of_server(server));
         let pools = site.pools.iter().filter_map(|name| self.of_pool(name, site.pools.len() == 1));
         let certificates = site.certificates.iter().filter_map(|name| self.of_certificate(name));
@@ -110,8 +118,22 @@ impl<'a> Observed<'a> {
             .chain(certificates)
             .chain(uncovered)
             .chain(problems)
+            .chain(inherited)
             .min_by_key(SiteState::rank);
         worst.unwrap_or_else(|| SiteState::new(State::Good, tr!("Online" @ "site"), String::new()))
+    }
+
+    /// What is wrong with the TLS settings that a site gets from its virtual server. A team cannot see that certificate.
+    fn inherited(&self, site: &Listed, server: &Resource<ServerView>) -> Option<SiteState> {
+        let hidden = server.spec.certificates.iter().filter(|name| {
+            site.is_resource
+                && site.certificates.is_empty()
+                && !self.hosts.validities.contains_key(*name)
+        });
+        let of_certificates = hidden.filter_map(|name| self.problems.get(name.as_str())).flatten();
+        let mut all = of_certificates.chain(self.ended_lists.get(server.name.as_str()));
+        let problem = all.find(|it| it.severity == Severity::Critical)?;
+        Some(SiteState::new(State::Bad, tr!("Certificate error"), sentence(problem)))
     }
 
     fn of_server(&self, server: &Resource<ServerView>) -> Option<SiteState> {

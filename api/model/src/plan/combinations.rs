@@ -203,18 +203,29 @@ fn unprotected_scripts<'a>(
     let all: Vec<&FastCgiSettings> =
         pools.map(|pool| pool.spec.fastcgi.as_ref().map_or(&default, |it| it)).collect();
     let warning = |((policy, rule), path, is_covered): &(Placed<'a>, &str, bool)| {
-        let other = all.iter().find_map(|settings| other_path(settings, path, *is_covered))?;
-        let message = message!(
-            "plan.script_path_unprotected",
-            "rule {rule} protects only {path}, but {other} runs the same script; make its condition match that \
-             path too",
-            rule = format!("{policy}/{}", rule.name),
-            path,
-            other
-        );
-        Some((*policy, message))
+        Some((
+            *policy,
+            unprotected_script(&all, &format!("{policy}/{}", rule.name), (path, *is_covered))?,
+        ))
     };
     rules.exact.iter().filter_map(warning).collect()
+}
+
+/// Names another path that runs the script at `path` with one of the `settings`, and that `rule` does not match.
+pub(super) fn unprotected_script(
+    settings: &[&FastCgiSettings],
+    rule: &str,
+    (path, is_covered): (&str, bool),
+) -> Option<Message> {
+    let other = settings.iter().find_map(|settings| other_path(settings, path, is_covered))?;
+    Some(message!(
+        "plan.script_path_unprotected",
+        "rule {rule} protects only {path}, but {other} runs the same script; make its condition match that \
+         path too",
+        rule,
+        path,
+        other
+    ))
 }
 
 /// A path that runs the same script as `path`, and that an exact condition does not match.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::{Warning, auth, cache, rules, scripts};
+use super::{Warning, auth, cache, combinations, rules, scripts};
 use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::base::resource::Resource;
@@ -33,12 +33,13 @@ pub fn site_warnings(
         warnings.extend(of_rules(config, site));
         warnings.extend(unencrypted(config, site));
         warnings.extend(access::conflicting_logins(site));
-        warnings.extend(access::shared_certificate(config, site));
         warnings.extend(taken_domains(before, config, site));
     }
     warnings.extend(
         config.sites.iter().filter_map(|site| access::skipped_scripts(config, site, is_edited)),
     );
+    warnings.extend(access::forgeable_identities(config, is_edited));
+    warnings.extend(access::locked_out(config, is_edited));
     warnings.extend(shared::warnings(before, config, is_edited));
     warnings.extend(teams::warnings(before, config, is_edited));
     let had_sites = before.sites_by_server();
@@ -77,6 +78,17 @@ fn of_rules(config: &Config, site: &Resource<SiteSpec>) -> Vec<Warning> {
     let is_route = |(_, role): &(&PolicyRule, &RuleRole)| matches!(role, RuleRole::Route { .. });
     let routes = policy.rules.iter().zip(&roles).filter(is_route).map(|(rule, _)| rule.clone());
     let mut found = rules::unreachable_in_policy(&site.name, &PolicySpec::new(routes.collect()));
+    let of_routes: Vec<_> =
+        site.spec.routes.iter().filter_map(|it| it.fastcgi.as_deref()).collect();
+    for rule in policy.rules.iter().filter(|_| !of_routes.is_empty()) {
+        let name = format!("{}/{}", site.name, rule.name);
+        let mut paths = rule.protected_paths().into_iter();
+        let message =
+            paths.find_map(|path| combinations::unprotected_script(&of_routes, &name, path));
+        found.extend(
+            message.map(|it| Warning::about("script_path_unprotected", Kind::Site, &site.name, it)),
+        );
+    }
 
     // A configuration in which the site is the only virtual server, with one policy.
     let mut spec =

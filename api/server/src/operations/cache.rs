@@ -119,7 +119,11 @@ async fn stats(call: &Call, kind: Kind) -> Answer {
 }
 
 async fn purge(call: &Call, kind: Kind) -> Answer {
-    let (name, is_configured) = cache_of(call, kind, |labels| call.scope().owns(labels))?;
+    let own = cache_of(call, kind, |labels| call.scope().owns(labels));
+    let mut sites = if kind == Kind::Site { Vec::new() } else { caching_sites(call) };
+    // A team purges its sites on a virtual server, and not that virtual server's own cache.
+    let (name, is_configured) =
+        own.or_else(|missing| sites.pop().map(|it| (it, true)).ok_or(missing))?;
     let name = name.as_str();
     let request: PurgeRequest = call.json()?;
     let mut errors = FieldErrors::default();
@@ -127,7 +131,6 @@ async fn purge(call: &Call, kind: Kind) -> Answer {
     if !errors.is_empty() {
         return Err(Failure::invalid(errors));
     }
-    let sites = if kind == Kind::Site { Vec::new() } else { caching_sites(call) };
     if !is_configured && sites.is_empty() {
         let detail = message!(
             "cache.no_filter",

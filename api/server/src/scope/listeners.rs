@@ -92,7 +92,8 @@ impl<'a> ErrorFilter<'a> {
                 .for_each(|it| ports.add_server(&it.spec));
             ports.merged()
         });
-        let server = self.config.virtual_servers.get(name);
+        // A virtual server that a team may use is among the hidden ones itself.
+        let server = self.config.virtual_servers.get(name).filter(|it| self.scope.sees(&it.labels));
         if server.is_some_and(|it| first_taken(hidden_ports, None, &it.spec).is_some()) {
             return Some("the address is in use by a virtual server outside your scope");
         }

@@ -71,6 +71,16 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
         if let Some(outage @ SiteProblem::Unserved { .. }) = diagnostic.read() {
             return limit_site_outage(outage, &sees);
         }
+        if let Some(ServingProblem::NotListening { virtual_server, node, address, .. }) =
+            diagnostic.read()
+            && sees(Kind::VirtualServer, &virtual_server)
+            && config.virtual_servers.get(&virtual_server).is_some_and(|it| !scope.sees(&it.labels))
+        {
+            let error = "an administrator can see the cause".to_owned();
+            return Some(
+                ServingProblem::NotListening { virtual_server, node, address, error }.into(),
+            );
+        }
         let is_seen = match &diagnostic.resource {
             // Every client of a site sees when its certificate is valid.
             Some(it)

@@ -52,7 +52,14 @@ pub(crate) fn limit_explanation(
     } = report;
     let sees_policy = |name: &str| sees(scope, config, Kind::Policy, name);
     let site = report.site.as_deref().map(site::key);
-    let mut hidden = hidden_filters(scope, config, site.as_deref().unwrap_or(server));
+    // Of the site policies, only the rules that match can have a part in the result.
+    let has_matched = |policy: &str, rule: &str| {
+        let mut steps = report.steps.iter();
+        report.untold_count > 0
+            || site.is_none()
+            || steps.any(|it| it.matched && it.policy == policy && it.rule == rule)
+    };
+    let mut hidden = hidden_where(scope, config, site.as_deref().unwrap_or(server), has_matched);
     // A hidden rule may have configured any of the filters. A site's team can read the requests that such rules pass on,
     // so there only the rules' own filters and rewrites are hidden.
     let (mut hides_rest, mut hides_rewrite) = (false, false);
@@ -136,6 +143,16 @@ pub fn limit_matches<'a>(
 
 /// The filters of a virtual server or `site:NAME`, and of its rules, whose settings refer to a hidden resource.
 fn hidden_filters(scope: &Scope, config: &Config, key: &str) -> BTreeSet<String> {
+    hidden_where(scope, config, key, |_, _| true)
+}
+
+/// The same, but of the policies' rules only those for which `counts` holds, given the names of the policy and the rule.
+fn hidden_where(
+    scope: &Scope,
+    config: &Config,
+    key: &str,
+    counts: impl Fn(&str, &str) -> bool,
+) -> BTreeSet<String> {
     let mut hidden = BTreeSet::new();
     let server = config.virtual_servers.get(key).map(|it| &it.spec);
     let site = site::of_key(key).and_then(|name| config.sites.get(name)).map(|it| &it.spec);
@@ -145,7 +162,9 @@ fn hidden_filters(scope: &Scope, config: &Config, key: &str) -> BTreeSet<String>
         .flat_map(|it| &it.policies)
         .chain(hosts.flat_map(|it| &it.spec.site_policies));
     let policies = names.filter_map(|name| config.policies.get(name));
-    let of_rules = policies.flat_map(|it| &it.spec.rules).map(|rule| &rule.filters);
+    let rules = policies.flat_map(|it| it.spec.rules.iter().map(move |rule| (&it.name, rule)));
+    let of_rules =
+        rules.filter(|(policy, rule)| counts(policy, &rule.name)).map(|(_, rule)| &rule.filters);
     let protections: Vec<_> =
         site.iter().flat_map(|it| &it.protections).map(Protection::filters).collect();
     let of_site = site.iter().flat_map(|it| it.route_filters()).chain(&protections);

@@ -143,7 +143,7 @@ pub(crate) struct Rule {
     pub(crate) when: Option<Box<Condition>>,
     /// Whether the index finds it exactly when its condition holds.
     pub(crate) is_settled: bool,
-    pub(crate) protects: bool,
+    pub(crate) guarding: crate::site::Guarding,
     pub(crate) auth: AuthFilters,
     pub(crate) extras: Option<Box<Extras>>,
     pub(crate) action: RuleAction,
@@ -375,7 +375,7 @@ impl Rule {
             name: rule.name.as_str().into(),
             when,
             is_settled: false,
-            protects: rule.protects(),
+            guarding: crate::site::Guarding::of(rule),
             auth: AuthFilters::of(&rule.filters),
             extras,
             action,
@@ -396,7 +396,7 @@ impl Extras {
             allow_sources: (!rule.allow_sources.is_empty())
                 .then(|| AddressSet::new(&rule.allow_sources)),
             deny_regions: regions.find(&rule.deny_regions)?,
-            limits: limits.map(|(i, limit)| Limit::new(&rule.name, i, limit)).collect(),
+            limits: limits.map(|(i, limit)| Limit::new(rule, i, limit)).collect(),
             require_jwt: rule.require_jwt.clone(),
             request_edits: edits::compile(&rule.request_headers, scope)?,
             response_edits: edits::compile(&rule.response_headers, scope)?,

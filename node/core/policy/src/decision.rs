@@ -167,12 +167,15 @@ pub struct Limit {
     counter: Box<str>,
     position: u32,
     parts: Box<[KeyPart]>,
+    /// Whether all paths that run a script share its counter.
+    is_for_script: bool,
     /// The position of the last rule of its policy. A site cannot change the variables in the virtual server's keys.
     pub(crate) last_rule: u32,
 }
 
 impl Limit {
-    pub(crate) fn new(rule: &str, position: usize, limit: &spec::RateLimit) -> Self {
+    pub(crate) fn new(rule: &spec::PolicyRule, position: usize, limit: &spec::RateLimit) -> Self {
+        let (is_for_script, rule) = (rule.names_script(), rule.name.as_str());
         // The rules of a virtual server are named `policy/rule`.
         let policy = rule.split_once('/').map_or("", |(policy, _)| policy);
         let (counter, position) = match &limit.zone {
@@ -187,6 +190,7 @@ impl Limit {
             rule: rule.into(),
             position,
             parts: limit.key.clone().into(),
+            is_for_script,
             last_rule: u32::MAX,
         }
     }
@@ -357,7 +361,10 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         // What was used up of a limit that has been changed since says nothing about the new one.
         buffer.extend(limit.rate.emission_ns.to_be_bytes());
         buffer.extend(limit.rate.tolerance_ns.to_be_bytes());
-        key::write(&self.subject.requested(), &limit.parts, limit.last_rule, buffer);
+        let subject = self.subject.requested();
+        let script = limit.is_for_script.then(|| spec::script_paths(subject.path).next()).flatten();
+        let subject = Subject { path: script.unwrap_or(subject.path), ..subject };
+        key::write(&subject, &limit.parts, limit.last_rule, buffer);
         hasher.hash(buffer)
     }
 

@@ -26,6 +26,7 @@ mod path_info;
 mod scripted;
 mod shared;
 
+pub(crate) use shared::Guarding;
 use shared::SharedGuards;
 
 /// Why a site refuses a request.
@@ -164,7 +165,7 @@ impl CompiledPolicy {
         }
         let SiteScratch { current, next, literal, unescaped, protecting, shared } = scratch;
         protecting.clear();
-        shared.positions.clear();
+        shared.changes.clear();
         let base = site.base.as_deref().filter(|it| it.looks_at_paths());
         let mut refused = base.and_then(|base| shared.test(base, requested, &progress.matched));
         let mut protect = |subject: Subject<'_, R>, decoded: &mut Vec<u8>| {
@@ -217,16 +218,26 @@ impl CompiledPolicy {
                 refused = refused.or_else(|| shared.test(base?, path, matched));
             }
         }
-        if let Some(ruling) = refused {
-            return ruling;
+        match refused {
+            // The log and `explain` name the last rule.
+            Some((verdict @ (Verdict::Respond(_) | Verdict::Close), at)) => {
+                matched.extend(at);
+                return (verdict, None);
+            }
+            Some(ruling) => return ruling,
+            None => {}
         }
-        if site.closure.is_none() && protecting.is_empty() && shared.positions.is_empty() {
+        let shared::Changes { added, revoked } = &mut shared.changes;
+        if site.closure.is_none() && protecting.is_empty() && added.is_empty() && revoked.is_empty()
+        {
             return ruling;
         }
         protecting.sort_unstable();
+        added.sort_unstable();
         // The routes stay in the decision, so that their error pages and CORS headers apply.
         self.refusal(site, protecting, &requested).unwrap_or_else(|| {
-            matched.splice(start..start, shared.positions.iter().chain(&*protecting).copied());
+            matched.splice(start..start, added.iter().chain(&*protecting).copied());
+            matched.retain(|at| !revoked.contains(at));
             ruling
         })
     }

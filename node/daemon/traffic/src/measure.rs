@@ -64,8 +64,8 @@ pub(crate) fn field_names() -> Vec<String> {
 }
 
 impl Traffic {
-    /// Calls `take` with the current reading of each series.
-    pub fn measure(&self, take: &mut dyn FnMut(Reading<'_>)) {
+    /// Calls `take` with the current reading of each series. After a takeover, the successor counts the members.
+    pub fn measure(&self, has_successor: bool, take: &mut dyn FnMut(Reading<'_>)) {
         let mut totals = Totals::default();
         let all = Series::all();
         take(Reading { series: all, part_of: None, levels: &[], totals: &[] });
@@ -95,7 +95,7 @@ impl Traffic {
         let pools = Arc::clone(&self.plane.pools().borrow());
         for pool in pools.values() {
             let counters = counted.get(pool.name()).map(AsRef::as_ref);
-            measure_pool(pool, counters, &mut totals, take);
+            measure_pool((pool, has_successor), counters, &mut totals, take);
         }
     }
 }
@@ -110,7 +110,7 @@ fn add_forwarded(counted: &mut VirtualServerTotals, forwarded: &KernelVirtualSer
 
 /// Samples a pool and its members. `totals` is scratch space.
 fn measure_pool(
-    pool: &Pool,
+    (pool, has_successor): (&Pool, bool),
     counters: Option<&PoolCounters>,
     totals: &mut Totals,
     take: &mut dyn FnMut(Reading<'_>),
@@ -121,7 +121,10 @@ fn measure_pool(
     take(Reading {
         series,
         part_of: None,
-        levels: &[(QUEUED, queued), (MEMBERS, pool.members().len() as u64)],
+        levels: &[
+            (QUEUED, queued),
+            (MEMBERS, if has_successor { 0 } else { pool.members().len() as u64 }),
+        ],
         totals: &totals.0,
     });
     // Sorted by name, and present only if the pool has per-member metrics.
@@ -135,7 +138,7 @@ fn measure_pool(
         totals.add(REQUESTS, [state.traffic.requests_total()]);
         totals.add(FAILED, [state.traffic.failures_total()]);
         totals.add_counted(place.and_then(|place| own.get(place)).map(AsRef::as_ref));
-        let is_down = u64::from(!state.health.is_up());
+        let is_down = u64::from(!state.health.is_up() && !has_successor);
         take(Reading {
             series: Series::member(pool.name(), &member.name),
             part_of: Some((series, WENT_DOWN + 1)),

@@ -92,7 +92,9 @@ impl MetricsHistory {
             let (this, traffic) = (Arc::clone(&self), Arc::clone(&traffic));
             let measuring = spawn_blocking(move || {
                 let timeline = &this.timeline;
-                let mut written = timeline.record(now_ms(), took, |take| traffic.measure(take));
+                let has_successor = this.departure.is_cancelled() && !departs;
+                let mut written =
+                    timeline.record(now_ms(), took, |take| traffic.measure(has_successor, take));
                 if departs {
                     timeline.depart();
                 }

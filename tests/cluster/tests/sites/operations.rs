@@ -37,6 +37,11 @@ async fn purging_a_virtual_server_purges_its_sites() -> Result<()> {
     ensure!(explained.contains("cache: hit"), "{explained}");
     world.cluster.ctl().run(["cache", "purge", "front", "--all"]).await?;
     ensure!(!world.get("a.test", "/", "").await?.contains("; hit"));
+    let purge = Request::api(Method::POST, ["virtual-servers", "front", "cache", "purge"])
+        .json(&json!({"all": true}))?;
+    call(&world.db, purge.clone()).await.expect_err("it has no site there");
+    call(&world.web, purge).await.unwrap();
+    ensure!(!world.get("a.test", "/", "").await?.contains("; hit"));
     origin.abort();
     Ok(())
 }
@@ -94,5 +99,19 @@ async fn a_ban_on_a_site_is_reported_and_lifted_through_its_virtual_server() -> 
     let lifted = ctl.run(["security", "unban", "front", "127.0.0.0/8"]).await?;
     ensure!(lifted.contains("is lifted"), "{lifted}");
     ensure!(world.get("shop.web.test", "/", "").await?.ends_with("shop"));
+
+    // A team cannot change the virtual server's own bans, and gets an error when one still applies.
+    ctl.run(["security", "ban", "front", "192.0.2.7"]).await?;
+    for (name, duration_s, expected) in [
+        ("site:shop", 0, "still banned"),
+        ("front", 0, "still banned"),
+        ("front", 60, "your own sites"),
+    ] {
+        let ban = json!({"network": "192.0.2.7/32", "duration_s": duration_s});
+        let request = Request::api(Method::POST, ["virtual-servers", name, "bans"]).json(&ban)?;
+        let problem = call(&world.web, request).await.unwrap_err();
+        ensure!(problem.contains(expected), "{problem}");
+    }
+    ensure!(ctl.run(["security", "bans", "front"]).await?.contains("192.0.2.7"));
     Ok(())
 }

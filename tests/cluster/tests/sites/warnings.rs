@@ -49,12 +49,15 @@ async fn the_plan_warns_of_settings_that_do_not_work_together() -> Result<()> {
     let named = |name: &str, spec: Value| json!({"name": name, "spec": spec});
     let rules = json!([
         {"name": "local", "when": {"path": {"prefix": "/local"}}, "allow_sources": ["127.0.0.0/8"]},
+        {"name": "login", "when": {"path": {"prefix": "/ops"}}, "filters": {"basic_auth": {"credential_set": "platform"}}},
         {"name": "direct", "when": {"path": {"prefix": "/direct"}}, "action": {"pool": "app"}},
     ]);
-    let base = json!({"domains": ["a.test"], "virtual_servers": ["secure"], "pool": "app"});
+    let base = json!({"domains": ["a.test"], "virtual_servers": ["secure"], "pool": "app",
+        "protections": [{"name": "old", "when": {"path": {"exact": "/old.php5"}}, "deny": true}]});
     let others = json!({
         "certificates": [named("wild", json!({"chain_pem": leaf.chain_pem, "private_key_pem": leaf.key_pem}))],
-        "pools": [named("app", json!({}))],
+        "pools": [named("app", json!({})), named("php", json!({"protocol": "fastcgi", "fastcgi": {"root": "/srv"}}))],
+        "credential_sets": [named("own", json!({}))],
         "scripts": [named("guard", json!({"source": "function on_request() end"}))],
         "policies": [named("shared", json!({"rules": rules}))],
         "virtual_servers": [
@@ -72,12 +75,31 @@ async fn the_plan_warns_of_settings_that_do_not_work_together() -> Result<()> {
             json!({"mode": "optional", "ca_pem": ca.pem()}),
             "client_auth_shares_certificate",
         ),
+        (
+            "protections",
+            json!([{"name": "own", "basic_auth": {"credential_set": "own", "user_header": "X-User"}}]),
+            "identity_header_forgeable",
+        ),
+        (
+            "protections",
+            json!([{"name": "own", "basic_auth": {"credential_set": "own"}}]),
+            "logins_conflict",
+        ),
+        (
+            "routes",
+            json!([{"name": "old", "fastcgi": {"root": "/srv", "script_extensions": [".php5"]}, "action": {"pool": "php"}}]),
+            "script_path_unprotected",
+        ),
         ("auto_ban", json!({"login_failures": 5}), "no_login_path"),
         ("virtual_servers", json!(["forced"]), "site_without_https"),
         ("virtual_servers", json!(["cdn", "secure"]), "site_policy_skipped"),
     ] {
         let mut changed = base.clone();
         changed[field] = value;
+        if code == "no_login_path" {
+            // The password of the site policy would count as a login.
+            changed["virtual_servers"] = json!(["cdn"]);
+        }
         for (spec, is_warned) in [(base.clone(), false), (changed, true)] {
             let mut declaration = others.clone();
             declaration["sites"].as_array_mut().unwrap().push(named("a", spec));
@@ -85,6 +107,16 @@ async fn the_plan_warns_of_settings_that_do_not_work_together() -> Result<()> {
             let plan = call(cluster.client(), plan).await.unwrap();
             ensure!(plan.contains(code) == is_warned, "{code}: {plan}");
         }
+    }
+    for (plain, is_warned) in [("forced", false), ("cdn", true)] {
+        let mut declaration = others.clone();
+        declaration["teams"] = json!([named(
+            "web",
+            json!({"label": "team=web", "virtual_servers": [plain, "secure"]})
+        )]);
+        let plan = Request::api(Method::POST, ["plan"]).json(&declaration)?;
+        let plan = call(cluster.client(), plan).await.unwrap();
+        ensure!(plan.contains("team_can_skip_protection") == is_warned, "{plain}: {plan}");
     }
     Ok(())
 }

@@ -1,11 +1,13 @@
 //! Plan warnings about the authentication of clients in sites.
 
+use std::collections::BTreeSet;
+
 use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::base::resource::{Resource, Spec};
 use crate::config::Config;
 use crate::message;
-use crate::plan::Warning;
+use crate::plan::{Warning, needs};
 use crate::spec::policy::{Action, Condition, PathMatch};
 use crate::spec::site::{Protection, SiteSpec};
 use crate::spec::virtual_server::VirtualServerSpec;
@@ -63,18 +65,21 @@ pub(super) fn conflicting_logins(site: &Resource<SiteSpec>) -> Option<Warning> {
 
 /// Whether `outer` certainly applies to all requests that `inner` applies to.
 fn includes(outer: &Protection, inner: &Protection) -> bool {
+    outer.except.is_none() && covers(outer.when.as_ref(), inner.when.as_ref())
+}
+
+fn covers(outer: Option<&Condition>, inner: Option<&Condition>) -> bool {
     use PathMatch::{Exact, Prefix};
-    outer.except.is_none()
-        && match (&outer.when, &inner.when) {
-            (None, _) => true,
-            (
-                Some(Condition::Path(Prefix(prefix))),
-                Some(Condition::Path(Exact(path) | Prefix(path))),
-            ) => path
-                .strip_prefix(prefix.trim_end_matches('/'))
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
-            (outer, inner) => outer == inner,
-        }
+    match (outer, inner) {
+        (None, _) => true,
+        (
+            Some(Condition::Path(Prefix(prefix))),
+            Some(Condition::Path(Exact(path) | Prefix(path))),
+        ) => path
+            .strip_prefix(prefix.trim_end_matches('/'))
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+        (outer, inner) => outer == inner,
+    }
 }
 
 /// Warns if a site policy sends requests to one of a site's pools, because the site's scripts may guard that pool.
@@ -114,16 +119,82 @@ pub(super) fn skipped_scripts(
     )
 }
 
-/// Warns if browsers would share a connection between a site with `client_auth` and other sites.
-pub(super) fn shared_certificate(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
-    site.spec.client_auth.as_ref().filter(|_| site.certificate_names().next().is_none())?;
-    config.servers_of(&site.spec).find(|it| {
-        !it.spec.certificates.is_empty() && config.sites_on(&it.name).nth(1).is_some()
-    })?;
-    let message = message!(
-        "plan.client_auth_shares_certificate",
-        "it has client_auth and the same certificate as other sites, so browsers reuse its connections for them, and their \
-         WebSockets fail with 421; give it its own certificate"
-    );
-    Some(Warning::about("client_auth_shares_certificate", Kind::Site, &site.name, message))
+/// Warns about sites that send requests to a pool without removing the identity headers that another site sets for it.
+pub(super) fn forgeable_identities(
+    config: &Config,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let headers = |site: &SiteSpec| -> BTreeSet<String> {
+        let all = site.protections.iter().map(Protection::filters);
+        all.flat_map(|it| it.identity_headers().map(str::to_ascii_lowercase).collect::<Vec<_>>())
+            .collect()
+    };
+    let pools = |site: &SiteSpec| {
+        let used = needs::of_site(config, site).into_keys().filter(|it| it.0 == Kind::Pool);
+        // An authentication service does not trust identity headers.
+        let asked: Vec<_> =
+            site.protections.iter().filter_map(|it| it.forward_auth.as_ref()).collect();
+        used.map(|it| it.1)
+            .filter(|pool| asked.iter().all(|it| it.pool != *pool))
+            .collect::<BTreeSet<_>>()
+    };
+    let trusting = config.sites.iter().filter(|it| !it.spec.protections.is_empty());
+    let trusting =
+        trusting.map(|it| (it, headers(&it.spec))).filter(|(_, headers)| !headers.is_empty());
+    let trusting: Vec<_> =
+        trusting.map(|(site, headers)| (site, headers, pools(&site.spec))).collect();
+    let is_any_edited = trusting.iter().any(|(site, ..)| is_edited(Kind::Site, &site.name));
+    let candidates =
+        config.sites.iter().filter(|it| is_any_edited || is_edited(Kind::Site, &it.name));
+    let warnings = candidates.take_while(|_| !trusting.is_empty()).filter_map(|open| {
+        let (removed, used) = (headers(&open.spec), pools(&open.spec));
+        trusting.iter().find_map(|(site, headers, pools)| {
+            let edited = [site, &open].into_iter().find(|it| is_edited(Kind::Site, &it.name))?;
+            let message = message!(
+                "plan.identity_header_forgeable",
+                "{site} tells {pool} who the user is in the header {header}, but clients can send that header themselves \
+                 through {other}; use separate members, or name that header in a protection of both sites",
+                site = Message::resource(Kind::Site, &site.name),
+                pool = Message::resource(Kind::Pool, pools.intersection(&used).next()?),
+                header = headers.difference(&removed).next()?,
+                other = Message::resource(Kind::Site, &open.name)
+            );
+            Some(Warning::about("identity_header_forgeable", Kind::Site, &edited.name, message))
+        })
+    });
+    warnings.take(super::NAMED_MAX_COUNT).collect()
+}
+
+/// Warns about sites that ask for a password where a site policy asks for one from another credential set.
+pub(super) fn locked_out(config: &Config, is_edited: &dyn Fn(Kind, &str) -> bool) -> Vec<Warning> {
+    let conflict = |site: &Resource<SiteSpec>, own: &Protection| {
+        let set = &own.basic_auth.as_ref()?.credential_set;
+        let names = config
+            .servers_of(&site.spec)
+            .flat_map(|server| server.spec.site_policies.iter().map(move |it| (server, it)));
+        let changed = names.filter(|(server, policy)| {
+            is_edited(Kind::Site, &site.name)
+                || is_edited(Kind::VirtualServer, &server.name)
+                || is_edited(Kind::Policy, policy)
+        });
+        let mut rules =
+            changed.filter_map(|(_, name)| config.policies.get(name)).flat_map(|it| &it.spec.rules);
+        rules.find(|rule| {
+            rule.filters.basic_auth.as_ref().is_some_and(|it| it.credential_set != *set)
+                && (covers(rule.when.as_ref(), own.when.as_ref())
+                    || own.except.is_none() && covers(own.when.as_ref(), rule.when.as_ref()))
+        })?;
+        let message = message!(
+            "plan.shared_login_conflict",
+            "protection {protection} asks for a password where a site policy of its virtual server asks for another, but a \
+             request has only one, so nobody gets in; make an exception in one of them",
+            protection = &own.name
+        );
+        Some(Warning::about("logins_conflict", Kind::Site, &site.name, message))
+    };
+    let all = config
+        .sites
+        .iter()
+        .filter_map(|site| site.spec.protections.iter().find_map(|it| conflict(site, it)));
+    all.take(super::NAMED_MAX_COUNT).collect()
 }

@@ -33,16 +33,16 @@ pub(super) fn warnings(
         {
             let known =
                 before.sites.get(&site.name).and_then(|it| skipped_over_http(before, &it.spec));
-            let Some((plain, policy)) =
+            let Some((plain, _)) =
                 skipped_over_http(config, &site.spec).filter(|it| Some(*it) != known)
             else {
                 continue;
             };
             let message = message!(
                 "plan.site_policy_skipped",
-                "it is also served on {server}, where {policy} does not protect it; add the policy to the site_policies there",
-                server = Message::resource(Kind::VirtualServer, plain),
-                policy = Message::resource(Kind::Policy, policy)
+                "it is also served on {server}, where a site policy of its https virtual server does not protect it; redirect \
+                 it to HTTPS, or have the policy added to the site_policies there",
+                server = Message::resource(Kind::VirtualServer, plain)
             );
             warnings.push(Warning::about("site_policy_skipped", Kind::Site, &site.name, message));
         }

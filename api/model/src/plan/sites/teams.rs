@@ -8,10 +8,11 @@ use crate::base::resource::Resource;
 use crate::config::Config;
 use crate::message;
 use crate::plan::Warning;
-use crate::spec::policy::Action;
 use crate::spec::policy::template::Piece;
+use crate::spec::policy::{Action, PolicyRule};
 use crate::spec::site;
 use crate::spec::team::TeamSpec;
+use crate::spec::virtual_server::{HttpSettings, Protocol};
 
 pub(super) fn warnings(
     before: &Config,
@@ -35,6 +36,26 @@ pub(super) fn warnings(
                 .naming(Kind::Policy, policy),
         );
     }
+    for team in config.teams.iter() {
+        let known = before.teams.get(&team.name).and_then(|it| way_around(before, &it.spec));
+        if let Some([plain, secure]) =
+            way_around(config, &team.spec).filter(|it| Some(*it) != known)
+        {
+            let message = message!(
+                "plan.team_can_skip_protection",
+                "its sites can be served on {plain}, without the site policies or client certificates that protect {secure}; \
+                 give both the same site_policies, or set http.force_https on the first",
+                plain = Message::resource(Kind::VirtualServer, plain),
+                secure = Message::resource(Kind::VirtualServer, secure)
+            );
+            warnings.push(Warning::about(
+                "team_can_skip_protection",
+                Kind::Team,
+                &team.name,
+                message,
+            ));
+        }
+    }
     for team in before
         .teams
         .iter()
@@ -49,6 +70,33 @@ pub(super) fn warnings(
         warnings.push(Warning::about("team_limits_lifted", Kind::Team, &team.name, message));
     }
     warnings
+}
+
+/// An `http` virtual server that a team may use, and an `https` one whose protection it lacks.
+fn way_around<'a>(config: &'a Config, team: &'a TeamSpec) -> Option<[&'a str; 2]> {
+    let servers =
+        || team.virtual_servers.iter().filter_map(|name| config.virtual_servers.get(name));
+    let is_open =
+        |http: &HttpSettings| http.force_https.is_none() || !http.trusted_proxies.is_empty();
+    servers().filter(|it| it.spec.protocol == Protocol::Http && is_open(&it.spec.http)).find_map(
+        |plain| {
+            let secure =
+                servers().filter(|it| it.spec.protocol == Protocol::Https).find(|secure| {
+                    let skipped = secure
+                        .spec
+                        .site_policies
+                        .iter()
+                        .filter(|it| !plain.spec.site_policies.contains(it));
+                    let mut rules = skipped
+                        .filter_map(|it| config.policies.get(it))
+                        .flat_map(|it| &it.spec.rules);
+                    rules.any(PolicyRule::protects)
+                        || plain.spec.http.force_https.is_none()
+                            && secure.spec.requires_client_certificate(&team.domains)
+                })?;
+            Some([plain.name.as_str(), secure.name.as_str()])
+        },
+    )
 }
 
 /// The virtual servers that teams may use, each with a site policy that checks passwords or API keys, or sends a secret.

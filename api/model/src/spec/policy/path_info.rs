@@ -28,6 +28,20 @@ impl PolicyRule {
         paths.into_iter().map(|path| (path, self.only_protects() && is_script(path))).collect()
     }
 
+    /// Whether its condition names a script that is not an index, which could be the front controller of many pages.
+    pub fn names_script(&self) -> bool {
+        fn names(condition: &Condition) -> bool {
+            match condition {
+                Condition::All(list) | Condition::Any(list) => list.iter().any(names),
+                Condition::Path(PathMatch::Exact(path) | PathMatch::Prefix(path)) => {
+                    is_script(path) && !path.contains("/index.")
+                }
+                _ => false,
+            }
+        }
+        self.when.as_ref().is_some_and(names)
+    }
+
     /// Whether it [is a guard](Self::is_guard), or has a WAF or a challenge.
     pub fn protects(&self) -> bool {
         self.is_guard() || self.filters.challenge.is_some() || self.filters.waf.is_some()

@@ -41,8 +41,12 @@ impl<'a> From<&'a PolicyRule> for Outline<'a> {
 impl PolicyRule {
     /// Whether it keeps clients out: by authentication, their address, a rate limit or an error response.
     pub fn is_guard(&self) -> bool {
+        self.filters.authenticates() || self.is_gate()
+    }
+
+    /// Whether it restricts access by something other than a filter.
+    pub fn is_gate(&self) -> bool {
         self.require_jwt.is_some()
-            || self.filters.authenticates()
             || !self.allow_sources.is_empty()
             || !self.deny_regions.is_empty()
             || !self.rate_limits.is_empty()

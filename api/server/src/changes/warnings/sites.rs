@@ -1,4 +1,4 @@
-//! Warnings about the domains of sites that a change leaves without a certificate.
+//! Warnings about the domains of sites that a change leaves without a certificate, or with one that browsers share.
 
 use std::collections::HashMap;
 
@@ -47,8 +47,43 @@ pub(crate) fn without_certificates(
             });
             warnings.extend(warning);
         }
+        let is_any_edited = is_shared_edited
+            || after.sites_on(&server.name).any(|it| is_edited(Kind::Site, &it.name));
+        for site in
+            after.sites_on(&server.name).filter(|it| is_any_edited && it.spec.client_auth.is_some())
+        {
+            let is_concerned = |other: &str| {
+                is_shared_edited
+                    || is_edited(Kind::Site, &site.name)
+                    || is_edited(Kind::Site, other)
+            };
+            let mut others = after.sites_on(&server.name).filter(|it| {
+                it.spec.client_auth != site.spec.client_auth && is_concerned(&it.name)
+            });
+            if let Some(other) = others
+                .find(|it| new.reach(site, &server.spec, it) || new.reach(it, &server.spec, site))
+            {
+                let edited =
+                    if is_edited(Kind::Site, &other.name) && !is_edited(Kind::Site, &site.name) {
+                        other
+                    } else {
+                        site
+                    };
+                warnings.push(coalesced(edited));
+            }
+        }
     }
     warnings
+}
+
+fn coalesced(site: &Resource<SiteSpec>) -> Warning {
+    let message = message!(
+        "plan.client_auth_shares_certificate",
+        "one certificate covers it and a site with other client_auth settings, so browsers use one connection for both, and \
+         WebSockets from one to the other fail with 421; give the site with client_auth its own certificate, and a domain \
+         that no wildcard of the others covers"
+    );
+    Warning::about("client_auth_shares_certificate", Kind::Site, &site.name, message)
 }
 
 fn awaited(site: &Resource<SiteSpec>, domain: &str) -> Warning {
@@ -102,6 +137,34 @@ impl<'a> Names<'a> {
         Self { config, parsed: HashMap::new() }
     }
 
+    /// Whether the certificates that clients of `site` get also cover a domain of `other`.
+    fn reach(
+        &mut self,
+        site: &Resource<SiteSpec>,
+        server: &VirtualServerSpec,
+        other: &Resource<SiteSpec>,
+    ) -> bool {
+        let mut served: Vec<_> = site.certificate_names().map(|it| it.to_string()).collect();
+        if served.is_empty() {
+            served.clone_from(&server.certificates);
+        }
+        let config = self.config;
+        served.iter().filter_map(|name| config.certificates.get(name)).any(|certificate| {
+            let names = self.in_certificate(certificate);
+            let covers = |site: &SiteSpec| {
+                site.domains.iter().any(|domain| names.iter().any(|it| matches(it, domain)))
+            };
+            covers(&site.spec) && covers(&other.spec)
+        })
+    }
+
+    fn in_certificate(&mut self, certificate: &'a Resource<CertificateSpec>) -> &[String] {
+        let parse = || {
+            leaf::facts_of_pem(&certificate.spec.chain_pem).map(|it| it.names).unwrap_or_default()
+        };
+        self.parsed.entry(&certificate.name).or_insert_with(parse)
+    }
+
     /// Whether the site or the virtual server has an issued certificate for `domain`.
     fn cover(
         &mut self,
@@ -116,10 +179,8 @@ impl<'a> Names<'a> {
             .filter_map(|name| config.certificates.get(&name));
         own.chain(server.certificates.iter().filter_map(|name| config.certificates.get(name))).any(
             |certificate| {
-                let CertificateSpec { chain_pem, server_names, .. } = &certificate.spec;
-                let parse = || leaf::facts_of_pem(chain_pem).map(|it| it.names).unwrap_or_default();
-                let names = self.parsed.entry(&certificate.name).or_insert_with(parse);
-                names.iter().any(|name| matches(name, domain))
+                let server_names = &certificate.spec.server_names;
+                self.in_certificate(certificate).iter().any(|name| matches(name, domain))
                     && (server_names.is_empty()
                         || server_names.iter().any(|it| covers(&it.to_ascii_lowercase(), domain)))
             },

@@ -57,7 +57,7 @@ impl CompiledPolicy {
     ) {
         let mut scratch = Scratch::default();
         self.evaluate(subject.request, &mut scratch);
-        for at in &scratch.site.shared.positions {
+        for at in &scratch.site.shared.changes.added {
             let (rule, position) = (self.rule(*at), *at as usize);
             let mut does = self.does(rule, &subject);
             does.insert(0, "applies to the path that the member gets".to_owned());
@@ -68,6 +68,13 @@ impl CompiledPolicy {
                 tried: true,
                 outcome: Outcome::Matched { does },
             });
+        }
+        let revoked = |step: &&mut Step| {
+            scratch.site.shared.changes.revoked.contains(&(step.position as u32))
+        };
+        for step in told.steps.iter_mut().filter(revoked) {
+            let why = "its exception does not hold for the path that the member gets".to_owned();
+            step.outcome = Outcome::Failed { condition: "/when".to_owned(), why };
         }
         let protections = self.rules.iter().zip(&site.protections).zip(self.first_rule..);
         for ((rule, has_exception), at) in protections {

@@ -18,7 +18,8 @@ impl CompiledPolicy {
     /// The name of a rule that protects `target`, a path and query, and was not applied to `request`.
     pub fn skipped_protection<R: RequestView>(&self, request: &R, target: &[u8]) -> Option<&str> {
         let (site, mut scratch) = (self.site.as_ref()?, Scratch::default());
-        let applied = self.evaluate(request, &mut scratch).matched.to_vec();
+        let mut applied = self.evaluate(request, &mut scratch).matched.to_vec();
+        applied.sort_unstable();
         let (mut host, mut path, mut decoded) = (Vec::new(), Vec::new(), Vec::new());
         normalize::host(request.authority(), &mut host);
         let requested = Subject::new(request, &host, normalize::path(request.path(), &mut path));
@@ -30,11 +31,12 @@ impl CompiledPolicy {
         for path in next.readings(&mut unescaped).map(|it| it.apply(requested)) {
             self.find_protections(site, path, &mut literal, &mut decoded, &mut protecting);
             if let Some(base) = &site.base {
-                // A rule that refuses the path is noted in the positions too.
+                // A rule that refuses the path is noted in the changes too.
                 shared.test(base, path, &applied);
             }
         }
-        let mut found = shared.positions.iter().chain(&protecting);
-        found.find(|at| !applied.contains(at)).map(|at| &*self.rule(*at).name)
+        let mut found = shared.changes.added.iter().chain(&protecting);
+        let skipped = found.find(|at| !applied.contains(at)).or(shared.changes.revoked.first());
+        skipped.map(|at| &*self.rule(*at).name)
     }
 }

@@ -264,6 +264,7 @@ fn a_protection_covers_the_script_that_a_path_runs() {
         ("/admin/x.css", false),
         ("/app.php/admin/users", true),
         ("/app.php/other", false),
+        ("/public/app.php/admin/users", true),
         ("/index.php/private", true),
         ("/index.php/public/a", false),
     ] {
@@ -289,8 +290,9 @@ fn a_rule_for_all_sites_covers_the_script_that_a_path_runs() {
     let site = site_after(Some(&base), json!({ "routes": [old] }));
     for (target, expected) in [
         ("/open.php/metrics", "403 by metrics"),
+        ("/old/public/a.php/metrics", "403 by metrics"),
         ("/old/metrics", "403 by metrics"),
-        ("/open.php/uploads/a.php", "respond with 403"),
+        ("/open.php/uploads/a.php", "respond with 403 [open,uploads]"),
         ("/index.php/ops/a", "[app,login]"),
         ("/open.php/health", "[open]"),
         ("/open.php/other", "[open]"),
@@ -298,4 +300,48 @@ fn a_rule_for_all_sites_covers_the_script_that_a_path_runs() {
         let decided = decide(&site, target);
         assert!(decided.contains(expected), "{target}: {decided}");
     }
+}
+
+#[test]
+fn an_exception_by_disable_holds_only_if_it_holds_for_every_path() {
+    let exception = |name: &str, when: Value| json!({ "name": name, "when": when, "filters": { "disable": ["basic_auth"] } });
+    let base = json!([
+        { "name": "login", "when": { "not": below("/free") }, "filters": { "basic_auth": { "credential_set": "staff" } } },
+        exception("assets", json!({ "path": { "regex": r"\.css$" } })),
+        exception("v1", below("/v1")),
+        exception("public", below("/index.php/public")),
+        exception("health", below("/health")),
+        exception("app", below("/app")),
+    ]);
+    let route = |from: &str, to: &str| json!({ "name": "moved", "when": below(from), "rewrite": { "path": { "prefix": { "from": from, "to": to } } } });
+    let mut other = route("/free/h", "/health");
+    other["name"] = json!("other");
+    let site = site_after(Some(&base), json!({ "routes": [route("/v1", "/"), other] }));
+    for (target, expected) in [
+        ("/a.css", "[login,assets]"),
+        ("/login.php/a.css", "[login]"),
+        ("/v1/admin", "[login,moved]"),
+        ("/v1/a.css", "[login,assets,v1,moved]"),
+        ("/index.php/public/a", "[login,public]"),
+        ("/app/index.php/a", "[login,app]"),
+        ("/free/h", "[other]"),
+    ] {
+        let decided = decide(&site, target);
+        assert!(decided.contains(expected), "{target}: {decided}");
+    }
+}
+
+#[test]
+fn the_paths_of_a_script_share_its_rate_limit() {
+    let limit = json!({ "key": ["path"], "requests": 1, "interval_s": 1 });
+    let when = json!({ "path": { "exact": "/login.php" } });
+    let site =
+        site(json!({ "protections": [{ "name": "login", "when": when, "rate_limits": [limit] }] }));
+    let key = |target: &str| {
+        let (request, mut scratch) = (get("a.test", target), Scratch::default());
+        let decision = site.evaluate(&request, &mut scratch);
+        let limit = &decision.gates().next().unwrap().limits[0];
+        decision.limit_key(limit, &KeyHasher::new(&[0; 16]), &mut Vec::new())
+    };
+    assert_eq!(key("/login.php"), key("/login.php/1"));
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use ballast_model::security::{WafEvent, WafOutcome};
+use ballast_model::spec::policy::script_paths;
 use ballast_model::spec::security::{WafExclusion, path_matches};
 use ballast_model::spec::site::SiteSpec;
 use ballast_model::{AutoBan, Cidr, VirtualServerSpec};
@@ -188,8 +189,16 @@ impl Guard {
     /// Counts a `POST` that a member has responded to, if it is a failed login.
     pub fn posted(&self, status: u16, request: &Refusal<'_>) {
         let Some((settings, ..)) = &self.auto_ban else { return };
-        let is_login =
-            |pattern: &String| path_matches(pattern, login_form(request.path()).as_bytes());
+        let is_login = |pattern: &String| {
+            let path = login_form(request.path());
+            // A front controller routes `/index.php/login` as `/login`.
+            let routed = script_paths(path.as_bytes()).flat_map(|script| {
+                let directory = script.iter().rposition(|it| *it == b'/').unwrap_or_default();
+                let rest = &path.as_bytes()[script.len()..];
+                [rest.to_vec(), [&script[..directory], rest].concat()]
+            });
+            routed.chain([path.clone().into_bytes()]).any(|it| path_matches(pattern, &it))
+        };
         if settings.login_failure_statuses.contains(&status)
             && settings.login_paths.iter().any(is_login)
         {

@@ -145,6 +145,7 @@ fn failed_logins_count_at_every_path_that_runs_the_script() {
         ("/wp-login.php/x/y", true),
         ("/admin/", true),
         ("/wp-login.phpx", false),
+        ("/index.php/login", true),
         ("/login/help", false),
     ] {
         let bans = Arc::<Bans>::default();

@@ -1,6 +1,6 @@
 //! Lists, adds and lifts bans. None of this needs a quorum.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::{Method, StatusCode};
 use ballast_api::base::constants::NOTE;
@@ -10,7 +10,7 @@ use ballast_api::context::accesses;
 use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
 use ballast_model::limits::BAN_MAX_S;
-use ballast_model::security::{BanList, BanReport, BanRequest};
+use ballast_model::security::{Ban, BanList, BanReport, BanRequest};
 use ballast_model::spec::site;
 use ballast_model::{Cidr, FieldErrors, Kind, Message, Role, message};
 use futures_util::future::join_all;
@@ -41,11 +41,17 @@ pub(super) async fn list(call: &Call) -> Answer {
 
 /// Like [`super::query`], but a virtual server includes the caller's sites on it, because its `auto_ban` bans clients there.
 fn with_sites(call: &Call, name: Option<&str>) -> Answer<Query> {
-    let (mut query, snapshot) = (super::query(call, name)?, call.snapshot());
+    let snapshot = call.snapshot();
     let sites = name.into_iter().flat_map(|name| snapshot.state.config.sites_on(name));
     let own = sites.filter(|it| call.scope().owns(&it.labels));
-    query.servers.extend(own.map(|it| (it.uid.clone(), site::key(&it.name))));
-    Ok(query)
+    let mut servers: BTreeMap<_, _> = own.map(|it| (it.uid.clone(), site::key(&it.name))).collect();
+    match super::query(call, name) {
+        Ok(mut query) => servers.append(&mut query.servers),
+        Err(failure) if servers.is_empty() => return Err(failure),
+        // A team has sites on a virtual server that it does not own.
+        Err(_) => {}
+    }
+    Ok(Query { servers, search: call.parameter("search").map(|it| it.trim().to_owned()) })
 }
 
 /// Every traffic node has all bans.
@@ -71,6 +77,12 @@ async fn write(call: &Call) -> Answer {
         .collect();
     let request: BanRequest = call.json()?;
     let BanRequest { network, duration_s, .. } = request;
+    let is_owned = query.servers.contains_key(&uid);
+    // The bans of these virtual servers apply too, and this request does not change them.
+    let above = site.into_iter().flat_map(|site| config.servers_of(&site.spec));
+    let above = above.chain(config.virtual_servers.get(name).filter(|_| !is_owned));
+    let servers = above.map(|it| (it.uid.clone(), it.name.clone())).collect();
+    let above = read(call, Query { servers, search: Some(network.to_string()) }).await.bans;
     let mut overlapping =
         read(call, Query { search: Some(network.to_string()), ..query }).await.bans;
     overlapping.retain(|ban| duration_s == 0 || ban.virtual_server == name);
@@ -78,6 +90,13 @@ async fn write(call: &Call) -> Answer {
     let mut errors = FieldErrors::default();
     errors.range("duration_s", duration_s, 0, BAN_MAX_S);
     if let Some(why) = objection(&request, &exempt, &banned) {
+        errors.push("network", "not_allowed", why);
+    }
+    if !is_owned && duration_s > 0 {
+        let why = message!(
+            "security.ban_not_owned",
+            "can be banned only from your own sites; use site:NAME"
+        );
         errors.push("network", "not_allowed", why);
     }
     if !errors.is_empty() {
@@ -89,13 +108,14 @@ async fn write(call: &Call) -> Answer {
         .iter()
         .filter(|ban| duration_s == 0 && ban.network.parse().is_ok_and(|it: Cidr| it == network))
         .filter_map(|ban| config.sites.get(site::of_key(&ban.virtual_server)?));
-    let uids: BTreeSet<_> = on_sites.map(|it| it.uid.clone()).chain([uid]).collect();
+    let uids: BTreeSet<_> =
+        on_sites.map(|it| it.uid.clone()).chain(is_owned.then_some(uid)).collect();
     let changes: Vec<_> = uids.into_iter().map(|uid| (uid, request.clone())).collect();
     let gathered = join_all(changes.iter().map(|it| peer::BAN.gather(call, it))).await;
     let (results, silent): (Vec<_>, Vec<_>) = gathered.into_iter().unzip();
     let (results, mut pending_nodes) = (results.concat(), BTreeSet::from_iter(silent.concat()));
     let failures = results.iter().filter_map(|(node, result)| Some((node, result.as_ref().err()?)));
-    if results.iter().all(|(_, result)| result.is_err()) {
+    if !changes.is_empty() && results.iter().all(|(_, result)| result.is_err()) {
         let silent = pending_nodes.iter().map(|node| format!("{node}: no response"));
         let nodes = failures
             .map(|(node, why)| format!("{node}: {why}"))
@@ -104,6 +124,18 @@ async fn write(call: &Call) -> Answer {
             .join("; ");
         let detail =
             message!("security.ban_failed", "no node has stored the change ({nodes})", nodes);
+        return Err(Failure::new(409, "ban_failed", "Ban failed", detail));
+    }
+    let covers = |ban: &&Ban| {
+        duration_s == 0 && ban.network.parse().is_ok_and(|it: Cidr| it.covers(network))
+    };
+    if let Some(ban) = above.iter().find(covers) {
+        let detail = message!(
+            "security.still_banned",
+            "{network} is not banned on the site, but is still banned on {server}; its owner must lift that ban",
+            network = network.to_string(),
+            server = Message::resource(Kind::VirtualServer, &ban.virtual_server)
+        );
         return Err(Failure::new(409, "ban_failed", "Ban failed", detail));
     }
     pending_nodes.extend(failures.map(|(node, _)| node.clone()));

@@ -72,7 +72,7 @@ test("the overview turns red when clients are rejected, and links to the cause",
   await signIn(page, appliance.url);
   const verdict = page.getByLabel("Cluster health");
   await expect(verdict).toContainText("2 virtual servers are unavailable");
-  await expect(verdict).toContainText(`forum: ${BAD_COUNT} of the last ${BAD_COUNT} responses`);
+  await expect(verdict).toContainText(`forum: ${BAD_COUNT} of the last ${BAD_COUNT} requests or connections failed`);
   await expect(verdict).toHaveClass(/bad/);
   await expect(verdict).toContainText(/refused/i);
   await expect(verdict.getByRole("link", { name: "virtual server archive" })).toBeVisible();

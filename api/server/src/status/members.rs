@@ -58,8 +58,18 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
 /// Members that fail whatever is sent to them while no monitor says that they are down.
 fn failing(observers: &[(&str, &NodeStatus)]) -> impl Iterator<Item = ServingProblem> {
     let mut found = BTreeMap::<(&str, &str), (u64, Health, Vec<String>)>::new();
+    let has_traffic =
+        |status: &NodeStatus, pool: &str| status.pools.iter().any(|it| it.name == pool);
     for (node, status) in observers {
-        for member in status.members.iter().filter(|member| member.failures_in_row > 0) {
+        // After a failover, no request ends the old owner's row of failures. Older nodes do not report a pool's traffic.
+        let has_moved = |pool: &str| {
+            status.virtual_servers.iter().any(|it| it.recent.is_some())
+                && !has_traffic(status, pool)
+                && observers.iter().any(|(_, other)| has_traffic(other, pool))
+        };
+        for member in
+            status.members.iter().filter(|it| it.failures_in_row > 0 && !has_moved(&it.pool))
+        {
             if member.health != Health::Down && member.admin_state != AdminState::ForcedOffline {
                 let (count, health, seen_by) = found
                     .entry((&member.pool, &member.member))

@@ -1,4 +1,5 @@
-use ballast_model::status::VirtualServerStatus;
+use ballast_model::status::{PoolStatus, VirtualServerStatus};
+use serde_json::json;
 
 use super::*;
 use crate::status::tests::report;
@@ -33,4 +34,26 @@ fn a_virtual_server_is_judged_by_the_nodes_where_it_fails() {
     ] {
         assert_eq!(problem(counts).as_deref(), expected, "{counts:?}");
     }
+}
+
+#[test]
+fn the_failures_of_a_former_owner_are_dropped_once_another_node_has_the_traffic() {
+    let mut nodes = [report("a", 1), report("b", 2)];
+    let old = nodes[0].status.as_mut().unwrap();
+    let member = json!({
+        "pool": "web", "member": "m", "address": "10.0.0.1:80", "admin_state": "enabled", "health": "unmonitored",
+        "reason": "", "since_ms": 0, "last_probe_us": null, "in_flight": 0, "requests_total": 9, "failures_total": 9,
+        "failures_in_row": 9,
+    });
+    old.members = vec![serde_json::from_value(member).unwrap()];
+    old.virtual_servers = vec![VirtualServerStatus {
+        recent: Some(Outcomes::default()),
+        ..VirtualServerStatus::default()
+    }];
+    let count =
+        |nodes: &[NodeReport]| crate::status::members::problems(&Config::default(), nodes).len();
+    assert_eq!(count(&nodes), 1);
+    let recent = Outcomes { count: 5, failed_count: 0 };
+    nodes[1].status.as_mut().unwrap().pools = vec![PoolStatus { name: "web".to_owned(), recent }];
+    assert_eq!(count(&nodes), 0);
 }

@@ -56,7 +56,16 @@ pub(crate) async fn explain(call: &Call) -> Answer {
     }
     let is_for_site = request.site.is_some();
     if let Some(name) = request.site.take() {
+        let has_host = !request.host.is_empty();
         complete_for_site(call, &name, &mut request)?;
+        // Clients send a port that is not the default, and it is part of the cache key.
+        let server = known.state.config.virtual_servers.get(&request.virtual_server);
+        let port = request.port.or_else(|| server?.spec.port_numbers().next());
+        if let Some(port) =
+            port.filter(|it| !has_host && !request.host.is_empty() && ![80, 443].contains(it))
+        {
+            request.host = format!("{}:{port}", request.host);
+        }
     }
     let (scope, whole) = (call.scope(), call.app.snapshot());
     let server = whole.state.config.virtual_servers.get(&request.virtual_server);

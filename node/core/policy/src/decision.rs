@@ -167,7 +167,7 @@ pub struct Limit {
     counter: Box<str>,
     position: u32,
     parts: Box<[KeyPart]>,
-    /// Whether all paths that run a script share its counter.
+    /// Whether its rule names a script. In a site, all paths that run the script then share one counter.
     is_for_script: bool,
     /// The position of the last rule of its policy. A site cannot change the variables in the virtual server's keys.
     pub(crate) last_rule: u32,
@@ -362,7 +362,9 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         buffer.extend(limit.rate.emission_ns.to_be_bytes());
         buffer.extend(limit.rate.tolerance_ns.to_be_bytes());
         let subject = self.subject.requested();
-        let script = limit.is_for_script.then(|| spec::script_paths(subject.path).next()).flatten();
+        let script = (limit.is_for_script && self.policy.site.is_some())
+            .then(|| spec::script_paths(subject.path).next())
+            .flatten();
         let subject = Subject { path: script.unwrap_or(subject.path), ..subject };
         key::write(&subject, &limit.parts, limit.last_rule, buffer);
         hasher.hash(buffer)

@@ -124,6 +124,11 @@ pub(crate) fn explain(
         Ok(status) => report.status = status,
         Err(failure) => fail(&mut report, failure, head.is_grpc),
     }
+    let profile = listener.tls.as_ref().map(|it| it.of(client.server_name.as_deref()));
+    if client.identity_lines.is_none() && profile.is_some_and(|it| !it.lets_in(None)) {
+        let note = "tls: the handshake fails without a client certificate; a valid one is assumed";
+        report.filters.insert(0, note.to_owned());
+    }
     report
 }
 

@@ -28,20 +28,21 @@ async fn purging_a_virtual_server_purges_its_sites() -> Result<()> {
     let pool =
         owned("web", "a", &json!({"members": [{"address": member.ip(), "port": member.port()}]}));
     world.cluster.apply(&json!({"sites": [owned("web", "a", &spec)], "pools": [pool]})).await?;
-    world.get("a.test", "/", "").await?;
-    ensure!(world.get("a.test", "/", "").await?.contains("; hit"));
+    let host = format!("a.test:{}", world.address.port());
+    world.get(&host, "/", "").await?;
+    ensure!(world.get(&host, "/", "").await?.contains("; hit"));
     // The site policies hide nothing of the team's own cache.
     let explain =
         Request::api(Method::POST, ["explain"]).json(&json!({"site": "a", "path": "/"}))?;
     let explained = call(&world.web, explain).await.unwrap();
     ensure!(explained.contains("cache: hit"), "{explained}");
     world.cluster.ctl().run(["cache", "purge", "front", "--all"]).await?;
-    ensure!(!world.get("a.test", "/", "").await?.contains("; hit"));
+    ensure!(!world.get(&host, "/", "").await?.contains("; hit"));
     let purge = Request::api(Method::POST, ["virtual-servers", "front", "cache", "purge"])
         .json(&json!({"all": true}))?;
     call(&world.db, purge.clone()).await.expect_err("it has no site there");
     call(&world.web, purge).await.unwrap();
-    ensure!(!world.get("a.test", "/", "").await?.contains("; hit"));
+    ensure!(!world.get(&host, "/", "").await?.contains("; hit"));
     origin.abort();
     Ok(())
 }

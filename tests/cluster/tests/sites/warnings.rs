@@ -22,6 +22,13 @@ async fn the_plan_names_the_sites_that_lose_a_certificate() -> Result<()> {
         let report = apply(web, json!({"sites": [site("web", "shop", domain)]})).await.unwrap();
         ensure!(report.contains("site_needs_certificate") == is_missing, "{report}");
     }
+    let mut mutual = site("web", "mutual", "m.web.test");
+    mutual["spec"]["client_auth"] = json!({"mode": "required", "ca_pem": TestCa::new()?.pem()});
+    apply(web, json!({"sites": [mutual]})).await.unwrap();
+    let explain =
+        Request::api(Method::POST, ["explain"]).json(&json!({"site": "mutual", "path": "/"}))?;
+    let explained = call(web, explain).await.unwrap();
+    ensure!(explained.contains("fails without a client certificate"), "{explained}");
     let plan = |body: Value| {
         call(cluster.client(), Request::api(Method::POST, ["plan"]).json(&body).unwrap())
     };

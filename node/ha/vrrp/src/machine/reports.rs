@@ -124,9 +124,12 @@ impl GroupMachine {
         if self.state != State::Active || self.is_healthy() {
             return;
         }
-        // What a peer said before this node took over was true then.
+        // What a peer said before this node took over was true then. An owner that leaves says so in an advertisement,
+        // which can overtake its last report.
+        let was_left = matches!(self.reason, Some(Reason::PeerLeaving | Reason::Released));
+        let since = if was_left { self.since + self.interval() } else { self.since };
         let is_since = |node_id: &NodeId| {
-            self.reports.0.get(node_id).is_some_and(|reported| reported.at >= self.since)
+            self.reports.0.get(node_id).is_some_and(|reported| reported.at >= since)
         };
         let serving = self.serving_peers(HEALTHY_PRIORITY_MIN).map(|(node_id, _)| node_id);
         let healthier = serving.into_iter().find(is_since);

@@ -254,6 +254,19 @@ fn an_active_that_degrades_resigns_to_a_fresh_report_of_before() {
 }
 
 #[test]
+fn a_degraded_node_keeps_a_group_that_was_left_to_it_when_an_older_report_arrives() {
+    let mut rig = backup_of_peer();
+    rig.give(standing(60));
+    rig.give(signed_by(PEER, v4(LEAVING_PRIORITY)));
+    assert_eq!(reasons(&rig.tick_when_due()), [Reason::PeerLeaving]);
+    assert_eq!(reasons(&rig.pass(9_000).give(Input::Heartbeat(report(PEER, 180)))), []);
+    // A peer that still says so an interval later has stayed after all.
+    assert_eq!(reasons(&rig.run(INTERVAL_US)), []);
+    let effects = rig.give(Input::Heartbeat(report(PEER, 180)));
+    assert_eq!(reasons(&effects), [Reason::HealthierPeerActive]);
+}
+
+#[test]
 fn a_degraded_active_keeps_the_group_from_another_degraded_one() {
     let mut rig = Rig::active(v4_only());
     rig.give(standing(60));

@@ -213,6 +213,7 @@ fn Navigation() -> impl IntoView {
             {link("/ha".to_owned(), Symbol::HighAvailability, tr!("High availability"))}
             {link("/global-dns".to_owned(), Symbol::Regions, tr!("Global DNS"))}
             {link("/nodes".to_owned(), Symbol::Nodes, tr!("Nodes"))}
+            {all(&[Kind::Notifier])}
             {link("/changes".to_owned(), Symbol::Waiting, tr!("Changes"))}
             {link("/audit".to_owned(), Symbol::Audit, tr!("Audit trail"))}
             <Show when=move || session.may(Role::Admin)>

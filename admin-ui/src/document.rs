@@ -30,6 +30,7 @@ pub(crate) fn initial_document(kind: Kind, taken: &[u8]) -> Value {
         Kind::Pool => json!({ "members": [{}] }),
         Kind::DnsZone => json!({ "name_servers": [{}] }),
         Kind::GlobalName => json!({ "targets": [{}] }),
+        Kind::Notifier => json!({ "webhook": { "format": "slack" } }),
         Kind::WafRuleSet => json!({ "files": {} }),
         Kind::Script => json!({ "source": crate::script::EXAMPLE }),
         Kind::Token | Kind::User => json!({ "role": "viewer" }),

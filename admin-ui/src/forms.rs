@@ -187,7 +187,7 @@ impl Field {
 
     /// Whether the input must be masked.
     pub(crate) fn is_secret(&self) -> bool {
-        matches!(self.name.as_str(), "hmac_key" | "password" | "secret" | "secrets")
+        matches!(self.name.as_str(), "hmac_key" | "password" | "routing_key" | "secret" | "secrets")
     }
 }
 

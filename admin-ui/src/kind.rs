@@ -142,6 +142,12 @@ fn describe(kind: Kind) -> (&'static str, &'static str, &'static str, Symbol) {
             ),
             Symbol::Mesh,
         ),
+        Kind::Notifier => (
+            "notifier",
+            tr!("Notifiers"),
+            tr!("A notifier sends problems, recoveries and failovers by email or webhook."),
+            Symbol::Path("M4 11V7a4 4 0 0 1 8 0v4l1.5 1.5h-11ZM6.5 14.5h3"),
+        ),
         Kind::Script => (
             "script",
             tr!("Scripts"),

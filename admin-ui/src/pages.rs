@@ -10,6 +10,7 @@ mod changes;
 mod global;
 mod ha;
 mod import;
+mod incident;
 mod map;
 mod member;
 mod mesh;

@@ -13,6 +13,8 @@ use digest::Digest;
 
 /// The history's action name for a change to the administrative state of members.
 const SET_MEMBER: &str = "set_member_state";
+/// The same for the start or end of an incident action.
+const SET_ACTION: &str = ballast_model::history::SET_ACTION;
 /// The URL segment for the current configuration.
 const NOW: &str = "now";
 
@@ -320,7 +322,12 @@ pub(crate) fn later<'a>(
 fn is_declaration(entry: &HistoryEntry) -> bool {
     !matches!(
         entry.action.as_str(),
-        SET_MEMBER | "ask_for_certificate" | "go_on_alone" | "renew_certificate" | "seal_anew"
+        SET_ACTION
+            | SET_MEMBER
+            | "ask_for_certificate"
+            | "go_on_alone"
+            | "renew_certificate"
+            | "seal_anew"
     ) && entry.changed.iter().any(|changed| changed.kind.is_declarable())
 }
 
@@ -376,6 +383,7 @@ fn describe_action(action: &str, subject: &str) -> String {
             return say!("Required 2FA for role {subject} and above", subject);
         }
         "seal_anew" => tr!("Re-encrypted with the new key"),
+        SET_ACTION => return say!("Incident action: {subject}", subject),
         SET_MEMBER => return operation(subject),
         "set_node_role" => return say!("Changed role to {subject}", subject),
         "set_up" => tr!("Created the first administrator"),

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::diagnostic::{Severity, Subject};
+use ballast_model::diagnostic::{Explained, Severity, Subject, by_cause};
 use ballast_model::{Diagnostic, Kind, ResourceRef};
 use serde_json::Value;
 
@@ -17,27 +17,34 @@ pub(crate) struct ProblemGroup {
     pub(crate) about: Option<ResourceRef>,
     /// The virtual servers that cannot serve clients because of it.
     pub(crate) unserved: Vec<String>,
-    /// Ordered by severity, worst first.
+    /// A cause with its symptoms first, then by severity, worst first.
     pub(crate) problems: Vec<Diagnostic>,
 }
 
 impl ProblemGroup {
     /// The severity of the worst problem.
     pub(crate) fn severity(&self) -> Severity {
-        self.problems.first().map_or(Severity::Info, |problem| problem.severity)
+        self.problems
+            .iter()
+            .map(|it| it.severity)
+            .min_by_key(|it| rank(*it))
+            .unwrap_or(Severity::Info)
     }
 }
 
 /// Groups all problems. The groups that take down the most virtual servers come first.
-pub(crate) fn problem_groups(problems: Vec<Diagnostic>) -> Vec<ProblemGroup> {
+pub(crate) fn problem_groups(problems: &[Diagnostic]) -> Vec<ProblemGroup> {
     let mut found = BTreeMap::<Option<ResourceRef>, (BTreeSet<String>, Vec<Diagnostic>)>::new();
-    for problem in problems {
-        let (unserved, own) = found.entry(about(&problem)).or_default();
-        unserved.extend(unserved_servers(&problem));
-        own.push(problem);
+    let mut explained = by_cause(problems);
+    explained.sort_by_key(|it| (it.symptoms.is_empty(), rank(it.cause.severity)));
+    for Explained { cause, symptoms } in explained {
+        let (unserved, own) = found.entry(about(cause)).or_default();
+        for problem in [cause].into_iter().chain(symptoms) {
+            unserved.extend(unserved_servers(problem));
+            own.push(problem.clone());
+        }
     }
-    let trouble = |(about, (unserved, mut problems)): (_, (BTreeSet<String>, Vec<Diagnostic>))| {
-        problems.sort_by_key(|problem| rank(problem.severity));
+    let trouble = |(about, (unserved, problems)): (_, (BTreeSet<String>, Vec<Diagnostic>))| {
         ProblemGroup { about, unserved: unserved.into_iter().collect(), problems }
     };
     let mut problem_groups: Vec<_> = found.into_iter().map(trouble).collect();

@@ -81,7 +81,10 @@ impl Writer {
             Some(revision) => options.if_revision(revision),
             None => options.if_absent(),
         };
-        let written = self.session.client().put_value(kind, name, document, &options).await;
+        // The form showed the field that incident actions set, so clearing it there ends the action.
+        let mut document = document.clone();
+        ballast_model::incident::spell_out(kind, &mut document);
+        let written = self.session.client().put_value(kind, name, &document, &options).await;
         self.live.refresh();
         let written = written.map_err(|error| explain_write(&error))?;
         let title = sentence(&kind::title(kind, name));

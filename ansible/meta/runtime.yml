@@ -21,6 +21,7 @@ action_groups:
     - global_site
     - identity_provider
     - import_info
+    - incident_action
     - jwt_provider
     - mesh
     - mesh_call_info
@@ -30,6 +31,7 @@ action_groups:
     - mesh_workload
     - monitor
     - node
+    - notifier
     - policy
     - pool
     - pool_member

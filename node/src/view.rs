@@ -38,7 +38,7 @@ use tokio::sync::{broadcast, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::view::file_roots::FileRoots;
-use crate::view::metrics::{write_clock, write_node, write_state_dir};
+use crate::view::metrics::{write_actions, write_clock, write_node, write_state_dir};
 
 pub(crate) mod file_roots;
 pub(crate) mod metrics;
@@ -234,6 +234,7 @@ impl NodeView for View {
             bgp: None,
             defenses: Vec::new(),
             gslb: None,
+            notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
         };
@@ -388,6 +389,7 @@ impl NodeView for View {
         write_state_dir(&mut metrics, &self.state_dir);
         self.audit_export.write_metrics(&mut metrics);
         let snapshot = self.store().map(|store| store.snapshot()).unwrap_or_default();
+        write_actions(&mut metrics, &snapshot.state.config);
         if let Some(traffic) = &self.traffic {
             traffic.write_metrics(&mut metrics, &status);
             self.revocation_lists.write(&mut metrics, &snapshot.state.config.virtual_servers);

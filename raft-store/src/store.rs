@@ -50,6 +50,7 @@ mod auditing;
 mod clocks;
 mod compaction;
 pub(crate) mod contact;
+mod deadlines;
 mod disk;
 mod forwarding;
 mod lag;

@@ -51,6 +51,33 @@ test("draining a site changes the explained response", async ({ page }) => {
   await shot(page, "global-dns");
 });
 
+test("the overview lists incident actions, and a resource's page starts one", async ({ page }) => {
+  await api.put("regions/bots", { spec: {} });
+  await signIn(page, `${appliance.url}/regions/bots`);
+  await page.getByRole("button", { name: "Add temporarily…" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Network").fill("203.0.113");
+  await dialog.getByRole("button", { name: "Add temporarily" }).click();
+  await expect(dialog).toContainText("Enter an IP address or a network");
+  await dialog.getByLabel("Network").fill("203.0.113.0/24");
+  await dialog.getByLabel("Reason").fill("<b>scraper</b>");
+  await expectAccessible(page);
+  await shot(page, "incident-start");
+  await dialog.getByRole("button", { name: "Add temporarily" }).click();
+  const actions = page.getByRole("table", { name: "Incident actions" });
+  await expect(actions.getByRole("row", { name: /bots/ })).toContainText("<b>scraper</b>");
+
+  await page.getByRole("link", { name: "Overview" }).click();
+  await expect(actions.getByRole("row", { name: /fra/ })).toContainText("Drained");
+  await expect(actions.getByRole("row", { name: /bots/ })).toContainText("203.0.113.0/24");
+  await expectAccessible(page);
+  await shot(page, "incident-actions");
+  for (const name of [/fra/, /bots/]) {
+    await actions.getByRole("row", { name }).getByRole("button", { name: /End/ }).click();
+    await expect(actions.getByRole("row", { name })).toHaveCount(0);
+  }
+});
+
 test("a BGP session that is down is shown with its cause", async ({ page }) => {
   await api.put("bgp-peers/tor", { spec: { address: "127.0.0.1", port: await freePort(), asn: 65000, local_asn: 65001 } });
   await signIn(page, `${appliance.url}/ha`);

@@ -11,6 +11,7 @@ use clap::{Parser, Subcommand};
 
 mod bench;
 mod build;
+mod chaos;
 mod check;
 mod compare;
 mod console;
@@ -175,6 +176,13 @@ enum Task {
         #[arg(long, default_value_t = 1_000)]
         kill_rounds: u32,
     },
+    /// Inject random faults into real clusters, and check what clients and the status show; as root.
+    #[command(disable_help_flag = true)]
+    Chaos {
+        /// `--seed N`, `--layout L`, `--mode M`, `--faults N`, `--jobs N`; `--help` lists all options.
+        #[arg(allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// Namespaces to try things in by hand.
     Lab {
         #[command(subcommand)]
@@ -246,6 +254,7 @@ fn perform(task: Task) -> Result<()> {
         }
         Task::Fuzz { target, seconds, keep } => fuzz::run(target.as_deref(), seconds, keep),
         Task::Sweep { minutes, kill_rounds } => sweep::run(minutes, kill_rounds),
+        Task::Chaos { options } => chaos::run(&options),
         Task::Lab { action } => demo::lab(match action {
             LabAction::Up => "up",
             LabAction::Down => "down",

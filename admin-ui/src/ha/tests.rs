@@ -58,6 +58,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         pool_outages: Vec::new(),
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
         bgp: None,
@@ -74,6 +75,8 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
 
 fn status(nodes: Vec<NodeReport>) -> ClusterStatus {
     ClusterStatus {
+        actions: Vec::new(),
+        action_count: 0,
         cluster_name: "c".to_owned(),
         index: 1,
         leader: None,

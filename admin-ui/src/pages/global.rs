@@ -2,20 +2,20 @@
 
 mod explain;
 
-use ballast_model::Kind;
+use ballast_client::ActionOptions;
 use ballast_model::gslb::{
     GlobalNameStatus, GlobalSiteStatus, GlobalTargetStatus, GslbSummary, SiteLink, TargetState,
 };
+use ballast_model::incident::ActionType;
+use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
+use super::incident::Actions;
 use super::{NewButton, name_page, problems_where};
 use crate::components::{Badge, Button, Empty, Loading, Symbol, Table, Toasts, Tone};
-use crate::editor::Editor;
 use crate::i18n::{self, tr};
 use crate::live::Live;
-use crate::session::{self, Session};
-use crate::writing::Writer;
 use crate::{format, kind};
 
 const KINDS: [Kind; 3] = [Kind::DnsZone, Kind::GlobalSite, Kind::GlobalName];
@@ -104,20 +104,20 @@ fn site_row(name: String, summary: Memo<GslbSummary>) -> AnyView {
     let figure = move |text: fn(&GlobalSiteStatus) -> String| {
         view! { <td class="number">{move || site.with(|it| if it.link == SiteLink::ThirdParty { "–".to_owned() } else { text(it) })}</td> }
     };
-    let (editor, writer, session, toasts) =
-        (Editor::here(), Writer::here(), Session::here(), Toasts::here());
+    let (actions, live, toasts) = (Actions::here(), Live::here(), Toasts::here());
+    let resource = move || ResourceRef { kind: Kind::GlobalSite, name: name.get_value() };
     let button = move || {
         let drains = !is_drained.get();
         let text = if drains { tr!("Drain") } else { tr!("Enable") };
         let press = move || {
-            let name = name.get_value();
+            let site = resource();
             spawn_local(async move {
-                if let Err(problem) = set_drained(session, writer, &name, drains).await {
-                    toasts.bad(kind::title(Kind::GlobalSite, &name), &problem);
+                if let Err(problem) = set_drained(actions, live, &site, drains).await {
+                    toasts.bad(kind::title(Kind::GlobalSite, &site.name), &problem);
                 }
             });
         };
-        editor.may_write(Kind::GlobalSite).then(|| view! { <Button text press /> })
+        actions.may_change(&resource()).then(|| view! { <Button text press /> })
     };
     view! {
         <tr>
@@ -133,17 +133,15 @@ fn site_row(name: String, summary: Memo<GslbSummary>) -> AnyView {
 }
 
 async fn set_drained(
-    session: Session,
-    writer: Writer,
-    name: &str,
+    actions: Actions,
+    live: Live,
+    site: &ResourceRef,
     drained: bool,
 ) -> Result<(), ballast_model::Problem> {
-    let mut site = session
-        .client()
-        .get_value(Kind::GlobalSite, name)
-        .await
-        .map_err(|it| session::explain(&it))?;
-    if !drained && site["spec"]["drained"] != true {
+    let is_drained_here = live.status.with_untracked(|status| {
+        status.iter().flat_map(|it| &it.actions).any(|it| it.resource == *site)
+    });
+    if !drained && !is_drained_here {
         let detail = tr!("The site is drained in its own cluster. Enable it there.");
         return Err(ballast_model::Problem::new(
             0,
@@ -152,8 +150,7 @@ async fn set_drained(
             detail,
         ));
     }
-    site["spec"]["drained"] = drained.into();
-    writer.put(Kind::GlobalSite, &site, site["revision"].as_u64()).await.map(drop)
+    actions.set(site, drained.then_some(ActionType::Drain), ActionOptions::default()).await
 }
 
 fn site_badges(site: &GlobalSiteStatus) -> AnyView {

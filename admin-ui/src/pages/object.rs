@@ -2,13 +2,14 @@
 
 mod controlled;
 mod entries;
+mod notifier;
 mod script;
 mod shared_table;
 mod tabs;
 mod waf_rule_set;
 
 use ballast_model::diagnostic::{Severity, Subject};
-use ballast_model::{Diagnostic, Kind, Problem};
+use ballast_model::{Diagnostic, Kind, Problem, ResourceRef};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
@@ -91,6 +92,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         Kind::Mesh => Some(mesh_link("")),
         Kind::MeshService => Some(mesh_link(&name)),
         Kind::Monitor => Some(entries::checked_members(name.clone())),
+        Kind::Notifier => Some(notifier::card(&name)),
         Kind::WafRuleSet => Some(waf_rule_set::card(name.clone(), document_in(read))),
         Kind::Script => Some(script::cards(name.clone(), document_in(read))),
         Kind::Site => Some(super::virtual_server::site_cards(&name, document_in(read))),
@@ -106,6 +108,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
             | Kind::JwtProvider
             | Kind::Mesh
             | Kind::MeshService
+            | Kind::Notifier
             | Kind::Region
             | Kind::Script
             | Kind::TrafficGroup
@@ -114,12 +117,14 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     let site = name.clone();
     let is_of_site = move |it: &Diagnostic| crate::site::hosts::sites_of(it).any(|it| it == site);
     let problems = problems.or_else(|| (kind == Kind::Site).then(|| problems_where(is_of_site)));
+    let actions = super::incident::list(Some(ResourceRef { kind, name: name.clone() }));
     let rules = (kind == Kind::Policy).then(|| view! { <PolicyRules name=name.clone() /> });
     view! {
         <BackToAll kind />
         <ObjectHead kind name=name.clone() />
         <ObjectTabs kind name>
             {problems}
+            {actions}
             {rules}
             {own}
             {content}
@@ -260,8 +265,9 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
                 <p class="quiet">{move || description.get()}</p>
                 {move || controlled::mark(&labels.get()?)}
             </div>
-            <Show when=may_write>
-                <div class="button-row">
+            <div class="button-row">
+                {super::incident::start_button(ResourceRef { kind, name: name.get_value() })}
+                <Show when=may_write>
                     <Show when=may_change>
                         <Button
                             symbol=Symbol::Edit
@@ -286,8 +292,8 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
                                 </Show>
                             }
                         })}
-                </div>
-            </Show>
+                </Show>
+            </div>
         </header>
     }
 }

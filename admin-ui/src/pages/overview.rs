@@ -52,6 +52,7 @@ fn Loaded() -> impl IntoView {
     let frame = Frame::new(past);
     view! {
         {verdict::draw(past)}
+        {super::incident::list(None)}
         {tiles::draw(past)}
         {last_hour(frame)}
         <GroupLines />

@@ -9,8 +9,9 @@ use leptos_router::hooks::use_params_map;
 
 use super::object::{BackToAll, ObjectHead, ObjectTabs, pair, problems_where};
 use super::{algorithm_text, name_page};
-use crate::components::{Empty, HealthBar, Loading, Symbol, UsedBy, Uses};
+use crate::components::{Button, Empty, HealthBar, Loading, Symbol, UsedBy, Uses};
 use crate::declared::PoolView;
+use crate::editor::Editor;
 use crate::format;
 use crate::i18n::{say, tr};
 use crate::live::Live;
@@ -68,6 +69,10 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
             pool.as_ref().map(members).unwrap_or_default()
         })
     });
+    let editor = Editor::here();
+    let is_unmonitored = Memo::new(move |_| {
+        pool.with(|it| it.as_ref().is_some_and(|it| it.spec.monitors.is_empty()))
+    });
     // The table shows why members are down.
     let is_of_pool = move |it: &Diagnostic| {
         let subject = it.resource.as_ref().filter(|it| it.kind == Kind::Pool.singular());
@@ -86,6 +91,14 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
                 {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
                 {move || troubled(&rows.read(), live.now_ms.get())}
                 {move || pool.with(|pool| pool.as_ref().map(|pool| facts(live, pool)))}
+                <Show when=move || is_unmonitored.get() && editor.may_change(Kind::Pool, &stored.read_value())>
+                    <p>
+                        <Button
+                            text=tr!("Add a health check…")
+                            press=move || editor.edit(Kind::Pool, &stored.read_value())
+                        />
+                    </p>
+                </Show>
             </section>
             <section class="card" aria-labelledby="members-head">
                 <Members name=stored.get_value() rows actions />

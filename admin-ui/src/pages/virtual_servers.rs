@@ -142,7 +142,7 @@ fn with_failing_sites(status: &ClusterStatus, index: &Index) -> BTreeMap<String,
 
 fn wholly_unserved(status: &ClusterStatus) -> impl Iterator<Item = String> {
     let general = status.diagnostics.iter().filter(|it| !is_host_specific(it)).cloned();
-    problem_groups(general.collect()).into_iter().flat_map(|trouble| trouble.unserved)
+    problem_groups(&general.collect::<Vec<_>>()).into_iter().flat_map(|trouble| trouble.unserved)
 }
 
 impl Told<'_> {

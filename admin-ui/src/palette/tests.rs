@@ -91,6 +91,8 @@ fn suggestions_list_problems_before_recent_destinations() {
         message: "all members are down".to_owned(),
     };
     let status = ClusterStatus {
+        actions: Vec::new(),
+        action_count: 0,
         cluster_name: String::new(),
         index: 1,
         leader: None,

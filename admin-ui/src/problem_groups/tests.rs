@@ -35,7 +35,7 @@ fn told(problem_groups: &[ProblemGroup]) -> Vec<(String, Vec<&str>, usize)> {
 
 #[test]
 fn a_down_pool_is_one_group_with_all_affected_virtual_servers() {
-    let problem_groups = problem_groups(vec![
+    let problem_groups = problem_groups(&[
         ClusterProblem::NoLeader {}.into(),
         member_down("spare", "s1"),
         member_down("web", "w1"),
@@ -67,7 +67,7 @@ fn a_listener_error_is_grouped_under_its_virtual_server() {
         address: "10.0.0.9:25".to_owned(),
         error: "address in use".to_owned(),
     };
-    let problem_groups = problem_groups(vec![port.into()]);
+    let problem_groups = problem_groups(&[port.into()]);
     assert_eq!(told(&problem_groups), [("virtual-servers/mail".to_owned(), vec!["mail"], 1)]);
 }
 
@@ -75,6 +75,6 @@ fn a_listener_error_is_grouped_under_its_virtual_server() {
 fn problems_of_newer_nodes_are_shown_too() {
     let mut newer = Diagnostic::text_only("the warp core is cold");
     newer.resource = Some(Subject { kind: "warp_core".to_owned(), ..Subject::default() });
-    let problem_groups = problem_groups(vec![newer]);
+    let problem_groups = problem_groups(&[newer]);
     assert_eq!(told(&problem_groups), [(String::new(), vec![], 1)]);
 }

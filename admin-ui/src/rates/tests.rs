@@ -30,6 +30,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             pool_outages: Vec::new(),
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
+            notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
             bgp: None,
@@ -48,6 +49,8 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
         error_key: None,
     };
     ClusterStatus {
+        actions: Vec::new(),
+        action_count: 0,
         cluster_name: "test".to_owned(),
         index: 1,
         leader: None,

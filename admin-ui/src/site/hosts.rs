@@ -122,7 +122,10 @@ pub(super) fn of_condition(condition: &Value) -> Vec<String> {
 /// The names of the site resources that a problem concerns.
 pub(crate) fn sites_of(problem: &Diagnostic) -> impl Iterator<Item = &str> {
     let own = problem.resource.as_ref().filter(|it| it.kind == Kind::Site.singular());
-    let listed = problem.parameters.get("sites").filter(|_| problem.code == "site_unserved");
+    let listed = problem
+        .parameters
+        .get("sites")
+        .filter(|_| matches!(problem.code.as_str(), "site_unserved" | "group_clients_failing"));
     let listed = listed.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
     listed.chain(own.map(|it| it.name.as_str()))
 }
@@ -130,7 +133,7 @@ pub(crate) fn sites_of(problem: &Diagnostic) -> impl Iterator<Item = &str> {
 /// Whether a problem affects only the sites or host names that it lists, and not the virtual server's other sites.
 pub(crate) fn is_host_specific(problem: &Diagnostic) -> bool {
     problem.parameters.get("hosts").and_then(Value::as_array).is_some_and(|hosts| !hosts.is_empty())
-        || sites_of(problem).next().is_some()
+        || sites_of(problem).next().is_some() && !problem.parameters.contains_key("virtual_servers")
 }
 
 /// Domains as a comma-separated list for people to read.

@@ -61,6 +61,7 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             pool_outages: Vec::new(),
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
+            notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
             bgp: None,
@@ -74,6 +75,8 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
         error_key: None,
     };
     ClusterStatus {
+        actions: Vec::new(),
+        action_count: 0,
         cluster_name: "test".to_owned(),
         index: 7,
         leader: Some("a".to_owned()),

@@ -80,10 +80,22 @@ fn failing_since_ms(points: &[MeasuredPoint]) -> Option<u64> {
     None
 }
 
-/// A 5xx response from a member is not a connection failure, but it is still an error for the client.
+/// A 5xx response is an error for the client, and so is a connection that a member or the node has failed. Refusals that
+/// the configuration intends, and clients that leave, are not.
 fn is_bad(point: &MeasuredPoint) -> bool {
+    const OURS: [&str; 7] = [
+        "circuit_open",
+        "connect_",
+        "connection_limit",
+        "no_member",
+        "overload",
+        "queue_",
+        "upstream_",
+    ];
     let errors = point.responses.get("5xx").copied().unwrap_or_default();
-    errors.max(point.failed) * 100 >= point.requests * BAD_MIN_PERCENT
+    let failures =
+        point.failures.iter().filter(|(code, _)| OURS.iter().any(|it| code.starts_with(it)));
+    errors.max(failures.map(|(_, count)| count).sum()) * 100 >= point.requests * BAD_MIN_PERCENT
 }
 
 /// Formats a share as a percentage. It is never rounded to 0 or 100.

@@ -167,6 +167,10 @@ fn events_shortly_before_errors_began_are_possible_causes() {
 
     measured.points.push(point(140_000, 50, 1));
     assert_eq!(ResponseStats::new(&measured).failing_since_ms, None, "it is well again");
+    let mut denied = point(150_000, 9, 0);
+    (denied.failed, denied.failures) = (9, [("auth_required".to_owned(), 9)].into());
+    measured.points.push(denied);
+    assert_eq!(ResponseStats::new(&measured).failing_since_ms, None, "a 401 is no outage");
     measured.points = vec![point(100_000, 0, 9)];
     assert_eq!(ResponseStats::new(&measured).failing_since_ms, None, "it never was well");
 }

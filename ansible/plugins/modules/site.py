@@ -1249,7 +1249,8 @@ options:
   maintenance:
     description:
       - >-
-        Puts the site into maintenance: its requests get 503.
+        Puts the site into maintenance: its requests get 503. Operators can set this with C(ballastctl site
+        maintenance).
       - Maintenance of a site.
     type: dict
     suboptions:

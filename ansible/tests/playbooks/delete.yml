@@ -26,6 +26,8 @@
       ballast.lb.global_site: {name: cloud, state: absent}
     - name: Delete a DNS zone
       ballast.lb.dns_zone: {name: gslb, state: absent}
+    - name: Delete a notifier
+      ballast.lb.notifier: {name: ops, state: absent}
     - name: Delete a BGP peer
       ballast.lb.bgp_peer: {name: tor, state: absent}
     - name: Delete a traffic group

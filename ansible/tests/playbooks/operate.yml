@@ -161,6 +161,23 @@
       register: ban
       failed_when: ban is failed or ban.changed != item.1
 
+    - name: Create a deny list
+      ballast.lb.region: {name: blocked}
+
+    - name: Block a network and unblock it, twice each
+      ballast.lb.incident_action:
+        action: block
+        name: blocked
+        network: 203.0.113.7
+        duration_s: 600
+        state: "{{ item.0 }}"
+      loop: [[present, true], [present, false], [absent, true], [absent, false]]
+      register: block
+      failed_when: block is failed or block.changed != item.1
+
+    - name: Delete the deny list
+      ballast.lb.region: {name: blocked, state: absent}
+
     - name: Explain an allowed and a denied mesh call
       ballast.lb.mesh_call_info: {service: orders, from: storefront, method: "{{ item.0 }}", path: /orders/1}
       loop: [[GET, true], [POST, false]]

@@ -24,18 +24,21 @@ mod ha;
 mod history;
 mod identity_provider;
 mod import;
+mod incident;
 mod login;
 mod logout;
 mod manual;
 mod member;
 mod mesh;
 mod node;
+mod notifier;
 mod region;
 mod restore;
 mod schema;
 mod script;
 mod security;
 mod simulate;
+mod site;
 mod status;
 mod support_bundle;
 mod tail;
@@ -144,6 +147,8 @@ enum Command {
     Mesh(mesh::Mesh),
     #[command(subcommand)]
     Node(node::Node),
+    #[command(subcommand)]
+    Notifier(notifier::Notifier),
     Password(account::Password),
     /// Preview the changes that configuration files would make (same as `apply --dry-run`)
     #[command(
@@ -159,6 +164,8 @@ enum Command {
     Rollback(history::Rollback),
     Schema(schema::Schema),
     Simulate(Box<simulate::Simulate>),
+    #[command(subcommand)]
+    Site(site::Site),
     Status(status::Status),
     SupportBundle(support_bundle::SupportBundle),
     Tail(tail::Tail),
@@ -252,6 +259,7 @@ impl Cli {
             Command::Manual(command) => command.run(),
             Command::Member(command) => command.run(&context).await,
             Command::Node(command) => command.run(&context).await,
+            Command::Notifier(command) => command.run(&context).await,
             Command::Password(command) => command.run(&context).await,
             Command::Plan(command) => command.planned().run(&context).await,
             Command::Autopilot(command) => command.run(&context).await,
@@ -263,6 +271,7 @@ impl Cli {
             Command::Restore(command) => command.run(&context).await,
             Command::Rollback(command) => command.run(&context).await.map_err(history::advised),
             Command::Schema(command) => command.run(&context),
+            Command::Site(command) => command.run(&context).await,
             Command::Status(command) => command.run(&context).await,
             Command::SupportBundle(command) => command.run(&context).await,
             Command::Tail(command) => command.run(&context).await,

@@ -166,6 +166,21 @@ impl Client {
         self.send(&request.options(options)).await?.written()
     }
 
+    /// Applies a JSON merge patch to a resource of any kind.
+    ///
+    /// # Errors
+    /// As for [`Client::patch`].
+    pub async fn patch_value(
+        &self,
+        kind: Kind,
+        name: &str,
+        patch: &Value,
+        options: &WriteOptions,
+    ) -> Result<Written<Value>, ClientError> {
+        let request = Request::api(Method::PATCH, [kind.plural(), name]).merge_patch(patch)?;
+        self.send(&request.options(options)).await?.written()
+    }
+
     async fn list_as<T: DeserializeOwned>(
         &self,
         kind: Kind,

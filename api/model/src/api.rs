@@ -198,6 +198,15 @@ pub struct SessionInfo {
     pub csrf_token: Option<String>,
 }
 
+/// What a Kubernetes controller says about itself: `POST /controllers/{name}/report`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ControllerReport {
+    /// Why it cannot update its resources. Absent if it works.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
 /// Options for draining a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

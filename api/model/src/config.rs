@@ -19,12 +19,14 @@ pub mod defaults;
 pub(crate) mod edits;
 mod filters;
 mod in_use;
+mod incident;
 pub(crate) mod indexed;
 mod invariants;
 mod listeners;
 mod member_states;
 mod mesh;
 mod modes;
+mod notifiers;
 pub(crate) mod reading;
 pub(crate) mod rejection;
 mod routing;
@@ -37,6 +39,7 @@ mod unix_sockets;
 pub use crate::base::kind::Kind;
 pub use crate::base::resource::Reference;
 pub(crate) use edits::Rules;
+pub use incident::IncidentActions;
 pub use sites::{Frontend, derived_from, is_derived};
 use table::Stamp;
 pub use table::Table;
@@ -189,6 +192,15 @@ macro_rules! config {
                 match self { $( Self::$Variant(draft) => &mut draft.labels, )* }
             }
 
+            /// Whether the document that it was read from gives the field that incident actions set.
+            pub fn gives_action_field(&self) -> bool {
+                match self { $( Self::$Variant(draft) => draft.gives_action_field, )* }
+            }
+
+            fn give_action_field(&mut self) {
+                match self { $( Self::$Variant(draft) => draft.gives_action_field = true, )* }
+            }
+
             /// Its secret, sealed with the cluster's key, if it has one.
             pub fn sealed(&self) -> Option<&Sealed> {
                 match self { $( Self::$Variant(draft) => draft.spec.sealed(), )* }
@@ -251,6 +263,9 @@ macro_rules! config {
                 #[serde(default, skip_serializing_if = "is_omitted")]
                 pub $field: Table<spec::$module::$Spec>,
             )*
+            /// The incident actions that operators started. Their effects are in the resources.
+            #[serde(default, skip_serializing_if = "IncidentActions::is_empty")]
+            pub actions: IncidentActions,
         }
 
         impl Config {
@@ -274,7 +289,10 @@ macro_rules! config {
             /// no longer there: for showing, not for applying.
             #[must_use]
             pub fn filtered(&self, keeps: impl Fn(Kind, &Labels) -> bool) -> Self {
-                Self { $( $field: self.$field.filtered(|labels| keeps(Kind::$Variant, labels)), )* }
+                Self {
+                    $( $field: self.$field.filtered(|labels| keeps(Kind::$Variant, labels)), )*
+                    actions: self.actions.clone(),
+                }
             }
 
             fn revision(&self, kind: Kind, name: &str) -> Option<u64> {
@@ -291,11 +309,18 @@ macro_rules! config {
             }
 
             fn put(&mut self, draft: AnyDraft, stamp: Stamp<'_>) {
+                let (kind, name) = (draft.kind(), draft.name().to_owned());
                 match draft { $( AnyDraft::$Variant(draft) => self.$field.put(draft, stamp), )* }
+                self.prune_actions(kind, &name);
+            }
+
+            fn touch(&mut self, kind: Kind, name: &str, stamp: Stamp<'_>) {
+                match kind { $( Kind::$Variant => self.$field.touch(name, stamp), )* }
             }
 
             fn remove(&mut self, kind: Kind, name: &str) {
                 match kind { $( Kind::$Variant => self.$field.remove(name), )* }
+                self.prune_actions(kind, name);
             }
 
             /// Calls `visit` with the kind, name and revision of every resource that has a sealed secret, and with that.

@@ -24,6 +24,7 @@ mod declaration;
 mod exposure;
 mod identity;
 mod ignored;
+mod incident;
 mod loops;
 mod mesh;
 mod modes;
@@ -112,11 +113,14 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
         warnings.extend(draft_warnings(config, &complete));
         warnings.extend(cache::warnings(&complete));
         warnings.extend(ignored::warnings(&complete));
+        warnings.extend(incident::warning(config, &complete));
         warnings.extend(monitors::warnings(&complete));
     }
     if options.prune {
         let declared: BTreeSet<_> = items.iter().map(|item| item.resource.clone()).collect();
         items.extend(undeclared(config, &declared, options));
+        let deleted = items.iter().filter(|item| item.action == PlanAction::Delete);
+        warnings.extend(deleted.filter_map(|item| incident::of_deletion(config, &item.resource)));
     }
     warnings.extend(auth::warnings(config, drafts));
     warnings.extend(loops::warnings(config, drafts));
@@ -257,6 +261,7 @@ const SECRETS: &[&str] = &[
     "password_hash",
     "password_sealed",
     "recovery_hashes",
+    "routing_key",
     "secret_hash",
     "secret_sealed",
     "secret_sha256",

@@ -7,6 +7,7 @@ pub mod explain;
 pub mod ha;
 pub mod measurements;
 pub(crate) mod mesh;
+pub mod notifier;
 pub mod packets;
 pub(crate) mod routing;
 pub mod script;

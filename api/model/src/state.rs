@@ -38,7 +38,7 @@ mod roles;
 mod signing_in;
 
 pub use alone::{DroppedNode, DroppedNodes};
-pub use pending::{DownMembers, PendingChange, PendingVerdict};
+pub use pending::{DownMembers, PendingAction, PendingChange, PendingVerdict};
 pub use provisional::{ProvisionalChange, UndoneChange};
 
 /// The whole configuration as of one Raft index; immutable, the only thing that data planes read.
@@ -263,7 +263,10 @@ impl State {
             }
             CommandBody::NoteIssuance { .. } => self.note_issuance(rules, index, command),
             CommandBody::RecordMemberChange { pool, pool_uid, .. } => {
-                Ok(self.recorded_pool(pool, pool_uid))
+                Ok(self.recorded(&ResourceRef { kind: Kind::Pool, name: pool.clone() }, pool_uid))
+            }
+            CommandBody::RecordActionChange { resource, uid, .. } => {
+                Ok(self.recorded(resource, uid))
             }
             CommandBody::RecordAccesses { .. }
             | CommandBody::RecordMoves { .. }

@@ -4,4 +4,5 @@ pub(crate) mod alone;
 pub(crate) mod cache;
 pub(crate) mod cluster;
 pub(crate) mod ha;
+pub(crate) mod incident;
 pub(crate) mod nodes;

@@ -30,8 +30,8 @@ use crate::base::failure::{Answer, Failure};
 
 pub(crate) use errors::without_others;
 pub(crate) use escalation::check_no_escalation;
-pub(crate) use observed::{limit_diagnostics, limit_event, limit_metrics};
-pub use observed::{owns_frontend, sees};
+pub use observed::{limit_diagnostics, owns_frontend, sees};
+pub(crate) use observed::{limit_event, limit_metrics};
 pub use requests::limit_matches;
 pub(crate) use requests::{limit_explanation, limit_packet, limit_record};
 pub(crate) use unconfirmed::owns_change;
@@ -51,11 +51,13 @@ pub(crate) fn cluster_wide() -> Failure {
 }
 
 fn name_taken(resource: &ResourceRef) -> Failure {
-    refused(message!(
+    let mut failure = refused(message!(
         "scope.name_taken",
         "{resource} already exists outside your scope; choose another name",
         resource = Message::from(resource)
-    ))
+    ));
+    failure.problem.referrers.push(resource.clone());
+    failure
 }
 
 /// Returns the part of a snapshot that an account can see. Nodes are kept for the checks of version compatibility.
@@ -261,7 +263,8 @@ fn check_before(
             "scoped accounts cannot change teams; ask an administrator for more domains, ports or quota"
         )));
     }
-    if !is_for_teams(edit.kind) {
+    let is_silence = edit.kind == Kind::Notifier && matches!(edit.action, EditAction::SetAction(_));
+    if !is_for_teams(edit.kind) && !is_silence {
         return Err(cluster_wide());
     }
     if was.is_none_or(|was| scope.owns(was.labels())) {
@@ -276,7 +279,7 @@ fn check_before(
     }
     match edit.action {
         EditAction::Put { .. } => Err(name_taken(&edit.resource())),
-        EditAction::Delete | EditAction::SetMember { .. } => {
+        EditAction::Delete | EditAction::SetAction(_) | EditAction::SetMember { .. } => {
             Err(Failure::missing(edit.kind, &edit.name))
         }
     }
@@ -327,8 +330,8 @@ fn check_after(
     }
 }
 
-/// Adds preconditions, so that the edits fail if a resource has changed since [`check`] ran. Member state changes are
-/// exempt, because they affect neither labels nor references.
+/// Adds preconditions, so that the edits fail if a resource has changed since [`check`] ran. Member states and
+/// incident actions are exempt, because they affect neither labels nor references.
 pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
     let (CommandBody::Edit { edits } | CommandBody::ProvisionalEdit { edits, .. }) = body else {
         return;
@@ -338,7 +341,7 @@ pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
     }
     for edit in edits.iter_mut() {
         let is_open = matches!(edit.precondition, Precondition::Any | Precondition::Exists);
-        if is_open && !matches!(edit.action, EditAction::SetMember { .. }) {
+        if is_open && !edit.is_operation() {
             edit.precondition = match before.state.config.resource(edit.kind, &edit.name) {
                 Some(resource) => Precondition::Revision(resource.revision()),
                 None => Precondition::Absent,

@@ -9,6 +9,8 @@ use ballast_clock::now_ms;
 use ballast_model::diagnostic::{
     CertificateProblem, ClusterProblem, ServingProblem, TEXT_MAX_CHARS, short,
 };
+use ballast_model::incident::IncidentAction;
+use ballast_model::limits::INCIDENT_ACTION_LISTED_MAX_COUNT;
 use ballast_model::spec::node::NodeRole;
 use ballast_model::status::{CertificateState, ClusterStatus, NodeReport, NodeStatus, RaftStatus};
 use ballast_model::{
@@ -28,6 +30,7 @@ use crate::scope;
 use crate::scope::observed::sentences;
 
 pub(crate) mod audit;
+mod cut_off;
 pub(crate) mod file_roots;
 pub(crate) mod groups;
 pub(crate) mod ha;
@@ -54,10 +57,24 @@ const ENTRIES_BEHIND_MAX_COUNT: u64 = 100;
 
 /// `GET /status`.
 pub(crate) async fn cluster(call: &Call) -> Answer {
-    let mut status = gather_for(&call.app, call.scope()).await;
+    let mut status = gather_for(&call.app, !call.scope().is_unlimited()).await;
     scoped::limit_status(call, &call.app.snapshot().state.config, &mut status);
     unconfirmed::add_own_problems(call, &mut status);
+    add_actions(call, &mut status);
     failure::json(StatusCode::OK, &status)
+}
+
+/// Lists the incident actions that the caller may see.
+fn add_actions(call: &Call, status: &mut ClusterStatus) {
+    let (snapshot, scope) = (call.app.snapshot(), call.scope());
+    let config = &snapshot.state.config;
+    status.actions = config.actions_in_effect(now_ms());
+    status.actions.retain(|IncidentAction { resource, .. }| {
+        (scope.is_unlimited() || resource.kind.is_declarable())
+            && scope::sees(scope, config, resource.kind, &resource.name)
+    });
+    status.action_count = status.actions.len();
+    status.actions.truncate(INCIDENT_ACTION_LISTED_MAX_COUNT);
 }
 
 /// `GET /status/local`.
@@ -103,11 +120,16 @@ fn not_ready(why: Message) -> Failure {
 }
 
 pub(crate) async fn gather(app: &App) -> ClusterStatus {
-    gather_for(app, &ballast_model::Scope::UNLIMITED).await
+    gather_for(app, false).await
+}
+
+/// The status with every problem, however many there are.
+pub async fn gather_complete(app: &App) -> ClusterStatus {
+    gather_for(app, true).await
 }
 
 /// The list of problems is complete for a scoped account, so that those of other teams cannot crowd out its own.
-async fn gather_for(app: &App, scope: &ballast_model::Scope) -> ClusterStatus {
+async fn gather_for(app: &App, is_complete: bool) -> ClusterStatus {
     let snapshot = app.snapshot();
     // Read together, so that `leader` and `writable` agree: an election may begin while a silent node is awaited.
     let (raft, leader) = (app.store.status(), leader_name(app));
@@ -119,7 +141,7 @@ async fn gather_for(app: &App, scope: &ballast_model::Scope) -> ClusterStatus {
     );
     let causes = of_features.iter().flat_map(|it| it.causes.clone());
     let mut diagnostics: Vec<_> = without_certificate.into_iter().chain(causes).collect();
-    let list = if scope.is_unlimited() { problems } else { all_problems };
+    let list = if is_complete { all_problems } else { problems };
     diagnostics.extend(list(&snapshot.state.config, &raft, &nodes, &of_features));
     diagnostics.extend(clocks.problem().map(Diagnostic::from));
     diagnostics.extend(store::dropped(&snapshot.state));
@@ -127,6 +149,8 @@ async fn gather_for(app: &App, scope: &ballast_model::Scope) -> ClusterStatus {
     diagnostics.extend(identity::problems(&snapshot.state));
     diagnostics.extend(audit);
     ClusterStatus {
+        actions: Vec::new(),
+        action_count: 0,
         cluster_name: snapshot.state.cluster.name.clone(),
         index: snapshot.index,
         leader,
@@ -174,6 +198,7 @@ fn all_problems(
     problems.extend(memory::problems(nodes));
     problems.extend(outcomes::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
+    problems.extend(cut_off::problems(config, nodes, &problems));
     problems.extend(certificate_problems(nodes, true));
     let now_s = i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX);
     let servers = config.virtual_servers.iter().map(AsRef::as_ref);

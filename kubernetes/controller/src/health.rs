@@ -9,6 +9,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
+use ballast_model::api::ControllerReport;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -24,6 +25,8 @@ pub(crate) struct Health {
     pub(crate) is_ballast_usable: bool,
     /// On the leader, whether the last sync succeeded.
     pub(crate) is_synced: Option<bool>,
+    /// On the leader, why the last sync failed.
+    pub(crate) sync_error: Option<String>,
     pub(crate) change_count: u32,
     pub(crate) failure_count: u32,
     pub(crate) sync_duration: Duration,
@@ -40,6 +43,12 @@ impl Health {
         }
         (!self.is_ballast_usable || self.is_synced == Some(false))
             .then_some("cannot update Ballast; see the log\n")
+    }
+
+    /// What the leader tells Ballast's status. A standby tells it nothing.
+    pub(crate) fn report(&self) -> Option<ControllerReport> {
+        let problem = self.problem().map(|it| it.trim_end().to_owned());
+        self.is_synced.map(|_| ControllerReport { error: self.sync_error.clone().or(problem) })
     }
 
     fn metrics(&self) -> String {

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use ballast_client::{Client, Method, Request};
 use ballast_kubernetes::{CONTROLLER, List, Problem, Problems, Settings};
 use ballast_model::diagnostic::Severity;
 use ballast_model::status::ClusterStatus;
@@ -46,7 +47,18 @@ pub(crate) async fn run(
             crate::RETRY_INTERVAL
         };
         health.send_modify(|it| it.is_ballast_usable = result.is_ok());
+        let is_usable = result.is_ok();
         results.send_if_modified(|it| std::mem::replace(it, result) != *it);
+        let report = health.borrow().report().filter(|_| is_usable);
+        if let Some(report) = report {
+            let path = ["controllers", &settings.name, "report"];
+            let send =
+                async |it: &Client| it.send(&Request::api(Method::POST, path).json(&report)?).await;
+            // Older nodes have no such route.
+            if let Err(error) = nodes.call(send).await {
+                tracing::debug!(%error, "cannot report the controller's state to Ballast");
+            }
+        }
         tokio::time::sleep(pause).await;
     }
 }

@@ -85,6 +85,7 @@ impl Reconciler {
             let is_synced = result.is_ok();
             self.health.send_modify(|it| {
                 (it.is_synced, it.sync_duration) = (Some(is_synced), started.elapsed());
+                it.sync_error = result.as_ref().err().cloned();
                 it.failure_count += u32::from(!is_synced);
             });
             self.publish(result);

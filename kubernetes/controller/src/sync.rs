@@ -210,6 +210,19 @@ impl Ballast {
             return Ok(false);
         }
         let mut has_learned = false;
+        // A resource that has lost its label, or whose name someone else has taken.
+        for taken in problem.referrers.iter().filter(|_| problem.code == "outside_scope") {
+            let field = taken.kind.field();
+            let mut declared = declaration[field].as_array().into_iter().flatten();
+            if let Some(at) = declared.position(|it| it["name"] == taken.name) {
+                let why = format!(
+                    "{taken} exists in Ballast without the label {CONTROLLER}={}; add the label, or delete it there",
+                    self.settings.name
+                );
+                has_learned |=
+                    self.memory.rejections.add(&declaration, &format!("/{field}/{at}"), &why);
+            }
+        }
         // A token with the wrong scope is no object's fault.
         for fault in problem.errors.iter().filter(|it| it.code != "outside_scope") {
             tracing::debug!(resource = ?fault.resource, "{} {}", fault.pointer, fault.message);

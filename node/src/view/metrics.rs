@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use ballast_clock::now_ms;
+use ballast_model::Config;
+use ballast_model::incident::ActionType;
 use ballast_model::status::{NodeStatus, PlaneStatus};
 use ballast_telemetry::prometheus::Metrics;
 use ballast_telemetry::prometheus::families::{self};
@@ -26,6 +28,16 @@ pub(crate) fn write_state_dir(metrics: &mut Metrics, directory: &Path) {
     };
     bytes(families::STATE_DIR_FREE, |found| found.f_bavail);
     bytes(families::STATE_DIR_SIZE, |found| found.f_blocks);
+}
+
+/// Writes the number of incident actions of each type.
+pub(crate) fn write_actions(metrics: &mut Metrics, config: &Config) {
+    let actions = config.actions_in_effect(now_ms());
+    let mut family = metrics.family(families::INCIDENT_ACTIONS);
+    for action in ActionType::ALL {
+        let count = actions.iter().filter(|it| it.action == *action).count();
+        family.sample(&[("action", action.as_str())], count);
+    }
 }
 
 /// Writes the families of the node as a whole.

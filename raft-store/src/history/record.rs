@@ -309,7 +309,7 @@ impl Document {
         if !resource.kind.is_declarable() {
             return Some(Self { uid, draft: found.redacted().to_draft() });
         }
-        let mut draft = found.to_draft();
+        let mut draft = config.declared(&found);
         // Earlier versions stored private keys with the chain.
         if let AnyDraft::Certificate(draft) = &mut draft
             && let Cow::Owned(public) = draft.spec.public_chain_pem()
@@ -324,6 +324,7 @@ impl Document {
         let Some(found) = config.resource(resource.kind, &resource.name) else { return false };
         let is_as_stored = match &found {
             AnyResource::Certificate(it) => matches!(it.spec.public_chain_pem(), Cow::Borrowed(_)),
+            _ if config.actions.on(resource.kind, &resource.name).next().is_some() => false,
             _ => resource.kind.is_declarable(),
         };
         // Compact JSON contains no line breaks, so each document is one line.

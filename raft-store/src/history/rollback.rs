@@ -46,7 +46,7 @@ type Documents = BTreeMap<ResourceRef, Option<Document>>;
 impl History {
     /// Returns the edits that roll declarable resources back to their state after entry `index`. If `only` is given,
     /// other resources are skipped. The edits are rejected if a resource has changed since `now`, which must have been
-    /// taken before this history. Members keep their administrative states, unless their pool was deleted.
+    /// taken before this history. Member states and incident actions stay, unless their resource was deleted.
     ///
     /// # Errors
     /// Fails if the history does not cover `index`.
@@ -80,6 +80,7 @@ impl History {
                             draft.forget_undeclared();
                         }
                         draft.refresh_seal(config);
+                        draft.keep_actions(config);
                         let mut complete = draft.clone();
                         complete.inherit(config);
                         if complete.is_in(config) {

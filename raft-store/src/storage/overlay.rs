@@ -1,6 +1,7 @@
-//! Publishes the committed state with this node's pending member changes on top.
+//! Publishes the committed state with this node's pending changes on top, and without the incident actions whose
+//! deadline has passed.
 //!
-//! Invariant: pending changes never reach the state machine or a snapshot file. Without any, the committed snapshot
+//! Invariant: neither reaches the state machine or a snapshot file. Without either, the committed snapshot
 //! itself is published.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -60,10 +61,19 @@ impl Overlay {
         self.publish(&layers);
     }
 
+    /// Publishes the same layers again, because a deadline has passed.
+    pub(crate) fn refresh(&self) {
+        self.publish(&self.layers());
+    }
+
     fn publish(&self, layers: &Layers) {
         let mut snapshot = Arc::clone(&layers.committed);
         if !layers.pending.is_empty() {
             Arc::make_mut(&mut snapshot).state.overlay_pending(&layers.pending, &layers.down);
+        }
+        let now_ms = ballast_clock::now_ms();
+        if snapshot.state.config.actions.timed().any(|it| it.is_over(now_ms)) {
+            Arc::make_mut(&mut snapshot).state.config.overlay_deadlines(now_ms);
         }
         self.published.send_replace(snapshot);
     }

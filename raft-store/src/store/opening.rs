@@ -226,6 +226,7 @@ impl Store {
         self.0.tasks.spawn(self.clone().compact_log(sizes));
         self.0.tasks.spawn(self.clone().keep_history());
         self.0.tasks.spawn(self.clone().keep_merging());
+        self.0.tasks.spawn(self.clone().keep_ending_actions());
         self.0.tasks.spawn(self.clone().watch_progress());
         self.0.tasks.spawn(self.clone().watch_disk());
         self.0.tasks.spawn(self.clone().keep_known_peers(self.identity().known_peers()));

@@ -1,4 +1,4 @@
-//! Member state changes without a quorum: stored on this node, shown on top of the committed state, merged later.
+//! Member state changes and incident actions without a quorum: stored on this node, shown on top of the committed state, merged later.
 //!
 //! Invariant: a change is acknowledged only once it is on disk, and leaves the disk only once the committed state on
 //! this node has it or records why it does not.
@@ -9,7 +9,9 @@ use std::time::Duration;
 use ballast_model::format::OPERATIONS;
 use ballast_model::state::{DownMembers, PendingChange, PendingVerdict};
 use ballast_model::status::PendingMember;
-use ballast_model::{AdminState, Command, Message, NodeRole, Outcome, Rejection, message};
+use ballast_model::{
+    AdminState, Command, Message, NodeRole, Outcome, Rejection, ResourceRef, Snapshot, message,
+};
 use tokio::sync::{Mutex, Notify};
 
 use super::{ProposeError, Store};
@@ -101,23 +103,48 @@ impl Store {
         let committed = overlay.committed();
         let change = committed.state.pending_change(random_id(), command);
         let mut change = change.ok_or(PendingError::Unsupported)?;
-        let mut changes = overlay.pending().to_vec();
+        let changes = overlay.pending();
         let mut valid = changes.iter().filter(|it| it.voided.is_none());
-        let previous = valid.rfind(|it| (&it.pool, &it.member) == (&change.pool, &change.member));
+        let previous = valid.rfind(|it| (&it.name, &it.member) == (&change.name, &change.member));
         let is_repetition = previous.map_or(is_cancellation(&change), |previous| {
             (previous.state, &previous.origin.actor) == (change.state, &change.origin.actor)
         });
         if is_repetition {
             return Ok(());
         }
-        if changes.len() >= PENDING_MAX_COUNT {
+        change.kept = self.snapshot().state.kept_members(&change, &overlay.down());
+        self.add_pending(&committed, vec![change]).await
+    }
+
+    /// The same for a command that starts or ends incident actions.
+    ///
+    /// # Errors
+    /// See [`PendingError`]; nothing has changed.
+    pub async fn set_actions_locally(&self, command: &Command) -> Result<(), PendingError> {
+        let _turn = self.0.pending.turn.lock().await;
+        let committed = self.0.published.overlay.committed();
+        let edits = command.body.edits().iter();
+        let added = edits.map(|edit| committed.state.pending_action(random_id(), command, edit));
+        let added = added.collect::<Option<_>>().ok_or(PendingError::Unsupported)?;
+        self.add_pending(&committed, added).await
+    }
+
+    /// Stores changes that were made on top of `committed`. The caller holds the turn.
+    async fn add_pending(
+        &self,
+        committed: &Snapshot,
+        added: Vec<PendingChange>,
+    ) -> Result<(), PendingError> {
+        let mut changes = self.0.published.overlay.pending().to_vec();
+        if changes.len() + added.len() > PENDING_MAX_COUNT {
             return Err(PendingError::TooMany);
         }
-        change.applied_index = committed.index;
-        change.log_index = self.metrics().last_log_index.unwrap_or(0).max(committed.index);
-        change.credential = voiding::credential(&committed.state, &change);
-        change.kept = self.snapshot().state.kept_members(&change, &overlay.down());
-        changes.push(change);
+        for mut change in added {
+            change.applied_index = committed.index;
+            change.log_index = self.metrics().last_log_index.unwrap_or(0).max(committed.index);
+            change.credential = voiding::credential(&committed.state, &change);
+            changes.push(change);
+        }
         self.store_pending(changes).await.map_err(|error| match &error {
             StorageError::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull => {
                 PendingError::DiskFull(self.node_name().to_owned())
@@ -128,9 +155,12 @@ impl Store {
         Ok(())
     }
 
-    /// Whether a member of that pool has a pending change, so that the pool's revision does not identify its content.
-    pub fn has_pending_change(&self, pool: &str) -> bool {
-        self.0.published.overlay.pending().iter().any(|change| change.pool == pool)
+    /// Whether a resource has a pending change or an action with a deadline, so that its revision may not identify its
+    /// content.
+    pub fn has_pending_change(&self, resource: &ResourceRef) -> bool {
+        let overlay = &self.0.published.overlay;
+        overlay.pending().iter().any(|change| change.resource() == *resource)
+            || overlay.committed().state.config.actions.timed().any(|it| it.resource == *resource)
     }
 
     /// Whether any change waits for a quorum.
@@ -146,11 +176,18 @@ impl Store {
     /// The newest pending change of each member.
     pub(super) fn pending_members(&self) -> Vec<PendingMember> {
         let (changes, mut seen) = (self.0.published.overlay.pending(), BTreeSet::new());
-        let valid = changes.iter().rev().filter(|it| it.voided.is_none());
-        let newest = valid.filter(|it| seen.insert((&it.pool, &it.member)) && !is_cancellation(it));
+        let valid = changes.iter().rev().filter(|it| it.voided.is_none() && it.action.is_none());
+        let newest = valid.filter(|it| seen.insert((&it.name, &it.member)) && !is_cancellation(it));
         let mut members: Vec<PendingMember> = newest.map(Into::into).collect();
         members.reverse();
         members
+    }
+
+    /// The resources that have a pending incident action.
+    pub(super) fn pending_actions(&self) -> Vec<ResourceRef> {
+        let changes = self.0.published.overlay.pending();
+        let valid = changes.iter().filter(|it| it.voided.is_none() && it.action.is_some());
+        valid.map(PendingChange::resource).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Merges pending changes whenever there is a quorum, until the store stops.
@@ -213,7 +250,7 @@ impl Store {
     async fn merge(&self, changes: &[PendingChange]) -> Result<(), ProposeError> {
         let overlay = &self.0.published.overlay;
         let Some(change) = changes.first() else { return Ok(()) };
-        let PendingChange { pool, member, origin, .. } = change;
+        let PendingChange { name: pool, member, origin, action, .. } = change;
         let (actor, state) = (origin.actor.as_str(), change.state.admin_state.as_str());
         loop {
             let committed = overlay.committed();
@@ -225,7 +262,15 @@ impl Store {
             let command = committed.state.merge_command(change, verdict, self.node_name());
             match self.propose(command).await? {
                 Outcome::Applied { index, .. } | Outcome::Replayed { index } => {
-                    if let Some(reason) = reason {
+                    if action.is_some() {
+                        let resource = change.resource().to_string();
+                        tracing::info!(
+                            resource,
+                            actor,
+                            reason,
+                            "settled a pending incident action"
+                        );
+                    } else if let Some(reason) = reason {
                         tracing::warn!(
                             pool,
                             member,

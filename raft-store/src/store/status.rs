@@ -32,6 +32,7 @@ impl Store {
             lagging: self.lagging(&metrics),
             missing_index: self.missing_index(),
             pending_members: self.pending_members(),
+            pending_actions: self.pending_actions(),
             disk: self.disk_status(metrics.running_state.is_err()),
         }
     }

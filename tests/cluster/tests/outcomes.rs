@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use ballast_test_support::{Cluster, Lab, Origin, wait_for};
+use anyhow::{Context, Result, ensure};
+use ballast_test_support::{Cluster, Lab, Origin, TestCa, process, wait_for};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -130,4 +130,40 @@ async fn a_tcp_virtual_server_is_judged_by_its_connections() -> Result<()> {
         get(address, "/").await.is_ok() && codes(&cluster).await.is_ok_and(|it| it.is_empty())
     };
     wait_for("the problem to clear", LIMIT, is_well).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_that_reject_the_certificate_are_reported_and_scanners_are_not() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    let issued = TestCa::new()?.issue(&["shop.test"])?;
+    let declaration = json!({
+        "pools": [{"name": "web", "spec": {"members": [member("a", origin.http())]}}],
+        "certificates": [{"name": "shop", "spec": {"chain_pem": issued.chain_pem, "private_key_pem": issued.key_pem}}],
+    });
+    let address =
+        serve(&cluster, declaration, json!({"protocol": "https", "certificates": ["shop"]}))
+            .await?;
+    for _ in 0..15 {
+        let _refused = get(address, "/").await;
+    }
+    ensure!(codes(&cluster).await?.is_empty());
+    for _ in 0..15 {
+        let mut command = cluster.operator().command("curl");
+        command.args([
+            "-sS",
+            "--noproxy",
+            "*",
+            "--connect-to",
+            &format!("::{address}"),
+            "https://shop.test/",
+        ]);
+        let error = process::run(command, LIMIT).await.err().context("curl trusts the test CA")?;
+        ensure!(format!("{error:#}").contains("certificate"), "{error:#} (Debian package curl)");
+    }
+    wait_for("the problem", LIMIT, async || {
+        codes(&cluster).await.is_ok_and(|it| it == ["virtual_server_failing"])
+    })
+    .await
 }

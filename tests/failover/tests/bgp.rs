@@ -198,6 +198,12 @@ async fn frr_follows_drains_over_ibgp() -> Result<()> {
     let cluster = &world.cluster;
     patch_node(cluster, "node-2", json!({ "availability": "maintenance" })).await?;
     router.wait_for_next_hops(VIP6, &hops(cluster, [0], true)).await?;
+    for (down, expected) in
+        [("node-1", "would go to node-2"), ("node-1,node-2", "no node would announce")]
+    {
+        let preview = cluster.ctl().run(["ha", "preview", "--down", down]).await?;
+        ensure!(preview.contains(expected), "{preview}");
+    }
     let shown = router.describe(VIP6).await?;
     ensure!(shown.contains("graceful-shutdown") && shown.contains("localpref 200"), "{shown}");
     patch_node(cluster, "node-1", json!({ "availability": "offline" })).await?;

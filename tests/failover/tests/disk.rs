@@ -1,84 +1,21 @@
 //! A disk that stalls costs no address and no request, a full one no traffic: what the node keeps there is
 //! not on traffic's way.
 
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-
 use anyhow::{Context, Result, ensure};
 use ballast_client::{MemberAction, WriteOptions};
 use ballast_model::status::NodeStatus;
 use ballast_model::{Draft, Failback, NodeRole, PoolSpec, TrafficGroupSpec};
-use ballast_test_support::process;
-use ballast_test_support::{Lab, NodeOptions, Probe, probe, wait_for};
+use ballast_test_support::{Disk, Lab, NodeOptions, Probe, probe, wait_for};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID, World, fetch};
 
 const IMAGE_BYTES: u64 = 256 * 1024 * 1024;
-
-/// A filesystem in a file; thawed and unmounted when dropped.
-struct Disk {
-    folder: PathBuf,
-}
-
-impl Disk {
-    async fn mount(image: &Path, folder: &Path) -> Result<Self> {
-        std::fs::File::create(image)?.set_len(IMAGE_BYTES)?;
-        std::fs::create_dir_all(folder)?;
-        let mut mkfs = Command::new("mkfs.ext4");
-        mkfs.args(["-q", "-F"]).arg(image);
-        process::run(mkfs, LIMIT).await.context("mkfs.ext4 (Debian package e2fsprogs)")?;
-        let mut mount = Command::new("mount");
-        mount.args(["-o", "loop"]).arg(image).arg(folder);
-        process::run(mount, LIMIT).await.context("mounting a loop device")?;
-        Ok(Self { folder: folder.to_owned() })
-    }
-
-    async fn freeze(&self) -> Result<()> {
-        let mut freeze = Command::new("fsfreeze");
-        freeze.arg("--freeze").arg(&self.folder);
-        process::run(freeze, LIMIT).await.context("fsfreeze (Debian package util-linux)")?;
-        Ok(())
-    }
-
-    /// Leaves no room on it.
-    fn fill(&self) -> Result<()> {
-        let mut file = std::fs::File::create(self.folder.join("filling"))?;
-        let block = vec![7; 64 * 1024];
-        let full = loop {
-            if let Err(error) = file.write_all(&block) {
-                break error;
-            }
-        };
-        ensure!(full.kind() == std::io::ErrorKind::StorageFull, "{full}");
-        Ok(())
-    }
-
-    fn empty(&self) -> Result<()> {
-        Ok(std::fs::remove_file(self.folder.join("filling"))?)
-    }
-
-    async fn thaw(&self) -> Result<()> {
-        let mut thaw = Command::new("fsfreeze");
-        thaw.arg("--unfreeze").arg(&self.folder);
-        process::run(thaw, LIMIT).await?;
-        Ok(())
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        // Thawed already is an error that does not matter; what still has files open keeps them.
-        drop(Command::new("fsfreeze").arg("--unfreeze").arg(&self.folder).output());
-        drop(Command::new("umount").arg("--lazy").arg(&self.folder).output());
-    }
-}
 
 /// Two traffic nodes and a witness, the first one's state on a disk of its own; the first one owns.
 async fn world_with_a_disk() -> Result<(World, Disk, Probe)> {
     let lab = Lab::with_cluster_network()?;
     // Where the first node will keep its state.
     let folder = lab.dir().join("node-1/state");
-    let disk = Disk::mount(&lab.dir().join("disk.img"), &folder).await?;
+    let disk = Disk::mount(&lab.dir().join("disk.img"), &folder, IMAGE_BYTES).await?;
     let plan = [NodeRole::Traffic, NodeRole::Traffic, NodeRole::Witness].map(NodeOptions::new);
     let plan: Vec<_> = ["node-1", "node-2", "witness"].into_iter().zip(plan).collect();
     let world = World::in_lab(lab, &plan, 1).await?;

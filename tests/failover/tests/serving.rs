@@ -3,9 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use anyhow::{Result, ensure};
-use ballast_model::{NodeRole, TrafficGroupSpec};
+use ballast_client::WriteOptions;
+use ballast_model::{Availability, NodeRole, PlanOptions, TrafficGroupSpec};
 use ballast_test_support::peers::{Router, Software};
-use ballast_test_support::{Host, Lab, NodeOptions, Probe, Segment, wait_for};
+use ballast_test_support::probe::now_us;
+use ballast_test_support::{Disk, Host, Lab, NodeOptions, Probe, Segment, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World};
 use serde_json::{Value, json};
 
@@ -98,6 +100,104 @@ async fn a_group_moves_although_the_fault_has_cut_the_cluster_connection_too() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_the_cluster_connection_a_pool_that_is_dead_everywhere_blocks_no_failover()
+-> Result<()> {
+    let mut world =
+        World::of_a_pair(Lab::with_cluster_network()?, NodeOptions::new(NodeRole::Traffic), 2)
+            .await?;
+    let monitor = json!({"type": "tcp", "interval_ms": 500, "timeout_ms": 400});
+    let mut pools = [pool("web", world.origins[0].http()), pool("db", world.origins[1].http())];
+    pools.iter_mut().for_each(|it| it["spec"]["monitors"] = json!(["open"]));
+    let server =
+        json!({"protocol": "tcp", "addresses": ["0.0.0.0"], "ports": [PORT + 1], "pool": "db"});
+    let declaration = json!({
+        "monitors": [{"name": "open", "spec": monitor}], "pools": pools, "virtual_servers": [{"name": "db", "spec": server}],
+    });
+    world.cluster.apply(&declaration).await?;
+    let (vip, probe) = float(&world, |group| group.failback.enabled = false).await?;
+    world.cluster.nodes[0].host().link_down(Segment::Cluster)?;
+    for index in [0, 1] {
+        let is_alone = async || {
+            let status = world.cluster.client_of(index).node_status().await;
+            status.is_ok_and(|it| it.ha.is_some_and(|it| it.heartbeats.iter().all(|it| !it.alive)))
+        };
+        wait_for("the heartbeats to stop", LIMIT, is_alone).await?;
+    }
+    world.origins[1].kill()?;
+    for index in [0, 1] {
+        let is_degraded = async || {
+            let status = world.cluster.client_of(index).node_status().await;
+            status.is_ok_and(|it| it.ha.is_some_and(|it| !it.groups[0].degraded.is_empty()))
+        };
+        wait_for("the node to be degraded", RETURN_LIMIT, is_degraded).await?;
+    }
+    let owner = world.wait_for_settled_owner(vip).await?;
+    cut(&world, &[owner], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1 - owner).await?;
+    probe.wait_for_answers(100, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_with_a_full_disk_takes_over_from_an_owner_that_cannot_serve() -> Result<()> {
+    let lab = Lab::with_cluster_network()?;
+    let dir = lab.dir().join("node-2");
+    std::fs::create_dir_all(&dir)?;
+    let disk = Disk::mount(&dir.join("disk.img"), &dir.join("state"), 128 << 20).await?;
+    let world = World::of_a_pair(lab, NodeOptions::new(NodeRole::Traffic), 1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    disk.fill()?;
+    let is_degraded = async || {
+        let pool = pool(&format!("p{}", now_us()), world.origins[0].http());
+        drop(
+            world
+                .cluster
+                .client_of(0)
+                .apply(&json!({"pools": [pool]}), &PlanOptions::default(), &WriteOptions::new())
+                .await,
+        );
+        let status = world.cluster.client_of(1).node_status().await;
+        status.is_ok_and(|it| it.ha.is_some_and(|it| !it.groups[0].degraded.is_empty()))
+    };
+    wait_for("the standby's store to fail", RETURN_LIMIT, is_degraded).await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_in_maintenance_has_the_group_while_the_other_serves_nobody() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    let (client, wait) = (world.cluster.client(), WriteOptions::new().wait_applied());
+    client.set_availability("node-2", Availability::Maintenance, &wait).await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    world.lab.heal()?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_action_that_does_not_reach_the_owner_is_an_error() -> Result<()> {
+    let world =
+        World::of_a_pair(Lab::with_cluster_network()?, NodeOptions::new(NodeRole::Traffic), 1)
+            .await?;
+    float(&world, |_| ()).await?;
+    world.cluster.nodes[0].host().link_down(Segment::Cluster)?;
+    let standby = world.cluster.client_of(1);
+    wait_for("the loss of the quorum", RETURN_LIMIT, async || {
+        standby.status().await.is_ok_and(|it| !it.writable)
+    })
+    .await?;
+    let error = standby
+        .set_availability("node-1", Availability::Maintenance, &WriteOptions::new())
+        .await
+        .err();
+    ensure!(error.as_ref().and_then(|it| it.code()) == Some("owner_not_updated"), "{error:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_the_setting_off_the_status_suggests_the_failover() -> Result<()> {
     let world = World::start(1).await?;
     let (vip, _probe) = float(&world, |group| group.tracking.automatic = false).await?;
@@ -170,8 +270,55 @@ async fn a_group_leaves_a_node_without_its_default_route_or_gateway() -> Result<
     for node in ["node-1", "node-2"] {
         expect_problem(&world, "node_ha_fault", &format!("node {node}: gateway")).await?;
     }
+    expect_problem(
+        &world,
+        "group_clients_failing",
+        "clients of virtual server web fail: node-1: gateway",
+    )
+    .await?;
     gateway.link_up(Segment::Clients)?;
     world.wait_for_problem("node_ha_fault", false).await?;
+    ensure!(transition_count(&world).await? == before, "the group moved");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_leaves_a_node_whose_switch_port_drops_large_packets() -> Result<()> {
+    // The cluster connection has large packets too.
+    let world =
+        World::of_a_pair(Lab::with_cluster_network()?, NodeOptions::new(NodeRole::Traffic), 1)
+            .await?;
+    let (vip, _probe) = float(&world, |_| ()).await?;
+    let set_mtu = |index: usize, bytes| {
+        world.cluster.nodes[index].host().set_switch_mtu(Segment::Clients, bytes)
+    };
+    set_mtu(0, 1_280)?;
+    world.wait_for_holder(vip, 1).await?;
+    expect_problem(
+        &world,
+        "node_degraded",
+        "node-1 is degraded: full-size packets to the members are lost",
+    )
+    .await?;
+    let refused = world.cluster.client_of(1).fail_over("floating", None).await.err();
+    ensure!(
+        refused.is_some_and(|it| it.to_string().contains("full-size packets")),
+        "a planned failover went there"
+    );
+    set_mtu(0, 1_500)?;
+    world.wait_for_holder(vip, 0).await?;
+
+    // With the fault at the member, no node is better, and the status names who is affected.
+    let before = transition_count(&world).await?;
+    world.origins[0].host().set_switch_mtu(Segment::Clients, 1_280)?;
+    expect_problem(
+        &world,
+        "group_clients_failing",
+        "clients of virtual server web fail (pools affected: web): node-1: full-size",
+    )
+    .await?;
+    world.origins[0].host().set_switch_mtu(Segment::Clients, 1_500)?;
+    world.wait_for_problem("group_clients_failing", false).await?;
     ensure!(transition_count(&world).await? == before, "the group moved");
     Ok(())
 }

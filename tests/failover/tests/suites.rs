@@ -15,6 +15,7 @@ mod maintenance;
 mod management;
 mod moves;
 mod newcomer;
+mod notifications;
 mod packet_changes;
 mod packet_clients;
 mod packet_cookies;

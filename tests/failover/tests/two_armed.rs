@@ -141,9 +141,28 @@ async fn a_two_armed_nat_pair_loses_no_connection_when_its_group_moves() -> Resu
         traffic.push(Traffic { server, established, probe });
     }
 
+    // At every moment, some replies are due for flows that are too new to have been synced.
+    let mut young = Vec::new();
+    for ip in front() {
+        let (target, path) = (SocketAddr::new(ip, NAT_PORT), "/?delay_ms=5".to_owned());
+        let options = probe::ProbeOptions {
+            interval_ms: 4,
+            timeout_ms: 20_000,
+            path,
+            ..probe::ProbeOptions::new(target)
+        };
+        young.push(Probe::start_with(&packets.world.client, &options)?);
+        young[young.len() - 1].wait_for_answers(20, RETURN_LIMIT).await?;
+    }
     let since_us = probe::now_us();
     packets.world.cluster.client().fail_over(GROUP, Some("node-2")).await?;
     wait_for_owner(&packets.world, 1).await?;
+    for probe in young {
+        probe.wait_for_answers(500, RETURN_LIMIT).await?;
+        let mut attempts = probe.attempts_since(0);
+        attempts.retain(|it| it.outcome.is_err());
+        ensure!(attempts.is_empty(), "{attempts:?}");
+    }
     ensure!(knows_gateways_at(&member, "02:77:00:00:02:0c").await?);
     expect_service(&mut traffic, "a planned move", since_us).await?;
 

@@ -45,6 +45,19 @@ OtherVirtualServersBlockNothing:
     - event: {of: Service/public, reason: UnsupportedValue, message: shared=true}
     - requests: *served
 
+PoolOfAnotherOwnerBlocksOnlyItsService:
+  profiles: [ballast]
+  level: core
+  steps:
+    - fault: foreign_pool
+    - apply:
+        - kind: Service
+          metadata: {name: taken}
+          spec: {type: LoadBalancer, loadBalancerClass: ballast.lb/controller, ports: [{port: 80}]}
+        - *service
+    - event: {of: Service/taken, reason: UnsupportedValue, message: without the label}
+    - requests: *served
+
 WrongTokenIsReported:
   profiles: [ballast]
   level: core

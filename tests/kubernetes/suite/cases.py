@@ -77,7 +77,7 @@ STEP = {
     "mesh": str,
     "ballast": dict,
     "api_server": "stop|start",
-    "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|deleted_server|none",
+    "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|foreign_pool|deleted_server|none",
     "certificates": {str: [str]},
     "start_load": [REQUEST],
     "await_load": int,

@@ -85,6 +85,17 @@ def foreign_server(lab: Lab) -> Iterator[None]:
 
 
 @contextmanager
+def foreign_pool(lab: Lab) -> Iterator[None]:
+    """Give the administrator the pool that the Service `taken` needs, as if that pool had lost its label."""
+    name = f"kubernetes_{INFRA}_taken_service_80-tcp"
+    lab.ballast.apply({"pools": [{"name": name, "spec": {}}]})
+    try:
+        yield
+    finally:
+        lab.ballast.ctl("delete", "pool", name)
+
+
+@contextmanager
 def deleted_server(lab: Lab) -> Iterator[None]:
     """Delete the virtual server of the Service `public`, which the controller must restore."""
     lab.ballast.ctl("delete", "virtual-server", f"kubernetes_{INFRA}_public_service_{PORT}-tcp")

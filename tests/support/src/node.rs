@@ -272,6 +272,20 @@ impl Node {
         self.process.as_ref().context("it does not run")?.sigcont()
     }
 
+    /// Sends a signal to each of its processes that still runs, including those that upgrades have started.
+    pub fn signal_all(&mut self, signal: Signal) {
+        // An error means that the process has exited.
+        if self.is_running() {
+            drop(self.process.as_ref().map(|process| process.signal(signal)));
+        }
+        self.heirs.iter().for_each(|heir| drop(heir.signal(signal)));
+    }
+
+    /// Whether any of its processes runs, including those that upgrades have started.
+    pub fn has_process(&mut self) -> bool {
+        self.is_running() || !self.heirs.iter().all(Heir::has_ended)
+    }
+
     /// Cuts its power: every link is gone at once, and nothing is said to anybody.
     ///
     /// # Errors

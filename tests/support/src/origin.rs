@@ -14,6 +14,7 @@
 //! | `/headers` | the request's method, target and header fields as JSON |
 //! | `/count` | how many requests were served, in decimal |
 //! | `/health` | 200, or what `/health?set=N` said last |
+//! | `/status?set=N` | from then on, status N for every path but `/health` and `/status`; 0 ends that |
 //! | Upgrade: websocket | an echo of every message |
 
 use std::convert::Infallible;
@@ -31,6 +32,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::header::{CONNECTION, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
@@ -149,11 +151,31 @@ impl Origin {
     /// # Errors
     /// When it does not answer.
     pub async fn request_count(&self) -> Result<u64> {
+        Ok(self.get("/count").await?.trim().parse()?)
+    }
+
+    /// Makes it respond with this status while its health checks still pass. `None` ends that.
+    ///
+    /// # Errors
+    /// If it does not respond.
+    pub async fn force_status(&self, status: Option<u16>) -> Result<()> {
+        self.get(&format!("/status?set={}", status.unwrap_or(0))).await.map(drop)
+    }
+
+    /// Sends its process a signal.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        self.process.as_ref().context("it does not run")?.signal(signal)
+    }
+
+    async fn get(&self, path: &str) -> Result<String> {
         let mut curl = self.host.command("curl");
         curl.args(["--silent", "--fail", "--max-time", "5"])
-            .arg(format!("http://{}/count", self.http));
+            .arg(format!("http://{}{path}", self.http));
         let output = crate::process::run(curl, Duration::from_secs(10)).await?;
-        Ok(String::from_utf8_lossy(&output.stdout).trim().parse()?)
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }
 
@@ -166,6 +188,7 @@ pub async fn serve(name: &str, http: Option<SocketAddr>, tcp: Option<SocketAddr>
         name: name.to_owned(),
         requests: AtomicU64::new(0),
         health: AtomicU16::new(200),
+        forced_status: AtomicU16::new(0),
     });
     let http = listen(http).await?;
     let tcp = listen(tcp).await?;
@@ -180,6 +203,8 @@ struct State {
     name: String,
     requests: AtomicU64,
     health: AtomicU16,
+    /// What `/status?set=N` said last.
+    forced_status: AtomicU16,
 }
 
 async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>> {
@@ -263,6 +288,10 @@ async fn answer(mut request: Request<Incoming>, state: &State) -> Response<Body>
     if counts {
         state.requests.fetch_add(1, Ordering::Relaxed);
     }
+    let forced_status = match request.uri().path() {
+        "/health" | "/status" => None,
+        _ => StatusCode::from_u16(state.forced_status.load(Ordering::Relaxed)).ok(),
+    };
     let mut response = if request.headers().contains_key(SEC_WEBSOCKET_KEY) {
         upgrade(&mut request)
     } else {
@@ -270,6 +299,9 @@ async fn answer(mut request: Request<Incoming>, state: &State) -> Response<Body>
     };
     if let Some(status) = query.number("status").and_then(|n| u16::try_from(n).ok()) {
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::OK);
+    }
+    if let Some(status) = forced_status {
+        *response.status_mut() = status;
     }
     if query.has("html") {
         response.headers_mut().insert("content-type", HeaderValue::from_static("text/html"));
@@ -292,6 +324,11 @@ async fn route(request: Request<Incoming>, query: &Query, state: &State) -> Resp
         },
         "/headers" => text(describe(&request)),
         "/count" => text(state.requests.load(Ordering::Relaxed).to_string()),
+        "/status" => {
+            let wanted = query.number("set").and_then(|n| u16::try_from(n).ok());
+            state.forced_status.store(wanted.unwrap_or(0), Ordering::Relaxed);
+            status(StatusCode::OK)
+        }
         "/health" => {
             let wanted = query.number("set").and_then(|n| u16::try_from(n).ok());
             if let Some(code) = wanted {

@@ -40,6 +40,20 @@ pub struct ProbeOptions {
     /// Longest time of an attempt, in ms.
     #[arg(long, default_value_t = 1_000)]
     pub timeout_ms: u64,
+    /// The `Host` header.
+    #[arg(long, default_value = "probe")]
+    pub host_name: String,
+    /// The path and query.
+    #[arg(long, default_value = "/")]
+    pub path: String,
+}
+
+impl ProbeOptions {
+    /// A request for `/` every 5 ms, with a timeout of 1 s.
+    pub fn new(target: SocketAddr) -> Self {
+        let (host_name, path) = ("probe".to_owned(), "/".to_owned());
+        Self { target, interval_ms: 5, timeout_ms: 1_000, host_name, path }
+    }
 }
 
 /// What became of one attempt.
@@ -90,8 +104,19 @@ impl Probe {
     /// # Errors
     /// When the prober cannot be started.
     pub fn start(host: &Host, target: SocketAddr) -> Result<Self> {
+        Self::start_with(host, &ProbeOptions::new(target))
+    }
+
+    /// As [`Probe::start`], with other requests or at another rate.
+    ///
+    /// # Errors
+    /// When the prober cannot be started.
+    pub fn start_with(host: &Host, options: &ProbeOptions) -> Result<Self> {
         let mut command = host.command(programs::find("ballast-probe")?);
-        command.arg(target.to_string()).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.arg(format!("--interval-ms={}", options.interval_ms));
+        command.arg(format!("--timeout-ms={}", options.timeout_ms));
+        command.args(["--host-name", &options.host_name, "--path", &options.path]);
+        command.arg(options.target.to_string()).stdin(Stdio::null()).stdout(Stdio::piped());
         let log = host.dir()?.join("probe.log");
         let mut process = Process::start_with_pipes("ballast-probe", command, &log)?;
         let stdout = process.child_mut().stdout.take().context("its output is a pipe")?;
@@ -241,7 +266,7 @@ pub async fn run(options: ProbeOptions) -> Result<()> {
 async fn attempt(options: &ProbeOptions) -> String {
     let begun_us = now_us();
     let limit = Duration::from_millis(options.timeout_ms);
-    let outcome = match timeout(limit, ask(options.target)).await {
+    let outcome = match timeout(limit, ask(options)).await {
         Ok(Ok(who)) => format!("ok {who}"),
         Ok(Err(error)) => format!("failed {}", format!("{error:#}").replace('\n', " ")),
         Err(_) => "failed no answer in time".to_owned(),
@@ -249,9 +274,11 @@ async fn attempt(options: &ProbeOptions) -> String {
     format!("{begun_us} {} {outcome}", now_us())
 }
 
-async fn ask(target: SocketAddr) -> Result<String> {
+async fn ask(options: &ProbeOptions) -> Result<String> {
+    let ProbeOptions { target, host_name, path, .. } = options;
     let mut stream = TcpStream::connect(target).await.context("connect")?;
-    stream.write_all(b"GET / HTTP/1.1\r\nHost: probe\r\nConnection: close\r\n\r\n").await?;
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {host_name}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
     // The other side closes first, so that no port of ours waits out its old connections.
     let mut answer = String::new();
     stream.take(ANSWER_MAX_BYTES).read_to_string(&mut answer).await.context("read")?;

@@ -70,6 +70,11 @@ const PACKAGES: &[Package] = &[
     program("tcpdump", Purpose::Bench, "tcpdump"),
     Package { name: "frr", purpose: Purpose::Test, probe: Probe::File("/usr/lib/frr/vrrpd") },
     program("e2fsprogs", Purpose::Test, "mkfs.ext4"),
+    Package {
+        name: "libfaketime",
+        purpose: Purpose::Test,
+        probe: Probe::File("/usr/share/doc/libfaketime"),
+    },
     program("etcd-server", Purpose::Bench, "etcd"),
     program("nghttp2-client", Purpose::Bench, "h2load"),
     // The server without its service.

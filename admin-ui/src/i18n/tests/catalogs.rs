@@ -109,7 +109,8 @@ fn every_phrase_is_translated() {
     let sources = sources(&FOLDERS);
     let mut wanted: Wanted = calls(&sources, "phrase!(").iter().filter_map(template).collect();
     // The values of a term are not known here. A catalog needs those that any catalog has.
-    for context in calls(&sources, "term(").iter().flat_map(literals) {
+    let contexts = calls(&sources, "term(");
+    for context in contexts.iter().flat_map(literals).chain(["plane".to_owned()]) {
         let all = each_catalog().flat_map(|(_, catalog)| catalog.entries("phrases").map(|it| it.0));
         wanted.extend(keys(all.filter(|key| key.ends_with(&format!(" @{context}")))));
     }

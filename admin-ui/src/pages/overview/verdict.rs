@@ -41,7 +41,7 @@ impl Findings {
         let is_critical = problems.iter().any(|it| it.severity == Severity::Critical);
         let has_grave_errors = errors.as_ref().is_some_and(|errors| errors.is_grave);
         Self {
-            problem_groups: problem_groups(problems),
+            problem_groups: problem_groups(&problems),
             unserved_count: summary::unserved(status).len(),
             errors,
             is_grave: is_critical || has_grave_concern || has_grave_errors || !status.writable,

@@ -45,6 +45,9 @@
 - name: Manage mesh services
   ansible.builtin.import_tasks: ../../../tools/examples/mesh_service.yml
 
+- name: Manage notifiers
+  ansible.builtin.import_tasks: ../../../tools/examples/notifier.yml
+
 - name: Manage BGP peers
   ansible.builtin.import_tasks: ../../../tools/examples/bgp_peer.yml
 

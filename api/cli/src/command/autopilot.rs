@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use ballast_model::adaptive::{AdaptivePool, ArmResult, WeightCause, factor_text};
+use ballast_model::incident::ActionType;
 use ballast_model::simulation::{
     PoolTuning, Prediction, PredictionState, Recommendations, Scorecard, TuneRequest,
     milliseconds_text, percent_text,
 };
-use ballast_model::{Algorithm, PoolSpec};
+use ballast_model::{Algorithm, Kind, PoolSpec};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::incident::Deadline;
 use super::simulate::{render, seconds};
 use super::{Context, print_written, write_options};
 use crate::failure::Failure;
@@ -31,7 +33,12 @@ pub(crate) enum Autopilot {
         pool: Option<String>,
     },
     /// Stop learning, and keep the current weights
-    Freeze(Target),
+    Freeze {
+        /// Pool name
+        pool: String,
+        #[command(flatten)]
+        deadline: Deadline,
+    },
     /// Resume learning
     Unfreeze(Target),
     /// Search for better settings in the pool's digital twin
@@ -74,16 +81,17 @@ pub(super) fn progress(context: &Context, text: &str) {
 impl Autopilot {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, output) = (context.client()?, context.output);
-        let frozen = matches!(self, Self::Freeze(_));
         match self {
             Self::Status { pool } => status(context, pool.as_deref()).await,
-            Self::Freeze(Target { pool }) | Self::Unfreeze(Target { pool }) => {
-                let written = client.set_frozen(&pool, frozen, &write_options(true)).await?;
-                print_written(
-                    output,
-                    &written,
-                    &format!("pool {pool}: learning {}", if frozen { "frozen" } else { "resumed" }),
-                )
+            Self::Freeze { pool, deadline } => {
+                let action = Some(ActionType::Freeze);
+                let written = deadline.set(context, (Kind::Pool, &pool), action, true).await?;
+                let sentence = format!("pool {pool}: learning frozen{}", deadline.until());
+                print_written(output, &written, &sentence)
+            }
+            Self::Unfreeze(Target { pool }) => {
+                let written = client.set_frozen(&pool, false, &write_options(true)).await?;
+                print_written(output, &written, &format!("pool {pool}: learning resumed"))
             }
             Self::Recommend(Recommend { pool, apply, verification }) => {
                 progress(context, "searching…");

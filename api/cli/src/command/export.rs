@@ -22,7 +22,7 @@ const KINDS_COMMENT: &str = "# Names the exported kinds, so that `ballastctl app
 /// Export the configuration, without secrets, in a form that `apply` accepts: JSON, or YAML with -o yaml
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Include member states (disabled, draining, offline); applying the export then sets those states
+    /// Include member states (disabled, draining, offline) and incident actions; applying the export then sets them
     #[arg(long)]
     member_states: bool,
     /// Export only resources with this label; can be repeated

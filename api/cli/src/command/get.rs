@@ -83,6 +83,7 @@ impl Get {
             let request = match self.kind {
                 // Members are shown as each node sees them, certificates with what they say of themselves.
                 Kind::Certificate
+                | Kind::Notifier
                 | Kind::Policy
                 | Kind::Pool
                 | Kind::Script
@@ -144,6 +145,9 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
     if kind == Kind::Script {
         text += &super::script::render_status(&value["status"], colours);
     }
+    if kind == Kind::Notifier {
+        text += &super::notifier::render_status(&value["status"]);
+    }
     if kind == Kind::Team {
         let usage = tolerant::from_value(&value["status"]["usage"]).unwrap_or_default();
         text += &sites::team_details(&read(&value)?.spec, usage, colours);
@@ -187,6 +191,7 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
             rows(values, &["TYPE", "INTERVAL", "TIMEOUT", "RISE/FALL", "CHECK"], monitor)
         }
         Kind::Node => rows(values, &["ID", "ROLE", "CLUSTER ADDRESS", "API"], node),
+        Kind::Notifier => rows(values, super::notifier::HEADINGS, super::notifier::row),
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),
         Kind::Region => rows(values, &["NETWORKS"], region),

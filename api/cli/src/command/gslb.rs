@@ -3,11 +3,13 @@
 use std::net::IpAddr;
 
 use ballast_model::gslb::{DnsExplainRequest, DnsExplanation, GslbSummary, SiteLink, TargetState};
-use ballast_model::{Cidr, GlobalSiteSpec};
+use ballast_model::incident::ActionType;
+use ballast_model::{Cidr, Kind};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::{Context, print_written, write_options};
+use super::incident::Deadline;
+use super::{Context, print_written};
 use crate::failure::Failure;
 use crate::output::{Field, Table, Tone};
 
@@ -18,8 +20,13 @@ pub(crate) enum Gslb {
     Status,
     /// Show which addresses a resolver gets for a global name, and why
     Explain(Explain),
-    /// Send a site's new clients elsewhere. Run it at the site itself, and all other sites follow
-    Drain(Site),
+    /// Send a site's new clients elsewhere. Run it at the site itself, and all other sites follow; works without a quorum
+    Drain {
+        #[command(flatten)]
+        site: Site,
+        #[command(flatten)]
+        deadline: Deadline,
+    },
     /// End the drain of a site
     Enable(Site),
 }
@@ -48,7 +55,6 @@ pub(crate) struct Site {
 impl Gslb {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, output) = (context.client()?, context.output);
-        let drained = matches!(self, Self::Drain(_));
         match self {
             Self::Status => {
                 let status = client.status().await?;
@@ -85,31 +91,44 @@ impl Gslb {
                     ranking(&explanation).render(output.colours())
                 ))
             }
-            Self::Drain(Site { site, wait }) | Self::Enable(Site { site, wait }) => {
-                let written = client
-                    .patch::<GlobalSiteSpec>(
-                        &site,
-                        &json!({ "spec": { "drained": drained } }),
-                        &write_options(wait),
-                    )
-                    .await?;
-                let own = client.cluster().await?.ca_fingerprint_sha256;
-                let spec = &written.value.spec;
-                let is_remote = spec.is_cluster() && !spec.ca_fingerprints.contains(&own);
-                let outcome = match (drained, is_remote) {
-                    (true, false) => "drained; clients leave as their cached responses expire",
-                    (false, false) => "enabled",
-                    (true, true) => {
-                        "drained for this cluster's name servers only; to drain it for all, run this in its own cluster"
-                    }
-                    (false, true) => {
-                        "enabled in this cluster; a drain in its own cluster still applies"
-                    }
-                };
-                print_written(output, &written, &format!("global site {site} {outcome}"))
-            }
+            Self::Drain { site, deadline } => set_drained(context, site, Some(deadline)).await,
+            Self::Enable(site) => set_drained(context, site, None).await,
         }
     }
+}
+
+/// Drains a site until `drain` or, without one, ends its drain.
+async fn set_drained(
+    context: &Context,
+    site: Site,
+    drain: Option<Deadline>,
+) -> Result<(), Failure> {
+    let (client, Site { site, wait }) = (context.client()?, site);
+    let (action, deadline) = (drain.map(|_| ActionType::Drain), drain.unwrap_or_default());
+    let options = deadline.options(wait);
+    let written = match client.set_action(Kind::GlobalSite, &site, action, &options).await {
+        // An older node has no such route.
+        Err(error) if error.status() == Some(404) && deadline.for_ms.is_none() => {
+            let patch = json!({ "spec": { "drained": drain.is_some() } });
+            client.patch_value(Kind::GlobalSite, &site, &patch, &options.write).await?
+        }
+        written => written?,
+    };
+    let own = client.cluster().await?.ca_fingerprint_sha256;
+    let fingerprints = written.value["spec"]["ca_fingerprints"].as_array();
+    let is_remote = fingerprints.is_some_and(|it| !it.is_empty() && !it.contains(&own.into()));
+    let until = deadline.until();
+    let outcome = match (drain.is_some(), is_remote) {
+        (true, false) => format!("drained{until}; clients leave as their cached responses expire"),
+        (false, false) => "enabled".to_owned(),
+        (true, true) => format!(
+            "drained{until} for this cluster's name servers only; to drain it for all, run this in its own cluster"
+        ),
+        (false, true) => {
+            "enabled in this cluster; a drain in its own cluster still applies".to_owned()
+        }
+    };
+    print_written(context.output, &written, &format!("global site {site} {outcome}"))
 }
 
 fn sites(summary: &GslbSummary) -> Table {

@@ -3,12 +3,14 @@
 mod render;
 
 use ballast_client::HaEventsQuery;
+use ballast_model::Kind;
 use ballast_model::ha::FailoverReport;
+use ballast_model::incident::ActionType;
 use ballast_model::words::counted;
-use ballast_model::{Availability, Kind};
 use clap::{Args, Subcommand};
 
-use super::{Context, print_written, warn_if_missing, write_options};
+use super::incident::Deadline;
+use super::{Context, print_written, warn_if_missing};
 use crate::failure::Failure;
 
 /// Manage high availability: inspect and fail over floating IP addresses (VIPs)
@@ -24,10 +26,10 @@ pub(crate) enum Ha {
     Failover(Failover),
     /// Fail over all of a node's traffic groups to other nodes; works without a quorum
     Standby(Standby),
-    /// Put a node in maintenance: it owns a traffic group only if no other node can
-    Maintenance(Target),
+    /// Put a node in maintenance: it owns a traffic group only if no other node can; works without a quorum
+    Maintenance(Timed),
     /// Take a node offline: it owns no traffic groups
-    Offline(Target),
+    Offline(Timed),
     /// Make a node available to own traffic groups again
     Available(Target),
 }
@@ -77,6 +79,14 @@ pub(crate) struct Target {
     wait: bool,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct Timed {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    deadline: Deadline,
+}
+
 impl Ha {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, output) = (context.client()?, context.output);
@@ -109,17 +119,30 @@ impl Ha {
                 print_report(context, &client.fail_over(&group, to.as_deref()).await?)
             }
             Self::Standby(Standby { node }) => print_report(context, &client.standby(&node).await?),
-            Self::Maintenance(target) => set(context, target, Availability::Maintenance).await,
-            Self::Offline(target) => set(context, target, Availability::Offline).await,
-            Self::Available(target) => set(context, target, Availability::Available).await,
+            Self::Maintenance(timed) => set(context, timed, Some(ActionType::Maintenance)).await,
+            Self::Offline(timed) => set(context, timed, Some(ActionType::Offline)).await,
+            Self::Available(target) => {
+                set(context, Timed { target, deadline: Deadline::default() }, None).await
+            }
         }
     }
 }
 
-async fn set(context: &Context, target: Target, wanted: Availability) -> Result<(), Failure> {
-    let Target { node, wait } = target;
-    let written = context.client()?.set_availability(&node, wanted, &write_options(wait)).await?;
-    print_written(context.output, &written, &format!("{node}: {}", wanted.as_str()))
+async fn set(context: &Context, timed: Timed, action: Option<ActionType>) -> Result<(), Failure> {
+    let Timed { target: Target { node, wait }, deadline } = timed;
+    if action == Some(ActionType::Offline)
+        && let Ok(preview) = context.client()?.ha_preview(std::slice::from_ref(&node)).await
+    {
+        for group in preview.moves.iter().filter(|it| it.to.is_none()).map(|it| &it.group) {
+            crate::output::note(&format!(
+                "warning: no other node can own traffic group {group}, so its clients will fail; to undo this, run \
+                 `ballastctl ha available {node}`"
+            ));
+        }
+    }
+    let written = deadline.set(context, (Kind::Node, &node), action, wait).await?;
+    let state = action.map_or("available", ActionType::as_str);
+    print_written(context.output, &written, &format!("{node}: {state}{}", deadline.until()))
 }
 
 /// Prints what was moved; a group that was to be moved and was not is a failure.

@@ -1,23 +1,29 @@
 //! `region`: adds or removes individual networks without rewriting the rest of a region.
 
+use std::collections::BTreeSet;
+
 use ballast_client::{Client, Written};
 use ballast_clock::now_ms;
-use ballast_model::{Cidr, RegionSpec, Resource};
+use ballast_model::incident::ActionType;
+use ballast_model::limits::BLOCK_NETWORK_MAX_COUNT;
+use ballast_model::{Cidr, Kind, RegionSpec};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::incident::Deadline;
 use super::unconfirmed::duration_ms;
 use super::{Context, print_outcome, write_options};
 use crate::failure::Failure;
-use crate::text::utc;
 
 /// Maximum number of attempts when the region is modified concurrently.
 const ATTEMPT_MAX_COUNT: usize = 20;
+/// How far the node's clock may be ahead of this machine's.
+const SKEW_MS: u64 = 5_000;
 
 /// Add or remove networks in a region (IP list), leaving its other entries unchanged
 #[derive(Debug, Subcommand)]
 pub(crate) enum Region {
-    /// Add networks, permanently or for a limited time
+    /// Add networks, permanently or for a limited time. With --for, this is an incident action and works without a quorum
     Add(Add),
     /// Remove networks
     Remove(Change),
@@ -50,20 +56,41 @@ impl Region {
         let client = context.client()?;
         let (change, outcome, done, not_done) = match self {
             Self::Add(Add { change, for_ms }) => {
+                let deadline = Deadline { for_ms };
+                let blocked = match for_ms {
+                    Some(_) => change.block(&client, Some(ActionType::Block), deadline).await?,
+                    None => None,
+                };
                 let until_ms = for_ms.map(|for_ms| now_ms().saturating_add(for_ms));
-                let outcome = change
-                    .update(&client, |region, network| {
-                        let is_new = !region.cidrs.contains(&network);
-                        region.add(network, until_ms);
-                        Ok(is_new)
-                    })
-                    .await?;
-                let until = until_ms.map(|until_ms| format!(" until {}", utc(until_ms)));
-                let done = format!("added{}", until.unwrap_or_default());
+                let add = |region: &mut RegionSpec, network| {
+                    let is_new = !region.cidrs.contains(&network);
+                    region.add(network, until_ms);
+                    Ok(is_new)
+                };
+                let outcome = match blocked {
+                    Some(outcome) => outcome,
+                    None => change.update(&client, add).await?,
+                };
+                let stored =
+                    outcome.written.value["spec"]["temporary"].as_array().into_iter().flatten();
+                let own = stored
+                    .filter(|it| outcome.changed.iter().any(|network| it["cidr"] == **network));
+                let is_longer = until_ms.is_some()
+                    && own.filter_map(|it| it["until_ms"].as_u64()).max()
+                        > until_ms.map(|it| it + SKEW_MS);
+                let longer = if is_longer { "; a longer block stays in effect" } else { "" };
+                let done = format!("added{}{longer}", deadline.until());
                 (change, outcome, done, "already listed, with no expiry")
             }
             Self::Remove(change) => {
-                let outcome = change.update(&client, remove_network).await?;
+                let unblocked = match change.are_all_temporary(&client).await? {
+                    true => change.block(&client, None, Deadline::default()).await?,
+                    false => None,
+                };
+                let outcome = match unblocked {
+                    Some(outcome) => outcome,
+                    None => change.update(&client, remove_network).await?,
+                };
                 (change, outcome, "removed".to_owned(), "not listed")
             }
         };
@@ -77,12 +104,44 @@ impl Region {
 
 /// A write, with the networks on which it had an effect and those on which it had none.
 struct UpdateOutcome {
-    written: Written<Resource<RegionSpec>>,
+    written: Written<Value>,
     changed: Vec<String>,
     unchanged: Vec<String>,
 }
 
 impl Change {
+    /// Blocks the networks or, without an `action`, unblocks them. Returns `None` if the node is too old for that.
+    async fn block(
+        &self,
+        client: &Client,
+        action: Option<ActionType>,
+        deadline: Deadline,
+    ) -> Result<Option<UpdateOutcome>, Failure> {
+        let (mut options, mut last) = (deadline.options(self.wait), None);
+        for networks in self.networks.chunks(BLOCK_NETWORK_MAX_COUNT) {
+            options.networks = networks.to_vec();
+            last = match client.set_action(Kind::Region, &self.region, action, &options).await {
+                Err(error) if error.status() == Some(404) => return Ok(None),
+                written => Some(written?),
+            };
+        }
+        Ok(last.map(|written| {
+            let permanent = written.value["spec"]["cidrs"].as_array().into_iter().flatten();
+            let permanent: BTreeSet<_> = permanent.filter_map(Value::as_str).collect();
+            let networks = self.networks.iter().map(Cidr::to_string);
+            let (unchanged, changed) = networks.partition(|it| permanent.contains(it.as_str()));
+            UpdateOutcome { written, changed, unchanged }
+        }))
+    }
+
+    /// Whether each network is listed with an expiry, and no other entry covers it.
+    async fn are_all_temporary(&self, client: &Client) -> Result<bool, Failure> {
+        let mut region = client.get::<RegionSpec>(&self.region).await?.spec;
+        Ok(self.networks.iter().all(|network| {
+            !region.cidrs.contains(network) && remove_network(&mut region, *network) == Ok(true)
+        }))
+    }
+
     /// Applies `change` to the current region and retries on a conflict. `change` returns whether it had an effect.
     async fn update(
         &self,
@@ -101,7 +160,7 @@ impl Change {
             }
             let options = write_options(self.wait).if_revision(region.revision);
             let patch = patch(&region.spec, &spec);
-            match client.patch::<RegionSpec>(&self.region, &patch, &options).await {
+            match client.patch_value(Kind::Region, &self.region, &patch, &options).await {
                 Err(error) if error.code() == Some("revision_mismatch") => {}
                 written => return Ok(UpdateOutcome { written: written?, changed, unchanged }),
             }

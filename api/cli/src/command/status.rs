@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use ballast_model::AdminState;
 use ballast_model::NodeRole;
-use ballast_model::diagnostic::Severity;
+use ballast_model::diagnostic::{Explained, Severity, by_cause};
 use ballast_model::status::{ClusterStatus, Health, MemberStatus, NodeReport, NodeStatus};
 use ballast_model::words::counted;
 use clap::{Args, ValueEnum};
@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 
-/// Show problems, nodes, and members that receive no traffic, with the reasons
+/// Show problems, nodes, incident actions, and members that receive no traffic, with the reasons
 #[derive(Debug, Args)]
 pub(crate) struct Status {
     /// Exit with 1 if any problem has this severity or higher (warning if no value is given)
@@ -67,8 +67,7 @@ pub(super) fn render(status: &ClusterStatus, colours: bool) -> String {
         text.push_str(&Tone::Good.paint("no problems found", colours));
         text.push('\n');
     }
-    for problem in &status.problems {
-        let line = format!("! {}", safe(problem));
+    for line in problem_lines(status) {
         let _infallible = writeln!(text, "{}", Tone::Bad.paint(&line, colours));
     }
     let writable = if status.writable { "writable" } else { "read-only" };
@@ -81,12 +80,34 @@ pub(super) fn render(status: &ClusterStatus, colours: bool) -> String {
         safe(leader)
     );
     let _infallible = write!(text, "\n{}", nodes(status).render(colours));
-    for table in [old_processes(status), members(status)] {
+    for table in [super::incident::table(status), old_processes(status), members(status)] {
         if table.len() > 0 {
             let _infallible = write!(text, "\n\n{}", table.render(colours));
         }
     }
     text
+}
+
+/// Each cause, with its symptoms indented below it.
+fn problem_lines(status: &ClusterStatus) -> Vec<String> {
+    // Older nodes send only the sentences.
+    if status.diagnostics.len() != status.problems.len() {
+        return status.problems.iter().map(|it| format!("! {}", safe(it))).collect();
+    }
+    let mut lines = Vec::new();
+    for Explained { cause, symptoms } in by_cause(&status.diagnostics) {
+        lines.push(format!("! {}", safe(&cause.message)));
+        let (mut members, mut others): (Vec<_>, Vec<_>) =
+            symptoms.into_iter().partition(|it| it.code == "member_down");
+        if members.len() == 1 {
+            others.append(&mut members);
+        }
+        lines.extend(others.iter().map(|it| format!("    {}", safe(&it.message))));
+        if !members.is_empty() {
+            lines.push(format!("    {} members are down on that node; see below", members.len()));
+        }
+    }
+    lines
 }
 
 /// Processes that still have connections after an upgrade or reload.

@@ -368,6 +368,7 @@ fn cluster_status() -> ClusterStatus {
         pool_outages: vec![],
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
         bgp: None,
@@ -382,6 +383,8 @@ fn cluster_status() -> ClusterStatus {
         ("w", NodeRole::Witness, None, Some("connection refused".to_owned())),
     ];
     ClusterStatus {
+        actions: Vec::new(),
+        action_count: 0,
         cluster_name: "prod".to_owned(),
         index: 9,
         leader: Some("lb1".to_owned()),

@@ -16,7 +16,8 @@ use super::Declaration;
 use crate::failure::Failure;
 
 /// Secrets that the cluster keeps when an update leaves them out.
-const STORED_SECRETS: [&str; 4] = ["/hmac_key", "/password", "/secret", "/private_key_pem"];
+const STORED_SECRETS: [&str; 6] =
+    ["/hmac_key", "/password", "/routing_key", "/secret", "/private_key_pem", "/webhook/url"];
 
 /// The result of a check that found no error.
 pub(crate) struct Checked {

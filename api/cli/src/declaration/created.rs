@@ -54,10 +54,25 @@ fn hide_secrets(value: &mut Value) {
         Value::Array(list) => list.iter_mut().for_each(hide_secrets),
         Value::Object(fields) => {
             for (name, it) in fields.iter_mut().filter(|(_, it)| !it.is_null()) {
+                // The URL is the credential.
+                if let Some(url) = it.get_mut("url").filter(|_| name == "webhook") {
+                    *url = "(secret)".into();
+                }
                 if is_secret(name) { *it = "(secret)".into() } else { hide_secrets(it) }
             }
         }
         Value::String(text) if holds_private_key(text) => *value = "(secret)".into(),
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_webhooks_url_is_a_secret() {
+        let fields = super::fields(
+            &serde_json::json!({"spec": {"webhook": {"url": "https://hooks.test/T0/B0"}}}),
+        );
+        assert_eq!(fields[0].after, Some("(secret)".into()));
     }
 }

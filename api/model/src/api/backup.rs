@@ -258,7 +258,7 @@ impl Backup {
         let (config, cluster) = (&snapshot.state.config, &snapshot.state.cluster);
         let mut missing = Vec::new();
         let resources = Kind::ALL.iter().flat_map(|kind| config.resources(*kind)).map(|resource| {
-            let mut draft = resource.to_draft();
+            let mut draft = config.declared(&resource);
             let mut is_whole = true;
             if let AnyDraft::Certificate(draft) = &mut draft
                 && draft.spec.acme.is_none()
@@ -400,7 +400,8 @@ impl Backup {
                 let (resource, version) = (name.to_string(), self.version.clone());
                 BackupError::Unreadable { resource, version, why: error.to_string() }
             })?;
-            if let Some(draft) = adapt_to_cluster(draft, config, &mut restored.notes) {
+            if let Some(mut draft) = adapt_to_cluster(draft, config, &mut restored.notes) {
+                draft.keep_actions(config);
                 restored.drafts.push((draft, is_sealed));
             }
         }

@@ -6,7 +6,7 @@ use crate::base::resource::ResourceRef;
 use crate::log::command::Origin;
 use crate::plan::PlanItem;
 
-pub use crate::log::history::{ACCESSED, Access, GroupMove, MOVE_MAX_COUNT, Refusal};
+pub use crate::log::history::{ACCESSED, Access, GroupMove, MOVE_MAX_COUNT, Refusal, SET_ACTION};
 
 /// One change to the configuration or the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -333,6 +333,26 @@ limits! {
         pub const MESH_OFFLINE_MAX_S: u64 = 1_209_600;
     }
 
+    "Incident actions" {
+        /// Maximum incident actions in effect. Each blocked network counts as one.
+        pub const INCIDENT_ACTION_MAX_COUNT: usize = 20_000;
+        /// Maximum incident actions that the status lists.
+        pub const INCIDENT_ACTION_LISTED_MAX_COUNT: usize = 200;
+        /// Maximum networks in one request to block or unblock.
+        pub const BLOCK_NETWORK_MAX_COUNT: usize = 100;
+        /// Maximum duration of an incident action, in seconds.
+        pub const INCIDENT_ACTION_MAX_S: u64 = 315_360_000;
+    }
+
+    "Notifications" {
+        /// Maximum notifiers.
+        pub const NOTIFIER_MAX_COUNT: usize = 64;
+        /// Maximum recipients of an email notifier.
+        pub const NOTIFIER_RECIPIENT_MAX_COUNT: usize = 50;
+        /// Maximum length of a notifier's URL, username, password or key, in bytes.
+        pub const NOTIFIER_TEXT_MAX_BYTES: usize = 2_048;
+    }
+
     "History and audit" {
         /// Maximum length of a change note, in bytes.
         pub const NOTE_MAX_BYTES: usize = 1_024;

@@ -17,7 +17,11 @@ pub const OPERATIONS: u32 = 6;
 /// The first format with `allow_sources`, caching for each user, and private requests in scripts.
 pub const IDENTITIES: u32 = 7;
 
+/// The first format in which incident actions are stored apart from what is declared.
+pub const INCIDENT_ACTIONS: u32 = IDENTITIES;
 /// The first format with sites and teams.
 pub const SITES: u32 = IDENTITIES;
+/// The first format with notifiers.
+pub const NOTIFIERS: u32 = IDENTITIES;
 /// The first format in which failover on what a node can serve can be turned off.
 pub const HEALTH: u32 = IDENTITIES;

@@ -166,6 +166,10 @@ pub struct Draft<S> {
     #[serde(default, skip_serializing, rename = "warnings")]
     #[cfg_attr(feature = "openapi", schema(ignore))]
     ignored_warnings: Ignored,
+    /// Whether its document gives the field that incident actions set. Only the proposer reads this.
+    #[serde(skip)]
+    #[cfg_attr(feature = "openapi", schema(ignore))]
+    pub(crate) gives_action_field: bool,
 }
 
 impl<S> Draft<S> {
@@ -182,6 +186,7 @@ impl<S> Draft<S> {
             ignored_updated_at_ms: Ignored,
             ignored_status: Ignored,
             ignored_warnings: Ignored,
+            gives_action_field: false,
         }
     }
 

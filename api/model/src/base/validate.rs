@@ -158,7 +158,7 @@ impl FieldErrors {
     }
 
     /// Requires a list or map to have between `min` and `max` entries.
-    pub(crate) fn count(&mut self, segment: &str, count: usize, min: usize, max: usize) {
+    pub fn count(&mut self, segment: &str, count: usize, min: usize, max: usize) {
         self.require((min..=max).contains(&count), segment, "out_of_range", || {
             message!(
                 "field.count_out_of_range",

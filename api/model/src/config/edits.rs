@@ -9,6 +9,7 @@ use crate::base::resource::ResourceRef;
 use crate::base::validate::{self, FieldErrors};
 use crate::config::rejection::Rejection;
 use crate::message;
+use crate::spec::incident::ActionChange;
 use crate::spec::pool::member_states::MemberState;
 
 /// Which rules edits are checked against.
@@ -62,6 +63,9 @@ impl Config {
                         next.check_node_edit(&draft, errors);
                     });
                     next.put(draft, Stamp { index, at_ms, uid });
+                }
+                EditAction::SetAction(change) => {
+                    next.set_action(&edit.resource(), change, Stamp { index, at_ms, uid: "" })?;
                 }
                 EditAction::SetMember { member, state } => {
                     let stamp = Stamp { index, at_ms, uid: "" };
@@ -183,6 +187,7 @@ impl Config {
                         }
                     }
                     AnyDraft::Site(draft) if is_proposed => self.check_site_acme(draft, errors),
+                    AnyDraft::Notifier(draft) if is_proposed => self.check_notifier(draft, errors),
                     AnyDraft::Team(draft) => self.check_team(draft, errors),
                     AnyDraft::BgpPeer(draft) => self.check_bgp_peer(draft, errors),
                     AnyDraft::DnsZone(draft) => self.check_dns_zone(draft, errors),
@@ -234,6 +239,8 @@ pub enum EditAction {
         /// Random identifier, for the case that it is new.
         uid: String,
     },
+    /// Starts or ends an incident action. Since format 7.
+    SetAction(ActionChange),
     /// Sets what an operator wants of a pool's member. Since format 2.
     SetMember {
         /// The member's name.
@@ -299,6 +306,17 @@ impl Edit {
             precondition: Precondition::Any,
             action: EditAction::SetMember { member: member.into(), state },
         }
+    }
+
+    /// Starts or ends an incident action on `resource`.
+    pub fn set_action(resource: ResourceRef, change: ActionChange) -> Self {
+        let ResourceRef { kind, name } = resource;
+        Self { kind, name, precondition: Precondition::Any, action: EditAction::SetAction(change) }
+    }
+
+    /// Whether it changes nothing that is declared: it sets a member's state or an incident action.
+    pub fn is_operation(&self) -> bool {
+        matches!(self.action, EditAction::SetAction(_) | EditAction::SetMember { .. })
     }
 
     /// The same under a precondition.

@@ -8,6 +8,7 @@ use crate::base::validate::FieldError;
 use crate::config::AnyDraft;
 use crate::encoding::json::{Given, type_error};
 use crate::message;
+use crate::spec::incident;
 use crate::spec::pool::member_states::GivenStates;
 
 /// Maximum number of type errors to report for one resource. The resource is parsed again for each one.
@@ -20,6 +21,7 @@ const ERROR_MAX_COUNT: usize = 20;
 /// Returns the first error, with its pointer.
 pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, FieldError> {
     let given_states = GivenStates::find(&value);
+    let gives_action_field = incident::field(kind).is_some_and(|it| value.pointer(it).is_some());
     let mut track = Track::new();
     let mut draft = AnyDraft::deserialize_as(kind, Tracked::new(Given(value), &mut track))
         .map_err(|error| type_error(pointer, &track.path(), &error.to_string()))?;
@@ -33,6 +35,9 @@ pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, F
             ));
         }
         pool.spec.given_states = given_states;
+    }
+    if gives_action_field {
+        draft.give_action_field();
     }
     Ok(draft)
 }

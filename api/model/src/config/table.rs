@@ -78,6 +78,14 @@ impl<S: Spec> Table<S> {
         }
     }
 
+    /// Gives a resource a new revision although its configuration is the same.
+    pub(super) fn touch(&mut self, name: &str, stamp: Stamp<'_>) {
+        if let Some(resource) = Arc::make_mut(&mut self.0).get_mut(name) {
+            let resource = Arc::make_mut(resource);
+            (resource.revision, resource.updated_at_ms) = (stamp.index, stamp.at_ms);
+        }
+    }
+
     pub(super) fn remove(&mut self, name: &str) {
         Arc::make_mut(&mut self.0).remove(name);
     }

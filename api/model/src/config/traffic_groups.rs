@@ -42,7 +42,7 @@ impl Config {
             next.bgp_peers.put(draft, Stamp { index, at_ms, uid: &peer.uid });
         }
         for name in names {
-            next.nodes.remove(name);
+            next.remove(Kind::Node, name);
         }
         (next, changed)
     }

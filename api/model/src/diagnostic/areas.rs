@@ -4,8 +4,8 @@ use super::phrase::Phrase;
 use super::{
     AdaptiveProblem, AuditProblem, CertificateFault, CertificateProblem, CheckFailure,
     ClusterProblem, Code, Declared, Diagnostic, HaFault, HaProblem, Hindrance, IdentityProblem,
-    IssuanceProblem, MemberProblem, MeshProblem, PacketProblem, RoutingProblem, ServingProblem,
-    Shortage, SiteProblem, TransitionReason,
+    IssuanceProblem, MemberProblem, MeshProblem, NotifierProblem, PacketProblem, RoutingProblem,
+    ServingProblem, Shortage, SiteProblem, TransitionReason,
 };
 
 /// Codes that are about the same.
@@ -53,6 +53,7 @@ const CERTIFICATES: Codes = Codes {
 pub const AREAS: &[Area] = &[
     Area { title: "Cluster and nodes", codes: &[Codes::of::<ClusterProblem>()] },
     Area { title: "Audit trail", codes: &[Codes::of::<AuditProblem>()] },
+    Area { title: "Notifications", codes: &[Codes::of::<NotifierProblem>()] },
     Area {
         title: "Virtual servers and pools",
         codes: &[Codes::of::<ServingProblem>(), Codes::of::<Shortage>()],

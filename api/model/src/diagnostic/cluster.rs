@@ -54,6 +54,17 @@ diagnoses! {
         says "pool {pool}: {actor} set member {member} to {admin_state} without a quorum. Only {node} has this \
             change; the other nodes get it when the quorum returns",
             admin_state = term("admin_state", admin_state);
+        /// An incident action was started or ended without a quorum. The change applies to one node only until it is
+        /// merged into the Raft log.
+        ActionPending(Warning, "action_pending") {
+            node: String,
+            kind: String [sample "site".to_owned()],
+            name: String,
+        }
+        about Subject::new(Kind::from_noun(kind).unwrap_or(Kind::Node), name).on(node);
+        says "{resource}: an incident action was changed without a quorum. Only {node} has this change; the other \
+            nodes get it when the quorum returns",
+            resource = crate::Message::resource(Kind::from_noun(kind).unwrap_or(Kind::Node), name);
         /// The file system that holds a node's state directory is full.
         DiskFull(Critical, "disk_full") { node: String }
         about Subject::new(Kind::Node, node);
@@ -90,10 +101,10 @@ diagnoses! {
         NodeBehind(Warning, "node_behind") { node: String, entry_count: u64 }
         about Subject::new(Kind::Node, node);
         says "node {node} is {entries} behind in the Raft log", entries = counted(*entry_count, "entry", "entries");
-        /// A plane (a component of a node) cannot apply the configuration.
+        /// A plane (a component of a node) cannot apply the configuration, or cannot do its work.
         PlaneFailed(Warning, "plane_failed") { node: String, plane: String, error: String }
         about Subject::new(Kind::Node, node);
-        says "node {node}: the {plane} plane cannot apply the configuration: {error}", plane = term("plane", plane);
+        says "node {node}: {plane} has an error: {error}", plane = function_of(plane);
         /// A plane (a component of a node) is still running an older configuration.
         PlaneBehind(Warning, "plane_behind") {
             node: String,
@@ -102,9 +113,15 @@ diagnoses! {
             newest_index: u64,
         }
         about Subject::new(Kind::Node, node);
-        says "node {node}: the {plane} plane has applied index {applied_index}, but the latest is \
-            {newest_index}",
-            plane = term("plane", plane);
+        says "node {node}: {plane} has applied index {applied_index}, but the latest is {newest_index}",
+            plane = function_of(plane);
+        /// A Kubernetes controller reports that it cannot update its resources.
+        ControllerFailing(Warning, "controller_failing") { controller: String, error: String }
+        says "the Kubernetes controller {controller} is stalled, so pools no longer follow their pods: {error}";
+        /// A Kubernetes controller that has reported before has stopped doing so, and its pools still exist.
+        ControllerSilent(Warning, "controller_silent") { controller: String }
+        says "the Kubernetes controller {controller} has stopped reporting, so pools no longer follow their pods; \
+            check its pods and its token";
         /// The clocks of two nodes differ.
         ClocksApart(Warning, "clocks_apart") {
             fast_node: String,
@@ -229,4 +246,19 @@ fn fine_duration(s: i64) -> Phrase {
         7_200..172_800 => format!("{} h", s / 3_600),
         _ => format!("{} days", s / 86_400),
     })
+}
+
+/// What a plane does, in an operator's words.
+fn function_of(plane: &str) -> Phrase {
+    let english = match plane {
+        "backup" => "the automatic backup",
+        "ha" => "failover",
+        "health" => "health checking",
+        "kernel" => "kernel forwarding",
+        "measurements" => "the metrics history",
+        "proxy" => "the proxy",
+        "store" => "the configuration store",
+        other => other,
+    };
+    Phrase::Term { key: format!("{plane} @plane"), english: english.to_owned() }
 }

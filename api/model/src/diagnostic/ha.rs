@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::phrase::{Phrase, clauses, join, term};
+use super::phrase::{Phrase, clauses, join, some_of, term};
 use super::{Diagnostic, Subject, short};
 use crate::base::kind::Kind;
 use crate::base::reason::TrackedKind;
@@ -17,9 +17,27 @@ diagnoses! {
         says "traffic group {group} has no owner: {nodes}",
             nodes = match nodes.is_empty() {
                 true => phrase!("no eligible node has taken it over yet"),
-                false => clauses(nodes.iter().map(|NodeHindrance { node, cause }| {
-                    phrase!("{node}: {cause}", node, cause = Phrase::cause(cause))
-                })),
+                false => by_node(nodes),
+            };
+        /// Clients of these virtual servers and sites fail because of the network: no node gets the group's traffic, or
+        /// one that gets it has the faults in `causes`. `pools` lists the affected pools, and is empty if all are.
+        ClientsCutOff(Critical, "group_clients_failing") {
+            group: String,
+            virtual_servers: Vec<String>,
+            sites: Vec<String>,
+            pools: Vec<String>,
+            causes: Vec<NodeHindrance>,
+        }
+        about Subject::new(Kind::TrafficGroup, group);
+        says "traffic group {group}: some or all clients{whose} fail{pools}: {causes}",
+            pools = match pools.is_empty() {
+                true => Phrase::default(),
+                false => phrase!(" (pools affected: {pools})", pools = some_of(pools)),
+            },
+            whose = whose(virtual_servers, sites),
+            causes = match causes.is_empty() {
+                true => phrase!("no node gets their traffic"),
+                false => by_node(causes),
             };
         /// The owner is sending VRRP advertisements but is not responding on the cluster connection.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
@@ -87,8 +105,8 @@ diagnoses! {
         says "traffic group {group}: {node} is degraded: {causes}",
             causes = clauses(causes.iter().map(Phrase::cause))
                 .in_english(short(&clauses(causes.iter().map(|cause| &cause.message)).english()));
-        /// A standby could serve clients that fail on the owner. The group stays, because `tracking.automatic` is false or
-        /// because only one of several teams is affected.
+        /// A standby could serve clients that fail on the owner. The group stays, because `tracking.automatic` is false,
+        /// because only one of several teams is affected, or because it has moved too often.
         FailoverAdvised(Warning, "failover_advised") { group: String, node: String, other: String }
         about Subject::new(Kind::TrafficGroup, group).on(node);
         says "traffic group {group}: {other} could serve clients that fail on {node}; to move the group, run \
@@ -205,6 +223,11 @@ diagnoses! {
         NoDefaultRoute(Warning, "no_default_route") { is_ipv6: bool }
         says "the node has no {family} default route, so it cannot reply to clients on other networks",
             family = if *is_ipv6 { "IPv6" } else { "IPv4" };
+        /// Small pings are answered and full-size ones are not, although they were before or are on another node.
+        LargePacketsLost(Warning, "large_packets_lost") { to_members: bool }
+        says "full-size packets to {target} are lost, although small ones arrive; check the MTU of the switch ports \
+            and routers on the way",
+            target = if *to_members { phrase!("the members") } else { phrase!("the default gateway") };
         /// Pools of the group's virtual servers fail on this node, and are not known to fail on the others.
         PoolsFailing(Warning, "pools_fail_here") { pool_count: usize }
         says "pools of the group's virtual servers fail on this node (pools affected: {pool_count})";
@@ -253,6 +276,30 @@ pub struct NodeHindrance {
     pub node: String,
     /// What it is.
     pub cause: Diagnostic,
+}
+
+fn by_node(causes: &[NodeHindrance]) -> Phrase {
+    clauses(causes.iter().map(|NodeHindrance { node, cause }| {
+        phrase!("{node}: {cause}", node, cause = Phrase::cause(cause))
+    }))
+}
+
+/// Names the virtual servers and sites that clients belong to.
+fn whose(virtual_servers: &[String], sites: &[String]) -> Phrase {
+    let of_servers = match virtual_servers {
+        [] => None,
+        [_] => Some(phrase!(" of virtual server {servers}", servers = some_of(virtual_servers))),
+        _ => Some(phrase!(" of virtual servers {servers}", servers = some_of(virtual_servers))),
+    };
+    let of_sites = match sites {
+        [] => None,
+        [_] => Some(phrase!(" of site {sites}", sites = some_of(sites))),
+        _ => Some(phrase!(" of sites {sites}", sites = some_of(sites))),
+    };
+    match (of_servers, of_sites) {
+        (Some(first), Some(second)) => phrase!("{first} and{second}", first, second),
+        (first, second) => first.or(second).unwrap_or_default(),
+    }
 }
 
 /// What is wrong with something that a traffic group tracks.

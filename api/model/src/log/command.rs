@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::log_format::{ACME, CONTROL_PLANE, MEMBER_STATES_APART};
+use crate::base::log_format::{ACME, CONTROL_PLANE, INCIDENT_ACTIONS, MEMBER_STATES_APART};
 use crate::base::resource::{ResourceRef, Sealed};
 use crate::log::acme::IssuanceStep;
 use crate::log::history::{Access, GroupMove, Refusal};
 use crate::log::key_change::{KeyStep, NewKeys, Resealed};
+use crate::spec::incident::ActionChange;
 use crate::spec::node::NodeRole;
 use crate::spec::pool::member_states::MemberState;
 use crate::spec::user::Role;
@@ -153,6 +154,16 @@ pub enum CommandBody {
         edits: Vec<Edit>,
         /// How long it waits, in ms.
         confirm_within_ms: u64,
+    },
+    /// Records an incident action that was started or ended without a quorum and is not merged; changes nothing. Since
+    /// format 7.
+    RecordActionChange {
+        /// The action's resource.
+        resource: ResourceRef,
+        /// The resource's uid.
+        uid: String,
+        /// What the operator did.
+        change: ActionChange,
     },
     /// Records a member state change that was made without a quorum and is not merged; changes nothing. Since format 6.
     RecordMemberChange {
@@ -338,21 +349,22 @@ impl CommandBody {
         }
     }
 
-    /// Whether it changes nothing that is declared: it only sets what an operator wants of members, or brings the next
-    /// certificate of an authority.
+    /// Whether it changes nothing that is declared: it only sets member states or incident actions, or brings the next
+    /// certificate from a CA.
     pub fn is_operation(&self) -> bool {
-        if matches!(self, Self::NoteIssuance { .. } | Self::RecordMemberChange { .. }) {
-            return true;
+        match self {
+            Self::NoteIssuance { .. }
+            | Self::RecordActionChange { .. }
+            | Self::RecordMemberChange { .. } => true,
+            _ => !self.edits().is_empty() && self.edits().iter().all(Edit::is_operation),
         }
-        let mut edits = self.edits().iter();
-        let sets_member = |edit: &Edit| matches!(edit.action, EditAction::SetMember { .. });
-        edits.len() > 0 && edits.all(sets_member)
     }
 
     /// The first format of log entries that has it.
     pub fn since(&self) -> u32 {
         match self {
             Self::MoveNode { .. } => 1,
+            Self::RecordActionChange { .. } => INCIDENT_ACTIONS,
             Self::NoteIssuance {
                 step: IssuanceStep::Fail { message_key: Some(_), .. }, ..
             } => crate::base::log_format::OPERATIONS,
@@ -385,6 +397,7 @@ impl CommandBody {
 impl EditAction {
     fn since(&self) -> u32 {
         match self {
+            Self::SetAction(_) => INCIDENT_ACTIONS,
             Self::SetMember { .. } => MEMBER_STATES_APART,
             Self::Delete | Self::Put { .. } => 0,
         }

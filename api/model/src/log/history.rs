@@ -16,6 +16,9 @@ const MOVES_LISTED_MAX_COUNT: usize = 8;
 /// The action of a record that holds [`Access`]es. Each of them is an audit entry with an action of its own.
 pub const ACCESSED: &str = "accessed";
 
+/// The action of a record that starts or ends an incident action.
+pub const SET_ACTION: &str = "set_incident_action";
+
 /// A successful sign-in or download, or a cache purge. Repeats that are recorded together form one entry with a count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -101,6 +104,9 @@ impl CommandBody {
             Self::RecordMemberChange { pool, member, state, .. } => {
                 ("set_member_state", format!("{pool}/{member} {}", state.admin_state.as_str()))
             }
+            Self::RecordActionChange { resource, change, .. } => {
+                (SET_ACTION, change.subject(resource))
+            }
             Self::RecordAccesses { .. } => (ACCESSED, String::new()),
             Self::RecordMoves { moves } => ("fail_over", moved(moves)),
             Self::RecordRefusals { .. } => ("refused", String::new()),
@@ -110,7 +116,10 @@ impl CommandBody {
             Self::CreateReplacementTicket { node_name, .. } => {
                 ("create_replacement_token", node_name.clone())
             }
-            Self::Edit { edits } if self.is_operation() => ("set_member_state", operations(edits)),
+            Self::Edit { edits } if self.is_operation() => match edits[0].action {
+                EditAction::SetAction(_) => (SET_ACTION, operations(edits)),
+                _ => ("set_member_state", operations(edits)),
+            },
             Self::Edit { .. } => ("edit", String::new()),
             Self::EndSessions { user, .. } => ("end_sessions", user.clone()),
             Self::MoveNode { cluster_address, .. } => ("move_node", cluster_address.clone()),
@@ -142,9 +151,10 @@ fn moved(moves: &[GroupMove]) -> String {
     }
 }
 
-/// Describes the first member state change, and counts the remaining edits.
+/// Describes the first member state change or incident action, and counts the remaining edits.
 fn operations(edits: &[Edit]) -> String {
     let listed = edits.iter().find_map(|edit| match &edit.action {
+        EditAction::SetAction(change) => Some(change.subject(&edit.resource())),
         EditAction::SetMember { member, state } => {
             Some(format!("{}/{member} {}", edit.name, state.admin_state.as_str()))
         }

@@ -8,7 +8,9 @@ use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::config::{AnyDraft, Config};
 use crate::message;
+use crate::spec::policy::Cidr;
 use crate::spec::pool::PoolSpec;
+use crate::spec::traffic_group::{TrafficGroupSpec, VirtualAddress};
 use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
 
 /// The SSH port.
@@ -17,27 +19,26 @@ const SSH_PORT: u16 = 22;
 /// Warnings about the requirements of the virtual servers in `drafts`.
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     let mut pools = BTreeMap::new();
-    let mut floating: Vec<IpAddr> = Vec::new();
+    let stored = config.traffic_groups.iter();
+    let mut groups: BTreeMap<_, _> = stored.map(|it| (it.name.as_str(), &it.spec)).collect();
     for draft in drafts {
         match draft {
             AnyDraft::Pool(draft) => _ = pools.insert(draft.name.as_str(), &draft.spec),
-            AnyDraft::TrafficGroup(draft) => {
-                floating.extend(draft.spec.addresses.iter().map(|it| it.address));
-            }
+            AnyDraft::TrafficGroup(draft) => _ = groups.insert(draft.name.as_str(), &draft.spec),
             _ => {}
         }
     }
-    let groups = config.traffic_groups.iter();
-    floating.extend(groups.flat_map(|group| &group.spec.addresses).map(|it| it.address));
+    let floating: Vec<_> =
+        groups.values().flat_map(|it| &it.addresses).map(|it| it.address).collect();
     let mut warnings = Vec::new();
     for draft in drafts {
         let AnyDraft::VirtualServer(draft) = draft else { continue };
         let spec = &draft.spec;
         let before = config.virtual_servers.get(&draft.name).map(|server| &server.spec);
-        let mut messages = Vec::from_iter(change(before, spec));
+        let stored = || config.pools.get(&spec.pool).map(|pool| &pool.spec);
+        let pool = pools.get(spec.pool.as_str()).copied().or_else(stored);
+        let mut messages = Vec::from_iter(change(before, spec, || gateway(&groups, spec, pool)));
         if spec.mode.forwards_packets() {
-            let stored = || config.pools.get(&spec.pool).map(|pool| &pool.spec);
-            let pool = pools.get(spec.pool.as_str()).copied().or_else(stored);
             messages.extend(pool.into_iter().flat_map(|pool| pool_warnings(spec, pool)));
             let sources = spec.packet_settings().source_addresses.iter();
             messages.extend(sources.filter(|source| !floating.contains(source)).map(|source| {
@@ -77,8 +78,45 @@ fn nic_reset(config: &Config, drafts: &[AnyDraft]) -> Option<Warning> {
     Some(Warning::about("nic_reset", Kind::VirtualServer, name, message))
 }
 
+/// In mode `nat`, responses must pass the node that owns the virtual server's address. Warns unless that address's group
+/// also has one on the members' network, which can be their gateway.
+fn gateway(
+    groups: &BTreeMap<&str, &TrafficGroupSpec>,
+    server: &VirtualServerSpec,
+    pool: Option<&PoolSpec>,
+) -> Option<Message> {
+    let is_near_members = |floating: &VirtualAddress| {
+        // A floating address rarely states its subnet, so assume the usual size.
+        let usual = if floating.address.is_ipv4() { 24 } else { 64 };
+        let network = Cidr::around(floating.address, floating.prefix_length.unwrap_or(usual));
+        let mut members = pool.iter().flat_map(|pool| &pool.members);
+        members.any(|it| network.contains(it.socket_address().ip()))
+    };
+    let near = groups.iter().filter(|(_, group)| group.addresses.iter().any(is_near_members));
+    let (own, others): (Vec<_>, Vec<_>) = near.partition(|(_, group)| {
+        group.addresses.iter().any(|it| server.addresses.contains(&it.address))
+    });
+    own.is_empty().then(|| match others.first() {
+        Some((group, _)) => message!(
+            "plan.mode_nat_other_group",
+            "in mode nat, responses return through the members' gateway, but only traffic group {group} has an \
+             address on their network; use an address of that group, or set packets.source_addresses",
+            group
+        ),
+        None => message!(
+            "plan.mode_nat",
+            "in mode nat, members see the client's address, so their gateway must be a floating address of the \
+             virtual server's traffic group, or responses are lost"
+        ),
+    })
+}
+
 /// Describes how members must be set up when the mode changes.
-fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Option<Message> {
+fn change(
+    before: Option<&VirtualServerSpec>,
+    after: &VirtualServerSpec,
+    gateway: impl FnOnce() -> Option<Message>,
+) -> Option<Message> {
     let was = before.map(|spec| spec.mode).unwrap_or_default();
     let sources = &after.packet_settings().source_addresses;
     let saw_clients = before.is_some_and(|it| it.packet_settings().source_addresses.is_empty());
@@ -96,11 +134,7 @@ fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Opti
             "plan.mode_proxy",
             "in mode proxy, members see the node's address instead of the client's"
         ),
-        Mode::Nat if sources.is_empty() => message!(
-            "plan.mode_nat",
-            "in mode nat, members see the client's address, so their gateway must be a floating address of the \
-             virtual server's traffic group, or responses are lost"
-        ),
+        Mode::Nat if sources.is_empty() => gateway()?,
         Mode::Nat => message!(
             "plan.mode_snat",
             "members will see connections from {sources} (SNAT); allow these addresses on the members",
@@ -167,4 +201,34 @@ fn lost_ssh(config: &Config, server: &VirtualServerSpec) -> Option<Message> {
             node = node.name
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::applied;
+
+    #[test]
+    fn only_a_nat_server_outside_the_gateways_group_is_warned() {
+        let group = |name, vrid, addresses: &[&str]| {
+            let addresses: Vec<_> = addresses.iter().map(|it| json!({"address": it})).collect();
+            json!({"name": name, "spec": {"virtual_router_id": vrid, "addresses": addresses}})
+        };
+        let file = json!({
+            "pools": [{"name": "web", "spec": {"members": [{"address": "10.0.2.7", "port": 80}]}}],
+            "traffic_groups": [group("a", 1, &["192.0.2.1", "10.0.2.1"]), group("b", 2, &["192.0.2.2"])],
+        });
+        let config = applied(&Config::default(), &file, 1).unwrap();
+        let about_gateway = |address: &str| {
+            let spec = json!({"protocol": "tcp", "mode": "nat", "addresses": [address], "ports": [80], "pool": "web"});
+            let draft =
+                AnyDraft::from_value(Kind::VirtualServer, json!({"name": "v", "spec": spec}));
+            let plan = crate::plan::plan(&config, 1, &[draft.unwrap()], &Default::default());
+            plan.warnings.into_iter().find(|it| it.contains("gateway"))
+        };
+        assert_eq!(about_gateway("192.0.2.1"), None);
+        assert!(about_gateway("192.0.2.2").unwrap().contains("only traffic group a has"));
+    }
 }

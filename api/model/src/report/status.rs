@@ -46,6 +46,12 @@ pub struct ClusterStatus {
     pub diagnostics: Vec<Diagnostic>,
     /// All nodes in the cluster.
     pub nodes: Vec<NodeReport>,
+    /// The incident actions in effect, up to 200. Blocks come last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<crate::spec::incident::IncidentAction>,
+    /// The number of incident actions in effect, including those that are not listed.
+    #[serde(default)]
+    pub action_count: usize,
 }
 
 /// The status of one node, or the reason that it is unavailable.
@@ -153,6 +159,9 @@ pub struct NodeStatus {
     /// The status of global load balancing. Absent if it is not configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gslb: Option<crate::report::routing::gslb::GslbStatus>,
+    /// The delivery state of each enabled notifier. Only the node that sends notifications reports it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notifiers: Vec<crate::report::notifier::NotifierStatus>,
     /// The GeoIP databases that the node has loaded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub geoip_databases: Vec<crate::spec::geoip::GeoipDatabase>,
@@ -357,6 +366,10 @@ pub struct RaftStatus {
     /// Member state changes that were made on this node without a quorum and are not yet in the log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_members: Vec<PendingMember>,
+    /// The resources with an incident action that was started or ended on this node without a quorum, and is not yet
+    /// in the log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_actions: Vec<crate::base::resource::ResourceRef>,
     /// The file system that holds the state directory. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskStatus>,

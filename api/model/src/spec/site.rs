@@ -115,7 +115,7 @@ pub struct SiteSpec {
     /// Bans repeat offenders from this site. If omitted, the virtual server's limits apply, and still ban a client
     /// only from this site.
     pub auto_ban: Option<Box<AutoBan>>,
-    /// Puts the site into maintenance: its requests get 503.
+    /// Puts the site into maintenance: its requests get 503. Operators can set this with `ballastctl site maintenance`.
     pub maintenance: Option<Maintenance>,
     /// Named secrets that the request headers of routes can reference as `${secret.NAME}`. Write-only, and encrypted at
     /// rest. An omitted secret keeps its stored value.
@@ -151,6 +151,13 @@ pub struct Maintenance {
     /// The `Retry-After` header of the 503, in seconds. If omitted, there is none.
     #[field(range = 1..=604_800)]
     pub retry_after_s: Option<u32>,
+}
+
+impl Maintenance {
+    /// Reports the fields that are out of range.
+    pub fn validate(&self, errors: &mut FieldErrors) {
+        crate::base::settings::Settings::check_limits(self, errors);
+    }
 }
 
 /// The name of a site wherever those of virtual servers or policies are expected: in rule names, cache statistics,

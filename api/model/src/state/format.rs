@@ -59,6 +59,11 @@ impl State {
         self.do_all_read(MEMBER_STATES_APART)
     }
 
+    /// Whether every node reads incident actions.
+    pub fn keeps_incident_actions(&self) -> bool {
+        self.do_all_read(INCIDENT_ACTIONS)
+    }
+
     /// Gives the state of every member in `draft` where an older node would enable the members that give none. The
     /// draft is right for this state alone then.
     pub fn complete_for_older_nodes(&self, draft: &mut AnyDraft) {

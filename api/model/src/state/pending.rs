@@ -1,4 +1,4 @@
-//! Member state changes that a node accepts without a quorum, and how they merge into the log.
+//! Member state changes and incident actions that a node accepts without a quorum, and how they merge into the log.
 //!
 //! Invariant: if both sides of a partition changed a member, the more restrictive state wins, whichever side merges
 //! first. Only the newest change of each member can take effect; every change gets an entry in the history.
@@ -17,22 +17,29 @@ use crate::spec::pool::AdminState;
 use crate::spec::pool::member_states::MemberState;
 
 mod account;
+mod action;
 mod last_member;
 
+pub use action::PendingAction;
 pub use last_member::DownMembers;
 
-/// A change of one member's state that is not in the log yet.
+/// A change of one member's state, or of one incident action, that is not in the log yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PendingChange {
     /// A random identifier, which makes the merge idempotent.
     pub id: String,
-    /// The pool's name.
-    pub pool: String,
-    /// The pool's uid: a pool that was deleted and created again is not affected.
-    pub pool_uid: String,
-    /// The member's name.
+    /// The name of the pool, or of the action's resource.
+    #[serde(rename = "pool")]
+    pub name: String,
+    /// That resource's uid: one that was deleted and created again is not affected.
+    #[serde(rename = "pool_uid")]
+    pub uid: String,
+    /// The member's name. For an action, a key that no member can have, so older versions discard the change.
     pub member: String,
+    /// The incident action, if this is not about a member. Then `base` and `state` mean nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub action: Option<PendingAction>,
     /// The member's state in the log when the change was made.
     pub base: MemberState,
     /// The state that the operator set.
@@ -111,20 +118,9 @@ impl State {
         };
         let pool_uid = self.config.pools.get(name)?.uid.clone();
         Some(PendingChange {
-            id,
             base: self.member_state(name, &pool_uid, member)?,
-            pool: name.clone(),
-            pool_uid,
-            member: member.clone(),
             state: *state,
-            origin: command.origin.clone(),
-            at_ms: command.at_ms,
-            note: command.note.clone(),
-            applied_index: 0,
-            log_index: 0,
-            credential: None,
-            kept: Vec::new(),
-            voided: None,
+            ..PendingChange::new(id, command, [name, &pool_uid, member])
         })
     }
 
@@ -137,7 +133,7 @@ impl State {
         let mut changed_later = BTreeSet::new();
         let judge = changes.iter().rev().map(|change| {
             let is_newest =
-                change.voided.is_none() && changed_later.insert((&change.pool_uid, &change.member));
+                change.voided.is_none() && changed_later.insert((&change.uid, &change.member));
             match change.voided {
                 _ if self.idempotency.contains_key(&change.key()) => PendingVerdict::Settled,
                 Some(verdict) => verdict,
@@ -152,7 +148,10 @@ impl State {
     }
 
     fn judge_newest(&self, change: &PendingChange) -> PendingVerdict {
-        match self.member_state(&change.pool, &change.pool_uid, &change.member) {
+        if let Some(action) = &change.action {
+            return self.judge_action(change, action);
+        }
+        match self.member_state(&change.name, &change.uid, &change.member) {
             None => PendingVerdict::Gone,
             Some(current) if current == change.state => PendingVerdict::Unchanged,
             Some(current) if current == change.base => PendingVerdict::Applies,
@@ -163,31 +162,44 @@ impl State {
         }
     }
 
-    /// Shows those `changes` in this state that take effect. A pool keeps its revision until they are merged.
+    /// Shows those `changes` in this state that take effect. A resource keeps its revision until they are merged.
     pub fn overlay_pending(&mut self, changes: &[PendingChange], down: &DownMembers) {
         for (change, verdict) in changes.iter().zip(self.judge_pending(changes, down)) {
-            if verdict == PendingVerdict::Applies {
-                self.config.overlay_member(&change.pool, &change.member, change.state);
+            match &change.action {
+                _ if verdict != PendingVerdict::Applies => {}
+                Some(action) => self.config.overlay_action(&change.resource(), &action.change),
+                None => self.config.overlay_member(&change.name, &change.member, change.state),
             }
         }
     }
 
     /// The command that merges `change`, which was made on `node`, or only records it if the `verdict` is against it. It is
-    /// valid only for the pool as it is in this state.
+    /// valid only for the resource as it is in this state.
     pub fn merge_command(
         &self,
         change: &PendingChange,
         verdict: PendingVerdict,
         node: &str,
     ) -> Command {
-        let PendingChange { pool, pool_uid, member, state, .. } = change.clone();
+        let PendingChange { name, uid, member, state, action, .. } = change.clone();
+        let (resource, action) = (change.resource(), action.map(|it| it.change));
         let mut made = format!("made on {node} without a quorum");
         let body = if let Some(reason) = verdict.reason() {
+            let is_gone = action.is_some() && verdict == PendingVerdict::Gone;
+            let reason = if is_gone { "discarded: the resource was deleted" } else { reason };
             made = format!("{made}; {reason}");
-            CommandBody::RecordMemberChange { pool, pool_uid, member, state }
+            match action {
+                Some(change) => CommandBody::RecordActionChange { resource, uid, change },
+                None => {
+                    CommandBody::RecordMemberChange { pool: name, pool_uid: uid, member, state }
+                }
+            }
         } else {
-            let revision = self.config.pools.get(&pool).map_or(0, |pool| pool.revision);
-            let edit = Edit::set_member(pool, member, state);
+            let revision = self.config.resource(resource.kind, &name).map_or(0, |it| it.revision());
+            let edit = match action {
+                Some(change) => Edit::set_action(resource, change),
+                None => Edit::set_member(name, member, state),
+            };
             CommandBody::Edit { edits: vec![edit.only_if(Precondition::Revision(revision))] }
         };
         Command {
@@ -202,10 +214,10 @@ impl State {
         }
     }
 
-    /// The pool that a recorded change belongs to, so that the accounts that see the pool see the record.
-    pub(super) fn recorded_pool(&self, name: &str, uid: &str) -> Vec<ResourceRef> {
-        let pool = self.config.pools.get(name).filter(|pool| pool.uid == uid);
-        pool.map(|_| ResourceRef { kind: Kind::Pool, name: name.to_owned() }).into_iter().collect()
+    /// The resource that a recorded change belongs to, so that the accounts that see it see the record.
+    pub(super) fn recorded(&self, resource: &ResourceRef, uid: &str) -> Vec<ResourceRef> {
+        let found = self.config.resource(resource.kind, &resource.name);
+        found.filter(|it| it.uid() == uid).map(|_| resource.clone()).into_iter().collect()
     }
 
     fn member_state(&self, pool: &str, pool_uid: &str, member: &str) -> Option<MemberState> {
@@ -216,6 +228,32 @@ impl State {
 }
 
 impl PendingChange {
+    /// The pool, or the action's resource.
+    pub fn resource(&self) -> ResourceRef {
+        let kind = self.action.as_ref().map_or(Kind::Pool, |action| action.kind);
+        ResourceRef { kind, name: self.name.clone() }
+    }
+
+    fn new(id: String, command: &Command, [name, uid, member]: [&str; 3]) -> Self {
+        Self {
+            id,
+            name: name.to_owned(),
+            uid: uid.to_owned(),
+            member: member.to_owned(),
+            action: None,
+            base: MemberState::default(),
+            state: MemberState::default(),
+            origin: command.origin.clone(),
+            at_ms: command.at_ms,
+            note: command.note.clone(),
+            applied_index: 0,
+            log_index: 0,
+            credential: None,
+            kept: Vec::new(),
+            voided: None,
+        }
+    }
+
     fn key(&self) -> String {
         format!("pending/{}", self.id)
     }

@@ -108,8 +108,8 @@ impl State {
         }
     }
 
-    /// Records later changes to the resources of a pending change. Member state changes are exempt: they survive a
-    /// rollback.
+    /// Records later changes to the resources of a pending change. Member states and incident actions are
+    /// exempt: they survive a rollback.
     pub(super) fn note_changed_since(&mut self, body: &CommandBody, changed: &[ResourceRef]) {
         if self.cluster.provisional.is_empty() || body.is_operation() {
             return;
@@ -149,7 +149,7 @@ impl State {
             message!("rejection.limit_unconfirmed", "changes awaiting confirmation")
         })?;
         let back = |it: &&ResourceRef| match before.resource(it.kind, &it.name) {
-            Some(resource) => Edit::put(resource.to_draft(), resource.uid()),
+            Some(resource) => Edit::put(before.declared(&resource), resource.uid()),
             None => Edit::delete(it.kind, &it.name),
         };
         let pools = touched.iter().filter(|it| it.kind == Kind::Pool);
@@ -233,9 +233,13 @@ impl State {
         Ok(changed)
     }
 
-    /// Adjusts a rollback edit of a pool to keep the member states that operators have set since the change.
+    /// Adjusts a rollback edit to keep the incident actions, and the member states that operators have set since the
+    /// change.
     fn with_current_states(&self, change: &ProvisionalChange, edit: &Edit) -> Edit {
         let mut edit = edit.clone();
+        if let EditAction::Put { draft, .. } = &mut edit.action {
+            draft.impose_actions(&self.config);
+        }
         if let EditAction::Put { draft, .. } = &mut edit.action
             && let AnyDraft::Pool(draft) = &mut **draft
             && let Some(present) = self.config.pools.get(&draft.name)

@@ -3,7 +3,9 @@
 //! Invariant: operations on the whole configuration leave them alone, unless the caller selects them.
 
 use ballast_model::plan::{Plan, PlanAction, Warning};
-use ballast_model::{AnyDraft, Config, Kind, message};
+use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, message};
+
+use crate::base::failure::{Answer, Failure};
 
 /// The label that names a resource's controller.
 pub const LABEL: &str = "ballast.lb/controller";
@@ -20,6 +22,28 @@ pub(crate) fn overwritten(config: &Config, kind: Kind, name: &str) -> Option<War
         controller = owner(config, kind, name)?
     );
     Some(Warning::about("managed_by_controller", kind, name, message))
+}
+
+/// Refuses to replace a resource with a document that omits its controller's label, because the controller could then no
+/// longer update it.
+pub(crate) fn check_label_kept(before: &Config, edits: &[Edit]) -> Answer<()> {
+    for edit in edits {
+        if let EditAction::Put { draft, .. } = &edit.action
+            && !draft.labels().contains_key(LABEL)
+            && let Some(controller) = owner(before, edit.kind, &edit.name)
+        {
+            let detail = message!(
+                "api.controller_label_removed",
+                "{resource} would lose the label {label}={controller}, and its controller could no longer update it; \
+                 keep the label, or remove it with a PATCH to take the resource over",
+                resource = Message::from(&edit.resource()),
+                label = LABEL,
+                controller
+            );
+            return Err(Failure::new(409, "not_able", "Managed by a controller", detail));
+        }
+    }
+    Ok(())
 }
 
 /// Removes their deletions from a plan.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderName, HeaderValue};
+use axum::http::{HeaderName, HeaderValue, Method};
 use axum::response::Response;
 use ballast_model::limits::{CONFIRM_WITHIN_MAX_MS, CONFIRM_WITHIN_MIN_MS};
 use ballast_model::pem::holds_private_key;
@@ -20,6 +20,7 @@ use ballast_raft_store::Proposal;
 
 use crate::base::blocking::{INLINE_MAX_BYTES, heavy};
 use crate::base::constants::INDEX_HEADER;
+use crate::base::controlled;
 use crate::base::failure::{Answer, Failure};
 use crate::changes::capacity;
 use crate::changes::contention::Retries;
@@ -157,6 +158,9 @@ async fn attempt(
         app.features.check_change(&snapshot.state, after)?;
         // These bring back what an earlier version may have accepted.
         if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
+            if call.route.method != Method::PATCH {
+                controlled::check_label_kept(config, edits)?;
+            }
             after
                 .check_newer_rules(config, edits)
                 .map_err(|it| refused_for(scope, config, edits, it, faults))?;
@@ -407,6 +411,7 @@ fn holds_plain_secret(edit: &Edit) -> bool {
         AnyDraft::JwtProvider(draft) => {
             draft.spec.hmac.as_ref().is_some_and(|hmac| hmac.secret.is_some())
         }
+        AnyDraft::Notifier(draft) => draft.spec.has_plaintext(),
         AnyDraft::Policy(draft) => !draft.spec.secrets.is_empty(),
         AnyDraft::Site(draft) => !draft.spec.secrets.is_empty(),
         AnyDraft::User(draft) => draft.spec.password.is_some(),

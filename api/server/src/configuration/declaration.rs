@@ -70,6 +70,7 @@ pub(crate) async fn plan(call: &Call) -> Answer {
         let checked = match next {
             Ok(next) => {
                 app.features.check_change(&snapshot.state, &next)?;
+                controlled::check_label_kept(config, body.edits())?;
                 let nodes = reports.iter().filter_map(|node| node.status.as_ref());
                 crate::changes::capacity::check_against(nodes, config, &next)?;
                 next.check_newer_rules(config, body.edits()).map(|()| next)
@@ -254,7 +255,7 @@ struct Declared {
     kinds: BTreeSet<Kind>,
     /// Where each resource stands in the declaration.
     pointers: BTreeMap<ResourceRef, String>,
-    /// Whether it sets what operators want of members.
+    /// Whether it sets a member state, or a field that incident actions set.
     gives_states: bool,
     /// About resources that are outside the `label`; known once the drafts are prepared.
     warnings: Vec<plan::Warning>,
@@ -265,8 +266,10 @@ impl Declared {
     async fn of(call: &Call, pruning: &Pruning) -> Answer<Self> {
         let declared = call.large_text(Self::read_quickly, Self::read).await?;
         pruning.check_declared(declared.pointers.len())?;
-        let gives =
-            |draft: &AnyDraft| matches!(draft, AnyDraft::Pool(it) if it.spec.gives_states());
+        let gives = |draft: &AnyDraft| {
+            draft.gives_action_field()
+                || matches!(draft, AnyDraft::Pool(it) if it.spec.gives_states())
+        };
         Ok(Self { gives_states: declared.drafts.iter().any(gives), ..declared })
     }
 
@@ -400,6 +403,10 @@ impl Declared {
         for draft in &mut drafts {
             scope::check_secrets(call.scope(), &state.config, draft)?;
             state.complete_for_older_nodes(draft);
+            // Another team's resource is refused later, and its actions must not show in the plan.
+            if scope::sees(call.scope(), &state.config, draft.kind(), draft.name()) {
+                draft.keep_actions(&state.config);
+            }
             for node in state.omit_dropped_nodes(draft) {
                 let (kind, name) = (draft.kind(), draft.name());
                 let message = message!(

@@ -7,8 +7,8 @@ use ballast_clock::now_ms;
 use ballast_model::api::DrainRequest;
 use ballast_model::member_wait::find_member;
 use ballast_model::{
-    AdaptiveSettings, AdminState, Algorithm, AnyDraft, AnyResource, Edit, FieldErrors, Kind,
-    MemberSpec, MemberState, PoolSpec, Precondition, Rejection, ResourceRef, message,
+    AdminState, AnyDraft, AnyResource, Edit, FieldErrors, Kind, MemberSpec, MemberState, PoolSpec,
+    Precondition, Rejection, ResourceRef, message,
 };
 
 use crate::base::failure::{Answer, Failure};
@@ -186,24 +186,6 @@ pub(crate) async fn forget_clients(call: &Call) -> Answer {
     change_pool(call, |pool| {
         let table = pool.persistence_table.get_or_insert_default();
         table.forgotten_until_ms = Some(now_ms());
-        Ok(())
-    })
-    .await
-}
-
-/// Stops or resumes the learning of the `adaptive` algorithm.
-pub(crate) async fn set_frozen(call: &Call, frozen: bool) -> Answer {
-    change_pool(call, |pool| {
-        if pool.algorithm != Algorithm::Adaptive {
-            let detail = message!(
-                "adaptive.other_algorithm",
-                "the pool uses {algorithm}; only the adaptive algorithm learns weights",
-                algorithm = pool.algorithm.as_str()
-            );
-            return Err(Failure::new(409, "not_able", "Not adaptive", detail));
-        }
-        let settings = AdaptiveSettings { frozen, ..pool.adaptive.unwrap_or_default() };
-        pool.adaptive = Some(settings).filter(|it| *it != AdaptiveSettings::default());
         Ok(())
     })
     .await

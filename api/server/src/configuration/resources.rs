@@ -8,8 +8,8 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ballast_model::api::{Page, ResourceIndex};
 use ballast_model::{
-    AnyDraft, AnyResource, CommandBody, Edit, FieldErrors, Kind, Precondition, Problem,
-    ResourceRef, Scope, Snapshot, State, message,
+    Algorithm, AnyDraft, AnyResource, CommandBody, Edit, FieldErrors, Kind, Precondition, Problem,
+    ResourceRef, Scope, Snapshot, State, incident, message,
 };
 use serde_json::Value;
 
@@ -62,7 +62,8 @@ pub(crate) async fn get(call: &Call, kind: Kind) -> Answer {
     let snapshot = read_snapshot(call).await?;
     let resource = find(&snapshot, kind, call.name())?;
     // What is observed changes without the revision.
-    let is_pending = kind == Kind::Pool && call.app.store.has_pending_change(call.name());
+    let named = ResourceRef { kind, name: call.name().to_owned() };
+    let is_pending = call.app.store.has_pending_change(&named);
     if observed.is_none() && !is_pending && call.knows(resource.revision()) {
         let etag = etag(resource.revision())?;
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, etag)]).into_response());
@@ -77,7 +78,7 @@ async fn read_snapshot(call: &Call) -> Answer<Arc<Snapshot>> {
 
 pub(crate) async fn create(call: &Call, kind: Kind) -> Answer {
     let draft = read_whole(kind, call.json_value()?)?;
-    let written = put_draft(call, draft, Precondition::Absent).await;
+    let written = put_draft(call, draft, Precondition::Absent, false).await;
     written.map_err(|mut failure| {
         if failure.code() == "already_exists" {
             // No precondition was sent that could fail: it is the request itself that conflicts.
@@ -90,7 +91,7 @@ pub(crate) async fn create(call: &Call, kind: Kind) -> Answer {
 pub(crate) async fn put(call: &Call, kind: Kind) -> Answer {
     let mut draft = read_whole(kind, call.json_value()?)?;
     name_from_path(&mut draft, call.name())?;
-    put_draft(call, draft, call.precondition()?).await
+    put_draft(call, draft, call.precondition()?, true).await
 }
 
 /// A change of part of a resource (RFC 7396).
@@ -139,7 +140,7 @@ pub(crate) async fn change(
             | Precondition::KindUnchanged { .. } => precondition,
             Precondition::Any | Precondition::Exists => Precondition::Revision(resource.revision()),
         };
-        match put_draft(call, draft, precondition).await {
+        match put_draft(call, draft, precondition, false).await {
             Err(failure)
                 if failure.code() == "revision_mismatch"
                     && call.header(header::IF_MATCH).is_none_or(|tag| tag == "*") =>
@@ -152,7 +153,13 @@ pub(crate) async fn change(
     }
 }
 
-async fn put_draft(call: &Call, draft: AnyDraft, precondition: Precondition) -> Answer {
+/// `keeps_actions`: the draft is a whole document from the caller, which may omit what incident actions have set.
+async fn put_draft(
+    call: &Call,
+    draft: AnyDraft,
+    precondition: Precondition,
+    keeps_actions: bool,
+) -> Answer {
     let mut snapshot = call.snapshot();
     let is_as_wished = is_as_wished(&snapshot, draft.kind(), draft.name(), precondition);
     if !is_as_wished && pins(call.scope(), &snapshot.state, &draft) {
@@ -164,6 +171,9 @@ async fn put_draft(call: &Call, draft: AnyDraft, precondition: Precondition) -> 
         let is_pinned = pinned != precondition;
         let mut draft = draft.clone();
         snapshot.state.complete_for_older_nodes(&mut draft);
+        if keeps_actions {
+            draft.keep_actions(&snapshot.state.config);
+        }
         match put_once(call, &snapshot, draft, pinned).await {
             Err(failure)
                 if is_pinned
@@ -180,7 +190,7 @@ async fn put_draft(call: &Call, draft: AnyDraft, precondition: Precondition) -> 
 /// Whether what is prepared depends on what is there: a token has a secret only when it is new, a
 /// chain without a key is checked against the key that is stored, an ACME account that is the same keeps its
 /// key, and whether a user's sessions end depends on whether the user is disabled. Older nodes have to be
-/// told the state of each member.
+/// told the state of each member, and incident actions are carried over.
 fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
     if !scope.is_unlimited() {
         // Whose it is, is looked at before it is proposed.
@@ -194,11 +204,13 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
             draft.spec.acme.is_none() && draft.spec.private_key_pem.is_none()
         }
         // Secrets that are left out keep their stored values.
+        AnyDraft::Notifier(_) => true,
         AnyDraft::Policy(draft) => !draft.spec.secret_names().is_empty(),
         AnyDraft::Pool(draft) => {
-            draft.spec.given_states.is_some() && !state.keeps_member_states_apart()
+            draft.spec.algorithm == Algorithm::Adaptive
+                || draft.spec.given_states.is_some() && !state.keeps_member_states_apart()
         }
-        _ => false,
+        _ => incident::field(draft.kind()).is_some(),
     }
 }
 
@@ -262,9 +274,13 @@ async fn put_once(
 
 /// Makes an edit of a resource that is there, and answers the resource.
 pub(crate) async fn edit(call: &Call, edit: Edit) -> Answer {
-    let (kind, name) = (edit.kind, edit.name.clone());
-    let done = write::edit(call, vec![edit], Vec::new()).await?;
-    answer_write(&done, kind, &name, "", None, Vec::new())
+    edit_all(call, &edit.resource(), vec![edit]).await
+}
+
+/// The same for several edits of one resource.
+pub(crate) async fn edit_all(call: &Call, resource: &ResourceRef, edits: Vec<Edit>) -> Answer {
+    let done = write::edit(call, edits, Vec::new()).await?;
+    answer_write(&done, resource.kind, &resource.name, "", None, Vec::new())
 }
 
 /// Answers a resource as a write left it. It was created if it has this `uid`; a new token's `secret` is shown then.

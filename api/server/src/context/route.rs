@@ -153,7 +153,7 @@ impl Route {
     }
 
     /// Refuses scoped accounts, because it is about the whole cluster.
-    pub(crate) fn unless_limited(self) -> Self {
+    pub fn unless_limited(self) -> Self {
         Self { limited: Some(Limited::Refused), ..self }
     }
 

@@ -66,6 +66,7 @@ use text::DocumentText;
     Declaration,
     ConnectionList,
     DrainRequest,
+    ballast_model::incident::BlockRequest,
     Event,
     ExplainReport,
     ExplainRequest,

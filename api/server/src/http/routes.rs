@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use axum::response::IntoResponse;
-use ballast_model::{AdminState, Availability, Kind, Role};
+use ballast_model::{AdminState, Kind, Role};
 use serde_json::json;
 
 use crate::accounts::{account, identity, sessions};
@@ -13,7 +13,7 @@ use crate::context::feature::Features;
 use crate::context::route::{Access, Route};
 use crate::http::openapi::{self, tail_parameter, timeline_parameter};
 use crate::observation::{events, explain, measurements, packets, server_test, support, tail};
-use crate::operations::{cluster, ha, nodes};
+use crate::operations::{cluster, ha, incident, nodes};
 use crate::status;
 
 /// Largest body of a request, in bytes.
@@ -55,6 +55,7 @@ pub fn routes(features: &Features) -> Vec<Route> {
         ("account", account::routes()),
         (Kind::Pool.plural(), of_members()),
         ("high-availability", high_availability()),
+        ("incident-actions", incident::routes()),
     ];
     let kinds = Kind::ALL.iter().map(|kind| {
         let limit = |route: Route| match kind.is_declarable() {
@@ -375,17 +376,6 @@ fn of_members() -> Vec<Route> {
             .described("delete_member", "Removes a member from its pool")
             .with_parameters(members::parameters::CHANGE)
             .with_own_parameters(members::parameters::of_change),
-        Route::new(Method::POST, "/api/v1/pools/{name}/freeze", OPERATOR, async |call| {
-            members::set_frozen(&call, true).await
-        })
-        .described(
-            "freeze_pool",
-            "Stops the adaptive algorithm's learning, and keeps the current weights",
-        ),
-        Route::new(Method::POST, "/api/v1/pools/{name}/unfreeze", OPERATOR, async |call| {
-            members::set_frozen(&call, false).await
-        })
-        .described("unfreeze_pool", "Resumes the adaptive algorithm's learning"),
         Route::new(Method::POST, "/api/v1/pools/{name}/forget-clients", OPERATOR, async |call| {
             members::forget_clients(&call).await
         })
@@ -445,7 +435,7 @@ fn of_members() -> Vec<Route> {
 
 fn high_availability() -> Vec<Route> {
     let moved = "The result for each traffic group";
-    let mut routes = vec![
+    vec![
         Route::new(Method::GET, "/api/v1/ha", VIEWER, async |call| ha::overview(&call).await)
             .described(
                 "read_ha",
@@ -497,34 +487,7 @@ fn high_availability() -> Vec<Route> {
         .unless_limited()
         .with_parameters(NOTE)
         .answers("200", moved, schema("FailoverReport")),
-    ];
-    for (availability, id, summary) in [
-        (
-            Availability::Available,
-            "make_node_available",
-            "Makes a node available to own traffic groups",
-        ),
-        (
-            Availability::Maintenance,
-            "put_node_in_maintenance",
-            "Puts a node in maintenance, so that it owns a traffic group only if no other node \
-             can",
-        ),
-        (
-            Availability::Offline,
-            "take_node_offline",
-            "Takes a node offline, so that it owns no traffic groups",
-        ),
-    ] {
-        let path = format!("/api/v1/nodes/{{name}}/availability/{}", availability.as_str());
-        let route = Route::new(Method::POST, &path, OPERATOR, move |call| async move {
-            ha::set_availability(&call, availability).await
-        });
-        let route = if_match(route).unless_limited();
-        let route = route.described(id, summary).with_parameters(WRITE);
-        routes.push(route.answers("200", "The node", schema_of("Resource", Kind::Node)));
-    }
-    routes
+    ]
 }
 
 /// Changes a resource only as the client has seen it, if it says so.

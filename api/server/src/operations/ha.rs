@@ -1,6 +1,6 @@
 //! High availability: who owns which traffic group, what became of it, what would, and moving it.
 //!
-//! Nothing here but [`set_availability`] needs a quorum: nodes are asked what they are, and the owner
+//! Nothing here needs a quorum: nodes are asked what they are, and the owner
 //! is asked to hand over.
 
 mod moves;
@@ -17,15 +17,11 @@ use ballast_model::ha::{
     HaTimeline, HaTransition, MoveReport, Preview, Situation,
 };
 use ballast_model::status::{NodeReport, NodeStatus};
-use ballast_model::{
-    AnyDraft, AnyResource, Availability, Config, Diagnostic, Kind, Message, NodeRole, State,
-    message,
-};
+use ballast_model::{Config, Diagnostic, Kind, Message, NodeRole, State, message};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 
 use crate::base::failure::{self, Answer, Failure};
-use crate::configuration::resources;
 use crate::context::app::App;
 use crate::context::call::Call;
 use crate::peers::protocol::{HA_MOVE, HA_TIMELINE, MoveGroup};
@@ -157,7 +153,7 @@ pub(crate) async fn failover(call: &Call) -> Answer {
     let reports = reports(&call.app, config).await;
     let planned = moves::plan(config, &reports, call.name(), request.to.as_deref())?;
     let outages = visible_outages(call, &snapshot.state, &reports).await;
-    let planned = serving::check(config, &outages, planned)?;
+    let planned = serving::check(config, &reports, &outages, planned)?;
     let report = carry_out(&call.app, config, planned).await;
     audit(call, &report);
     recording::record(call, std::slice::from_ref(&report), note).await;
@@ -199,7 +195,7 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
     let outages = visible_outages(call, &snapshot.state, &reports).await;
     let moves = owned_by(&reports, name).into_iter().map(|group| async {
         let planned = moves::plan(config, &reports, &group, None);
-        match planned.and_then(|planned| serving::check(config, &outages, planned)) {
+        match planned.and_then(|planned| serving::check(config, &reports, &outages, planned)) {
             Ok(planned) => carry_out(&call.app, config, planned).await,
             Err(failure) => MoveReport {
                 group,
@@ -217,19 +213,6 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
     }
     recording::record(call, &moves, note).await;
     Ok(moves)
-}
-
-/// `POST /nodes/{name}/availability/…`.
-pub(crate) async fn set_availability(call: &Call, availability: Availability) -> Answer {
-    resources::change(call, Kind::Node, |resource| {
-        let AnyResource::Node(node) = resource else {
-            return Err(Failure::internal("expected a node resource"));
-        };
-        let mut draft = node.to_draft();
-        draft.spec.availability = availability;
-        Ok(AnyDraft::Node(draft))
-    })
-    .await
 }
 
 /// Writes down what was moved whither, which the path of the request does not say.

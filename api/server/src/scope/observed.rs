@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ballast_model::diagnostic::{PacketProblem, ServingProblem, SiteProblem, Subject};
+use ballast_model::diagnostic::{HaProblem, PacketProblem, ServingProblem, SiteProblem, Subject};
 use ballast_model::event::{Event, EventBody};
 use ballast_model::spec::site;
 use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::listeners::ErrorFilter;
 use super::teams;
-use super::warnings::{limit_outage, limit_site_outage};
+use super::warnings::{limit_cut_off, limit_outage, limit_site_outage};
 
 /// Parameters of problems that hold the names of resources.
 const NAMING: [(&str, Kind); 17] = [
@@ -36,7 +36,7 @@ const NAMING: [(&str, Kind); 17] = [
 /// The other parameters that may hold text. A problem that has text in a parameter of neither list loses its details.
 const PLAIN: &str = "active actor address admin_state advertising agent answer awaited by cause causes clients date \
     device disk_full error error_key excluded_nodes expected fast_node from gateway heard hook host hosts kind left \
-    loss member members missing mode monitor monitors name node nodes operation other output overwritten owner owners \
+    loss member members missing mode monitor monitors name node nodes notifier operation other output overwritten owner owners \
     path pattern plane program protocol reason received receiver response role root row serving_status slow_node \
     state states status sysctl text tls_version undone_by workload workloads writable_nodes";
 
@@ -58,7 +58,7 @@ pub fn owns_frontend(scope: &Scope, config: &Config, key: &str) -> bool {
 }
 
 /// Keeps only the problems of visible resources and the cluster-wide quorum problems.
-pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnostic>) {
+pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnostic>) {
     if scope.is_unlimited() {
         return;
     }
@@ -67,6 +67,9 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
     let limit = |diagnostic: Diagnostic| {
         if let Some(outage @ ServingProblem::Unserved { .. }) = diagnostic.read() {
             return limit_outage(outage, &sees);
+        }
+        if let Some(outage @ HaProblem::ClientsCutOff { .. }) = diagnostic.read() {
+            return limit_cut_off(outage, &sees);
         }
         if let Some(outage @ SiteProblem::Unserved { .. }) = diagnostic.read() {
             return limit_site_outage(outage, &sees);
@@ -193,6 +196,8 @@ fn without_hidden(
     let named = [diagnostic.to_message().resources(), error.resources()].concat();
     let is_hiding = refers_to_hidden
         || has_unknown_text
+        // The error quotes a receiver, which may echo a notification about other teams.
+        || kind == Kind::Notifier && diagnostic.parameters.contains_key("error")
         || named.iter().any(|it| it.kind != Kind::Node && !sees(scope, config, it.kind, &it.name))
         || (kind == Kind::VirtualServer
             && diagnostic.parameters.contains_key("error")

@@ -3,7 +3,7 @@
 //! Invariant: visibility is decided by references to resources, never by the text. A warning about a visible resource
 //! is never dropped: if it names a hidden one, it is reworded.
 
-use ballast_model::diagnostic::{Clients, ServingProblem, SiteProblem, Subject};
+use ballast_model::diagnostic::{Clients, HaProblem, ServingProblem, SiteProblem, Subject};
 use ballast_model::plan::Warning;
 use ballast_model::{Config, Diagnostic, Kind, Message, Plan, Scope, message};
 
@@ -56,6 +56,36 @@ pub(super) fn limit_site_outage(
     limit_cause(cause, sees);
     let mut limited = Diagnostic::from(outage);
     limited.resource.get_or_insert(first);
+    Some(limited)
+}
+
+/// The same for a `group_clients_failing` problem. The network is not the account's concern unless it sees the group.
+pub(super) fn limit_cut_off(
+    mut outage: HaProblem,
+    sees: &impl Fn(Kind, &str) -> bool,
+) -> Option<Diagnostic> {
+    let HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, .. } = &mut outage else {
+        return None;
+    };
+    virtual_servers.retain(|name| sees(Kind::VirtualServer, name));
+    sites.retain(|name| sees(Kind::Site, name));
+    pools.retain(|name| sees(Kind::Pool, name));
+    let (kind, name) = sites
+        .first()
+        .map(|it| (Kind::Site, it))
+        .or(virtual_servers.first().map(|it| (Kind::VirtualServer, it)))?;
+    if sees(Kind::TrafficGroup, group) {
+        return Some(outage.into());
+    }
+    let resource = Some(Subject::new(kind, name));
+    let message = message!(
+        "scope.hidden_network_fault",
+        "some or all clients of {names} fail because of a fault in the network; an administrator can see the cause",
+        names = [&sites[..], virtual_servers].concat().join(", ")
+    );
+    let mut limited = Diagnostic { resource, ..outage.into() };
+    limited.parameters.retain(|key, _| key == "sites" || key == "virtual_servers");
+    limited.set_message(message);
     Some(limited)
 }
 

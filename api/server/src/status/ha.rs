@@ -206,7 +206,11 @@ fn node_problems(name: &str, ha: &HaStatus, reports: &[NodeReport], problems: &m
     for problem in &ha.problems {
         let cause = Diagnostic::of_text(&ha.diagnostics, problem);
         // Some faults of a node are complete problems, with their own resource and severity.
-        let complete = cause.read::<HaProblem>();
-        problems.push(complete.unwrap_or_else(|| HaProblem::NodeFault { node: node(), cause }));
+        match cause.read::<HaProblem>() {
+            // The status lists it among the outages, with the affected sites.
+            Some(HaProblem::ClientsCutOff { .. }) => {}
+            complete => problems
+                .push(complete.unwrap_or_else(|| HaProblem::NodeFault { node: node(), cause })),
+        }
     }
 }

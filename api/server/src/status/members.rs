@@ -58,8 +58,9 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
 /// Members that fail whatever is sent to them while no monitor says that they are down.
 fn failing(observers: &[(&str, &NodeStatus)]) -> impl Iterator<Item = ServingProblem> {
     let mut found = BTreeMap::<(&str, &str), (u64, Health, Vec<String>)>::new();
-    let has_traffic =
-        |status: &NodeStatus, pool: &str| status.pools.iter().any(|it| it.name == pool);
+    let has_traffic = |status: &NodeStatus, pool: &str| {
+        status.pools.iter().any(|it| it.name == pool && !it.recent.is_stale)
+    };
     for (node, status) in observers {
         // After a failover, no request ends the old owner's row of failures. Older nodes do not report a pool's traffic.
         let has_moved = |pool: &str| {

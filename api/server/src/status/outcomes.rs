@@ -13,8 +13,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
     let mut all = BTreeMap::<(Kind, &str), Vec<(&str, Outcomes)>>::new();
     for (node, status) in observers(nodes) {
         let servers = status.virtual_servers.iter().map(|it| {
-            let of_older_node =
-                Outcomes { count: it.recent_response_count, failed_count: it.recent_5xx_count };
+            let of_older_node = Outcomes::new(it.recent_response_count, it.recent_5xx_count);
             (Kind::VirtualServer, &it.name, it.recent.unwrap_or(of_older_node))
         });
         let sites = status.sites.iter().map(|it| (Kind::Site, &it.name, it.recent));
@@ -36,7 +35,7 @@ fn problem(
     (kind, name): (Kind, &str),
     verdict: Verdict<'_>,
 ) -> Option<Diagnostic> {
-    let Outcomes { count: response_count, failed_count: error_count } = verdict.outcomes;
+    let Outcomes { count: response_count, failed_count: error_count, .. } = verdict.outcomes;
     let nodes = verdict.nodes.into_iter().map(str::to_owned).collect();
     let is_out_of_service = match kind {
         Kind::Site => !config.sites.get(name)?.spec.is_serving(),

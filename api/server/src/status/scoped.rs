@@ -63,6 +63,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         bgp: _,
         defenses: _,
         gslb: _,
+        notifiers: _,
         scripts: _,
         waf_rule_sets: _,
     } = status;
@@ -79,10 +80,12 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         disk: _,
         copies,
         pending_members,
+        pending_actions,
     } = raft;
     let sees = |kind, name: &str| sees(scope, config, kind, name);
     copies.clear();
     pending_members.retain(|it| sees(Kind::Pool, &it.pool));
+    pending_actions.retain(|it| sees(it.kind, &it.name));
     for PlaneStatus { plane: _, applied_index: _, error } in planes {
         // The error may mention any team's resources.
         *error = None;

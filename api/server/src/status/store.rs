@@ -63,6 +63,11 @@ pub(super) fn problems(nodes: &[NodeReport]) -> Vec<ClusterProblem> {
                 actor: change.actor.clone(),
             }
         }));
+        problems.extend(raft.pending_actions.iter().map(|it| ClusterProblem::ActionPending {
+            node: node(),
+            kind: it.kind.singular().to_owned(),
+            name: it.name.clone(),
+        }));
     }
     problems
 }

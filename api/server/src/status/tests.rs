@@ -45,6 +45,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         pool_outages: Vec::new(),
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
         bgp: None,
@@ -174,8 +175,8 @@ fn planes_and_listeners_say_what_they_could_not_do() {
     }];
     let expected = [
         "virtual server shop: node a is not listening on 0.0.0.0:80: address in use",
-        "node a: the proxy plane cannot apply the configuration: a certificate can't be opened",
-        "node a: the health plane has applied index 8, but the latest is 10",
+        "node a: the proxy has an error: a certificate can't be opened",
+        "node a: health checking has applied index 8, but the latest is 10",
     ];
     assert_eq!(said(&raft(true), &[node]), expected);
 }

@@ -1,5 +1,6 @@
 //! Operations on the whole configuration, beside a controller.
 
+use axum::http::Method;
 use ballast_api::base::controlled::LABEL;
 use serde_json::json;
 
@@ -36,4 +37,26 @@ async fn restore_prune_and_export_leave_a_controllers_resources_alone() {
     assert_eq!(node.snapshot().state.config.pools.len(), 0);
     node.post(&admin, "/api/v1/restore", backup).await.expect(200);
     assert_eq!(node.snapshot().state.config.pools.len(), 1);
+}
+
+#[tokio::test]
+async fn a_controllers_label_is_removed_only_on_purpose_and_a_stalled_controller_is_a_problem() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let mut document = pool(&["10.0.0.1:80"]);
+    document["name"] = "web".into();
+    let without_label = json!({"pools": [document]});
+    document["labels"] = json!({LABEL: "k"});
+    node.post(&admin, "/api/v1/apply", json!({"pools": [document]})).await.expect(200);
+    for path in ["/api/v1/plan", "/api/v1/apply"] {
+        let refused = node.post(&admin, path, without_label.clone()).await;
+        assert!(refused.expect(409).text.contains("would lose the label"));
+    }
+    for (report, is_problem) in [(json!({"error": "refused"}), true), (json!({}), false)] {
+        node.post(&admin, "/api/v1/controllers/k/report", report).await.expect(204);
+        let status = node.get(&admin, "/api/v1/status").await;
+        assert_eq!(status.expect(200).text.contains("controller_failing"), is_problem);
+    }
+    let patch = Some(json!({"labels": {LABEL: null}}));
+    node.send(&admin, Method::PATCH, "/api/v1/pools/web", &[], patch).await.expect(200);
 }

@@ -136,6 +136,7 @@ impl NodeView for FakeView {
             pool_outages: Vec::new(),
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
+            notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
             bgp: None,

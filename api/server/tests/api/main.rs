@@ -22,6 +22,7 @@ mod measurements;
 mod members;
 mod monitors;
 mod nodes;
+mod notifiers;
 mod packets;
 mod pem;
 mod pruning;

@@ -240,6 +240,26 @@ async fn the_last_member_of_a_pool_in_use_is_drained_only_by_force() {
 }
 
 #[tokio::test]
+async fn a_pool_with_a_share_of_zero_is_drained_without_force() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    for name in ["old", "new"] {
+        node.put(&admin, &format!("/api/v1/pools/{name}"), pool(&["10.0.0.1:80"]))
+            .await
+            .expect(201);
+    }
+    let pools = json!([{"pool": "old", "percent": 0}, {"pool": "new", "percent": 100}]);
+    let rules = json!([{"name": "all", "action": {"split": {"pools": pools}}}]);
+    node.put(&admin, "/api/v1/policies/p", json!({"spec": {"rules": rules}})).await.expect(201);
+    let server = json!({"protocol": "http", "addresses": ["192.0.2.1"], "ports": [80], "pool": "new", "policies": ["p"]});
+    node.put(&admin, "/api/v1/virtual-servers/shop", json!({"spec": server})).await.expect(201);
+    for (name, status) in [("old", 200), ("new", 409)] {
+        let path = format!("/api/v1/pools/{name}/members/10.0.0.1:80/drain");
+        node.send(&admin, Method::POST, &path, &[], None).await.expect(status);
+    }
+}
+
+#[tokio::test]
 async fn the_last_member_is_kept_beside_an_older_node() {
     let node = Node::start().await;
     let _listener = add_older_node(&node).await;

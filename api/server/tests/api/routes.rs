@@ -41,7 +41,9 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             Some(Role::Operator)
         }
         _ if is_read => Some(Role::Viewer),
-        ("apply" | "import" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),
+        ("apply" | "import" | "rollback", _) | (_, "unconfirmed" | "controllers") => {
+            Some(Role::Editor)
+        }
         (path, "pools") if path.contains("/{member}/") => Some(Role::Operator),
         (
             "pools/{name}/forget-clients"
@@ -51,6 +53,14 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             | "nodes/{name}/standby"
             | "virtual-servers/{name}/cache/purge"
             | "sites/{name}/cache/purge"
+            | "sites/{name}/maintenance"
+            | "sites/{name}/resume"
+            | "global-sites/{name}/drain"
+            | "global-sites/{name}/enable"
+            | "regions/{name}/block"
+            | "regions/{name}/unblock"
+            | "notifiers/{name}/silence"
+            | "notifiers/{name}/unsilence"
             | "certificates/{name}/renew",
             _,
         ) => Some(Role::Operator),

@@ -236,6 +236,9 @@ impl MemberState {
         };
         let before = (self.health.current(), self.admin.is_held());
         let is_set = self.health.set(report, epoch, || self.ramp_from(since_ms), release);
+        if (before.0, self.health.current()) == (Health::Down, Health::Up) {
+            self.traffic.forget_failures_in_row();
+        }
         if (self.health.current(), self.admin.is_held()) != before {
             self.queue.note_member_change();
         }

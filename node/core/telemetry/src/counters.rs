@@ -314,7 +314,7 @@ impl VirtualServerCounters {
             [0, 1].map(|class| self.sum(|shard| &shard.of_sites[class]));
         let error_count = errors.saturating_sub(unserved + site_errors);
         let count = others.into_iter().fold(error_count, u64::wrapping_add);
-        Outcomes { count: count.saturating_sub(site_others), failed_count: error_count }
+        Outcomes::new(count.saturating_sub(site_others), error_count)
     }
 
     fn sum(&self, counter: impl Fn(&CounterShard) -> &Counter) -> u64 {

@@ -17,6 +17,9 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// A client that leaves sooner has changed its mind. Over HTTP/1.1, its leaving is noticed after up to a second.
+    pub const CANCELED_MAX_US: u64 = 1_500_000;
+
     /// The outcome of a request. A `status` of 0 means no response.
     #[inline]
     pub fn of_request(status: u16, reason: Option<FailureReason>) -> Self {
@@ -48,6 +51,27 @@ impl Outcome {
         Self::of_request(0, reason.filter(|_| sent_bytes == 0))
     }
 
+    /// The outcome of a request that may be a gRPC call, whose errors come with HTTP status 200.
+    #[inline]
+    #[must_use]
+    pub fn with_grpc_status(self, grpc_status: Option<u8>) -> Self {
+        match (self, grpc_status) {
+            // UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
+            (Self::Served, Some(2 | 4 | 13..=15)) => Self::Failed,
+            _ => self,
+        }
+    }
+
+    /// The outcome of a TLS handshake that failed `waited_us` after it began, and after the client had named a server.
+    /// Scanners and outdated clients fail at once and for other reasons, so they do not count.
+    pub fn of_failed_handshake(rejects_certificate: bool, waited_us: u64) -> Self {
+        if rejects_certificate || waited_us >= Self::CANCELED_MAX_US {
+            Self::Failed
+        } else {
+            Self::Neutral
+        }
+    }
+
     fn of_status(status: u16) -> Self {
         if status >= 500 { Self::Failed } else { Self::Served }
     }
@@ -74,10 +98,8 @@ impl OutcomeCounters {
     pub(crate) fn sum<'a>(all: impl Iterator<Item = &'a Self>) -> Outcomes {
         all.fold(Outcomes::default(), |sum, it| {
             let (served, failed) = (it.served.value(), it.failed.value());
-            Outcomes {
-                count: sum.count.wrapping_add(served).wrapping_add(failed),
-                failed_count: sum.failed_count.wrapping_add(failed),
-            }
+            let count = sum.count.wrapping_add(served).wrapping_add(failed);
+            Outcomes::new(count, sum.failed_count.wrapping_add(failed))
         })
     }
 }
@@ -104,6 +126,9 @@ mod tests {
         ] {
             assert_eq!(Outcome::of_request(status, reason), expected, "{status} {reason:?}");
         }
+        assert_eq!(Outcome::Served.with_grpc_status(Some(14)), Outcome::Failed);
+        assert_eq!(Outcome::Served.with_grpc_status(Some(5)), Outcome::Served);
+        assert_eq!(Outcome::Neutral.with_grpc_status(Some(14)), Outcome::Neutral);
         assert_eq!(Outcome::of_connection(0, Some(R::ConnectRefused)), Outcome::Failed);
         assert_eq!(Outcome::of_connection(1, Some(R::UpstreamClosedEarly)), Outcome::Served);
     }

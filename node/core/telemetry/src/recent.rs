@@ -60,11 +60,16 @@ impl ResponseWindow {
         for (at, past) in self.0.iter().rev() {
             let count = totals.count.saturating_sub(past.count);
             let failed_count = totals.failed_count.saturating_sub(past.failed_count).min(count);
-            recent = Outcomes { count, failed_count };
+            recent = Outcomes::new(count, failed_count);
             if count >= WANTED_COUNT && now.duration_since(*at) >= WINDOW_MIN {
                 break;
             }
         }
+        // The last outcome came within a sample interval after the newest sample that lacks it.
+        let is_sampled = self.0.back().is_some_and(|(_, past)| *past == totals);
+        let before = self.0.iter().rev().find(|(_, past)| *past != totals);
+        recent.is_stale =
+            is_sampled && before.is_some_and(|(at, _)| now.duration_since(*at) >= WINDOW_MIN);
         recent
     }
 }

@@ -1,7 +1,7 @@
 //! The data plane, as VRRP and BGP see it.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -104,6 +104,20 @@ impl TrafficView for View {
     fn reaches(&self, pool: &str) -> BoxFuture<'static, Option<bool>> {
         let pool = self.traffic.plane.pools().borrow().get(pool).cloned();
         Box::pin(async move { pools::reaches(&*pool?).await })
+    }
+
+    fn some_members(&self, pool: &str) -> Vec<SocketAddr> {
+        self.traffic
+            .plane
+            .pools()
+            .borrow()
+            .get(pool)
+            .map(|it| pools::some_members(it))
+            .unwrap_or_default()
+    }
+
+    fn sync_faster(&self) {
+        self.traffic.sharing.hurry();
     }
 
     fn not_listening(&self) -> BTreeSet<String> {

@@ -8,7 +8,9 @@ use ballast_api::Features;
 use ballastd_acme::Acme;
 use ballastd_autopilot::Autopilot;
 use ballastd_config::NodeConfig;
+use ballastd_controllers::Controllers;
 use ballastd_mesh::{ServiceMesh, TrafficNode};
+use ballastd_notify::Notify;
 use ballastd_routing::{GlobalRouting, Routing};
 use ballastd_scripts::Scripts;
 use ballastd_security::Security;
@@ -32,12 +34,14 @@ pub fn features(
             traffic.map(|it| it.plane.pools()),
             config.map(|it| &*it.state_dir),
         )),
+        Box::new(Controllers::default()),
         Box::new(GlobalRouting { task: routing }),
         Box::new(ServiceMesh { node: mesh.map(Arc::new) }),
         Box::new(Acme {
             config: config.map(|it| it.acme.clone()).unwrap_or_default(),
             applied: traffic.map(|it| it.plane.applied()),
         }),
+        Box::new(Notify::new(config.map(|it| &*it.state_dir))),
     ])
 }
 

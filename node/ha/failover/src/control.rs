@@ -10,7 +10,7 @@ use ballast_clock::{now_ms, since_epoch};
 use ballast_model::diagnostic::{Coded, Subject, TransitionReason};
 use ballast_model::event::EventBody;
 use ballast_model::ha::{GroupState, HaStep, HaTransition};
-use ballast_model::{Config, Diagnostic, Kind, TrackedPool, message};
+use ballast_model::{Availability, Config, Diagnostic, Kind, TrackedPool, message};
 use ballast_vrrp::{Contact, Gateways, State, Transition};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
@@ -31,6 +31,8 @@ const JUDGE_INTERVAL: Duration = Duration::from_millis(100);
 const LAST_WRITE_LIMIT: Duration = Duration::from_secs(1);
 /// How far apart nodes that start together catch up with the cluster, as a rule.
 const CATCH_UP_SPREAD: Duration = Duration::from_secs(2);
+/// How long an owner keeps a group after it is put in maintenance, so that the other nodes get its newest flows first.
+const SYNC_LEAD: Duration = Duration::from_millis(150);
 /// Longest time that a node holds itself down after its start.
 const HOLD_DOWN_LIMIT: Duration = Duration::from_secs(30);
 
@@ -44,6 +46,8 @@ pub(crate) struct Judgements {
     has_ended: bool,
     /// When the node's configuration was last found to be possibly old.
     behind_at: Option<Instant>,
+    /// Since when the node has been in maintenance.
+    maintenance_since: Option<Instant>,
 }
 
 impl Judgements {
@@ -159,7 +163,8 @@ pub(crate) fn judge_all(inner: &Inner) {
         Judgements { began: before.began, has_ended: before.has_ended, ..Judgements::default() };
     let published = inner.published.load();
     // Before the eyes take their lock, which the comparison takes while it holds its own.
-    let unserved = inner.serving_hindrances();
+    let (unserved, needed) = (inner.serving_hindrances(), inner.needed_groups());
+    let abandoned = inner.abandoned_groups();
     let eyes = Eyes::open(inner, config, &published);
     let now_ms = now_ms();
     next.hold_down(snapshot.index, || inner.view.ready().and_then(|()| eyes.first_look(config)));
@@ -178,15 +183,28 @@ pub(crate) fn judge_all(inner: &Inner) {
         owned: active.map(|group| group.name.clone()).collect(),
         has_just_caught_up: false,
         unserved,
+        needed,
+        abandoned,
     };
     next.behind_at = observed.is_behind.then(Instant::now).or(before.behind_at);
     observed.has_just_caught_up =
         !observed.is_behind && next.behind_at.is_some_and(|at| at.elapsed() < CATCH_UP_SPREAD);
+    let own = config.nodes.get(&inner.node_name);
+    if own.is_some_and(|it| it.spec.availability == Availability::Maintenance) {
+        next.maintenance_since = before.maintenance_since.or_else(|| {
+            inner.view.sync_faster();
+            Some(Instant::now())
+        });
+    }
+    let is_syncing = next.maintenance_since.is_some_and(|it| it.elapsed() < SYNC_LEAD);
     for group in config.vrrp_groups() {
         let judged = judge(config, &inner.node_name, &group.name, &observed, &eyes);
         let Some(mut judgement) = judged else { continue };
         date(&mut judgement.tracked, before.groups.get(&group.name), now_ms);
         let told = before.groups.get(&group.name).map(|j| j.standing);
+        if let Some(told) = told.filter(|_| is_syncing && observed.owned.contains(&group.name)) {
+            judgement.standing.priority = told.priority;
+        }
         if is_out_of_step || told != Some(judgement.standing) {
             let (group, standing) = (group.name.clone(), judgement.standing);
             inner.command(Command::Standing { group, standing });

@@ -111,6 +111,8 @@ pub(crate) enum Command {
     StopLingering {
         group: String,
     },
+    /// Announce the addresses of the owned groups again.
+    Announce,
     /// Let go of a group that another node is known to own.
     StepDown {
         group: String,
@@ -477,6 +479,9 @@ impl Engine {
                 self.have(&group, |running, shell| running.stop_relay(node_id, shell));
             }
             Command::StopLingering { group } => self.have(&group, Running::stop_lingering),
+            Command::Announce => {
+                self.groups.values_mut().for_each(|it| it.announce_again(&mut self.shell));
+            }
             Command::StepDown { group } => self.give(&group, Input::StepDown),
             Command::Leave => {
                 self.shell.is_leaving = true;

@@ -17,7 +17,7 @@ use ballast_model::NodeRole;
 use ballast_model::ha::HeartbeatStatus;
 use ballast_raft_store::{Following, PeerError, Store};
 use ballast_vrrp::announce::MacAddress;
-use ballast_vrrp::{Gateways, PeerReport, State};
+use ballast_vrrp::{Gateways, GroupView, PeerReport, State};
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
@@ -243,6 +243,17 @@ impl Inner {
         }
     }
 
+    /// Whether the node that reports this will take the group from this one after the failback delay.
+    fn will_fail_back(&self, other: &GroupReport) -> bool {
+        let (snapshot, published) = (self.snapshot.load(), self.published.load());
+        let group = snapshot.state.config.traffic_groups.get(&other.group);
+        let is_outranked =
+            |own: &GroupView| own.state == State::Active && own.priority < other.priority;
+        other.state == State::Backup
+            && group.is_some_and(|it| it.spec.failback.enabled)
+            && published.groups.iter().any(|it| it.name == other.group && is_outranked(&it.view))
+    }
+
     /// What node `id` said; its certificate says that it was that one.
     fn take_heartbeat(&self, id: u64, heartbeat: Heartbeat) {
         {
@@ -252,6 +263,9 @@ impl Inner {
             let (at, interval_ms) = (Instant::now(), heartbeat.interval_ms);
             let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
             heard.0.insert(id, LastReport { at, interval_ms, standby_for });
+        }
+        if heartbeat.groups.iter().take(GROUP_MAX_COUNT).any(|it| self.will_fail_back(it)) {
+            self.view.sync_faster();
         }
         self.compare_clocks(id, heartbeat.clock_ms);
         self.command(Command::Epoch { node_id: id, epoch: heartbeat.epoch });

@@ -12,6 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 mod arp_suppressor;
 mod classifier;
+mod echo;
 mod frame;
 mod madvise;
 mod neighbour;
@@ -23,6 +24,7 @@ mod socket;
 
 pub use arp_suppressor::ArpSuppressor;
 pub use ballast_netlink::{Device, DeviceAddress, Macvlan, Monitor, Netlink};
+pub use echo::{Echo, echo};
 pub use frame::multicast_frame;
 pub use neighbour::NeighbourSocket;
 pub use probe::multicast_passes;

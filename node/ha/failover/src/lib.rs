@@ -118,6 +118,14 @@ pub trait TrafficView: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
+    /// The addresses of up to two members of the pool that are in use, the same ones each time.
+    fn some_members(&self, _pool: &str) -> Vec<std::net::SocketAddr> {
+        Vec::new()
+    }
+
+    /// Syncs flows and persistence more often for a few seconds, because a group is about to move.
+    fn sync_faster(&self) {}
+
     /// The virtual servers that cannot accept clients on some address.
     fn not_listening(&self) -> BTreeSet<String> {
         BTreeSet::new()
@@ -295,6 +303,7 @@ impl Ha {
         inner.tasks.spawn(tracking::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::routes::run(Arc::clone(&inner)));
+        inner.tasks.spawn(serving::packet_size::run(Arc::clone(&inner)));
         Ok(Self(inner))
     }
 

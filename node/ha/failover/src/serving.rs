@@ -2,10 +2,10 @@
 //!
 //! ```text
 //! outcomes, monitors ──► probes ──┐
-//! listeners, default routes ──────┴─► failing here ──► asks the other nodes ──► compare ──► VRRP priority, BGP routes
+//! listeners, routes, packet size ─┴─► failing here ──► asks the other nodes ──► compare ──► VRRP priority, BGP routes
 //! ```
 //!
-//! Invariant: while nothing fails, no member is probed and no node is asked.
+//! Invariant: while nothing fails, no member gets a connection and no node is asked.
 //!
 //! [ADR 37]: ../../../../docs/adr/0037-health-by-outcomes.md
 
@@ -14,22 +14,27 @@ use std::net::IpAddr;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use ballast_model::diagnostic::{HaProblem, Hindrance};
+use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
 use ballast_model::{Config, Diagnostic, VirtualServerSpec};
 use ballast_vrrp::State;
 use tokio::time::{MissedTickBehavior, interval};
 
+use crate::engine::Command;
 use crate::standing::pool_grace;
 use crate::{Ha, Inner};
 
 mod compare;
+mod damping;
 mod needs;
+pub(crate) mod packet_size;
 mod peers;
 mod probes;
 pub(crate) mod routes;
 
 use compare::{Advantage, Peer};
+use damping::Damping;
 use needs::{AllNeeds, Need};
+use packet_size::Paths;
 pub(crate) use peers::{SERVES, respond};
 pub use probes::PoolSight;
 use probes::Probes;
@@ -40,13 +45,19 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const GRACE: Duration = Duration::from_secs(2);
 /// A node counts as getting a group's traffic for this long after a failover, until the new owner has reported.
 const ATTRACTS_AFTER: Duration = Duration::from_secs(2);
+/// The shortest time between two announcements that recoveries cause.
+const REANNOUNCE_PAUSE: Duration = Duration::from_secs(3);
 
 /// What is known of this node and of the others.
 #[derive(Debug, Default)]
 pub(crate) struct Serving {
     probes: Probes,
+    paths: Paths,
     /// What fails on this node.
     failing: BTreeSet<Need>,
+    /// Whether something has recovered since the addresses were last announced for that reason, and when that was.
+    has_recovered: bool,
+    reannounced_at: Option<Instant>,
     /// By node ID.
     peers: BTreeMap<u64, Peer>,
     /// Worked out when it is first needed, for the configuration with that index.
@@ -55,9 +66,19 @@ pub(crate) struct Serving {
     worse_since: BTreeMap<String, Instant>,
     /// By group: why this node yields.
     hindrances: BTreeMap<String, Vec<Hindrance>>,
+    /// By group: the node that it yields to.
+    yielded_to: BTreeMap<String, String>,
+    /// The groups that it serves nobody of, while the other nodes cannot be asked.
+    abandoned: BTreeSet<String>,
+    /// By VRRP group.
+    damping: BTreeMap<String, Damping>,
+    /// The BGP groups among them whose routes stay, as least preferred.
+    last_resort: BTreeSet<String>,
     problems: Vec<Diagnostic>,
     /// The BGP groups that routers have routes for.
     announced: BTreeSet<String>,
+    /// By group: when another node last left it to this one.
+    needed_at: BTreeMap<String, Instant>,
     /// By group: when this node last owned or announced it.
     attracted_at: BTreeMap<String, Instant>,
 }
@@ -69,16 +90,18 @@ pub enum Unfit {
     NoRoute,
     /// Virtual servers fail here that another node can serve.
     VirtualServers,
+    /// Some fail here, and no other node can be asked whether it serves them.
+    LastResort,
 }
 
 impl Ha {
     /// Why this node should leave a BGP group's clients to the others.
     pub fn unfit_for(&self, group: &str) -> Option<Unfit> {
-        Some(match self.0.serving().hindrances.get(group)?.first()? {
-            Hindrance::PoolsFailing { .. } | Hindrance::ListenersFailing {} => {
-                Unfit::VirtualServers
-            }
-            _ => Unfit::NoRoute,
+        let serving = self.0.serving();
+        Some(match serving.hindrances.get(group)?.first()? {
+            _ if serving.last_resort.contains(group) => Unfit::LastResort,
+            Hindrance::NoDefaultRoute { .. } | Hindrance::TrackedLost { .. } => Unfit::NoRoute,
+            _ => Unfit::VirtualServers,
         })
     }
 
@@ -124,6 +147,18 @@ impl Inner {
     /// Why this node yields to another, by group.
     pub(crate) fn serving_hindrances(&self) -> BTreeMap<String, Vec<Hindrance>> {
         self.serving().hindrances.clone()
+    }
+
+    /// The groups that another node leaves to this one, because it cannot serve them.
+    pub(crate) fn needed_groups(&self) -> BTreeSet<String> {
+        let mut serving = self.serving();
+        serving.needed_at.retain(|_, at| at.elapsed() < ATTRACTS_AFTER);
+        serving.needed_at.keys().cloned().collect()
+    }
+
+    /// The groups that any other node should take, even one that is degraded.
+    pub(crate) fn abandoned_groups(&self) -> BTreeSet<String> {
+        self.serving().abandoned.clone()
     }
 
     /// The problems that the comparison has found, apart from those that a group's status shows.
@@ -173,11 +208,23 @@ impl Serving {
         let pools = self.probes.failing().map(|it| Need::Pool(it.to_owned()));
         let listeners = inner.view.not_listening().into_iter().map(Need::Listener);
         let routes = [false, true].into_iter().filter(|it| inner.route_fault(*it).is_some());
+        let routes = routes.map(|is_ipv6| Need::Route { is_ipv6 });
         let failing: BTreeSet<_> =
-            pools.chain(listeners).chain(routes.map(|is_ipv6| Need::Route { is_ipv6 })).collect();
+            pools.chain(listeners).chain(routes).chain(self.paths.losing(true)).collect();
         let is_news = failing.difference(&self.failing).any(|it| matches!(it, Need::Pool(_)));
+        // Neighbors that were unreachable during a failover still send to the previous owner.
+        self.has_recovered |= !self.failing.is_subset(&failing);
+        if self.has_recovered && self.reannounced_at.is_none_or(|at| now - at >= REANNOUNCE_PAUSE) {
+            (self.has_recovered, self.reannounced_at) = (false, Some(now));
+            inner.command(Command::Announce);
+        }
         self.failing = failing;
         let published = inner.published.load();
+        self.damping.retain(|name, _| published.groups.iter().any(|it| it.name == *name));
+        for group in &published.groups {
+            let owns = group.view.state == State::Active;
+            self.damping.entry(group.name.clone()).or_default().note_ownership(owns, now);
+        }
         let owned = published.groups.iter().filter(|it| it.view.state == State::Active);
         self.attracted_at.retain(|_, at| now.duration_since(*at) < ATTRACTS_AFTER);
         for group in owned.map(|it| &it.name).chain(&self.announced) {
@@ -211,6 +258,9 @@ impl Serving {
         let (worse_since, before) =
             (std::mem::take(&mut self.worse_since), std::mem::take(&mut self.hindrances));
         self.problems.clear();
+        self.last_resort.clear();
+        self.yielded_to.clear();
+        self.abandoned.clear();
         if self.failing.is_empty() {
             return;
         }
@@ -225,13 +275,10 @@ impl Serving {
             let Some(needs) = needs.groups.get(&group.name) else { continue };
             let is_bgp = group.spec.bgp.is_some();
             let attracts = is_bgp || inner.state_of(&group.name) == Some(State::Active);
-            let own = compare::Own {
-                group: &group.name,
-                needs,
-                failing: &self.failing,
-                attracts,
-                is_bgp,
-            };
+            let own = compare::Own { group: &group.name, needs, failing: &self.failing, attracts };
+            if attracts && (!is_bgp || self.announced.contains(&group.name)) {
+                self.problems.extend(cut_off(&own, node, &lost_routes));
+            }
             let others = self.peers.values().filter(|it| group.spec.may_run_on(&it.name));
             let Some(advantage) = compare::best(&own, others, had_route) else { continue };
             let since = worse_since.get(&group.name).copied().unwrap_or(now);
@@ -240,14 +287,32 @@ impl Serving {
             let hindrances = hindrances(inner, &advantage);
             let other = || advantage.node.to_owned();
             if has_lasted && advantage.is_confirmed {
+                routes.extend(large_packets(&advantage));
                 pools.extend(advantage.pools().map(|pool| (pool.to_owned(), other())));
                 routes.extend(advantage.routes().filter_map(|it| inner.route_fault(it)));
             }
-            if group.spec.tracking.automatic && !needs.would_harm_others(&advantage.gain) {
+            if !advantage.can_take {
+                continue;
+            }
+            let wait = self.damping.get(&group.name).map(|it| it.wait(since)).unwrap_or_default();
+            let is_damped = now - since < wait && !before.contains_key(&group.name);
+            if group.spec.tracking.automatic
+                && !is_damped
+                && !needs.would_harm_others(&advantage.gain)
+            {
                 // A standby steps back at once, so that it never takes a group that it cannot serve.
                 if has_lasted || !attracts || before.contains_key(&group.name) {
                     shown.extend(hindrances.iter().filter(|_| !is_bgp).cloned());
                     self.hindrances.insert(group.name.clone(), hindrances);
+                    self.yielded_to.insert(group.name.clone(), other());
+                    let is_abandoned = !advantage.is_confirmed && own.should_withdraw(&advantage);
+                    self.abandoned.extend(is_abandoned.then(|| group.name.clone()));
+                    self.damping
+                        .get_mut(&group.name)
+                        .into_iter()
+                        .for_each(|it| it.note_yield(since, now));
+                    self.last_resort
+                        .extend((!own.should_withdraw(&advantage)).then(|| group.name.clone()));
                 }
             } else if has_lasted && advantage.is_confirmed && attracts && !is_bgp {
                 let (group, node) = (group.name.clone(), node.clone());
@@ -284,7 +349,48 @@ fn hindrances(inner: &Inner, advantage: &Advantage<'_>) -> Vec<Hindrance> {
     let has_listeners = advantage.gain.iter().any(|it| matches!(it, Need::Listener(_)));
     let routes = advantage.routes().filter_map(|it| inner.route_fault(it));
     routes
+        .chain(large_packets(advantage))
         .chain((pool_count > 0).then_some(Hindrance::PoolsFailing { pool_count }))
         .chain(has_listeners.then_some(Hindrance::ListenersFailing {}))
         .collect()
+}
+
+/// The paths that lose full-size packets here and not on the better node.
+fn large_packets(advantage: &Advantage<'_>) -> impl Iterator<Item = Hindrance> + use<> {
+    let paths = advantage.gain.iter().filter_map(|it| match it {
+        Need::LargePackets(path) => Some(matches!(**path, Need::Pool(_))),
+        _ => None,
+    });
+    paths
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .map(|to_members| Hindrance::LargePacketsLost { to_members })
+}
+
+/// The faults that make a group's clients fail on this node without being counted. The cluster's status adds who they are.
+fn cut_off(
+    own: &compare::Own<'_>,
+    node: &str,
+    lost_routes: &[Option<Hindrance>; 2],
+) -> Vec<Diagnostic> {
+    let (mut causes, mut pools) = (Vec::new(), Vec::new());
+    for need in own.failing.iter().filter(|it| own.needs.all.contains_key(it)) {
+        match need {
+            Need::Route { is_ipv6 } => causes.extend(lost_routes[usize::from(*is_ipv6)].clone()),
+            Need::LargePackets(path) => match &**path {
+                Need::Pool(pool) => pools.push(pool.clone()),
+                _ => causes.push(Hindrance::LargePacketsLost { to_members: false }),
+            },
+            Need::Listener(_) | Need::Pool(_) => {}
+        }
+    }
+    let of_pools =
+        (!pools.is_empty()).then_some((Hindrance::LargePacketsLost { to_members: true }, pools));
+    let problems =
+        causes.into_iter().map(|it| (it, Vec::new())).chain(of_pools).map(|(cause, pools)| {
+            let causes = vec![NodeHindrance { node: node.to_owned(), cause: cause.into() }];
+            let (group, virtual_servers, sites) = (own.group.to_owned(), Vec::new(), Vec::new());
+            HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
+        });
+    problems.collect()
 }

@@ -3,14 +3,14 @@
 //!
 //! Pure, but for what it is given.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ballast_model::diagnostic::{Hindrance, Loss};
 use ballast_model::ha::{Fitness, TrackedKind, TrackedState};
 use ballast_model::{Availability, Config, NodeSpec, Placement, TrackedPool};
-use ballast_vrrp::{Contact, Gateways, Standing, Unable};
+use ballast_vrrp::{Contact, Gateways, LEAVING_PRIORITY, Standing, Unable};
 
 use crate::Forwarding;
 use crate::tracking::Sighting;
@@ -47,6 +47,10 @@ pub(crate) struct Observed {
     pub(crate) owned: Vec<String>,
     /// By group: what fails here that another node can serve.
     pub(crate) unserved: BTreeMap<String, Vec<Hindrance>>,
+    /// The groups that another node cannot serve, and leaves to this one.
+    pub(crate) needed: BTreeSet<String>,
+    /// The groups that it serves nobody of, while the other nodes cannot be asked. They may all be degraded by presumption.
+    pub(crate) abandoned: BTreeSet<String>,
 }
 
 /// What the node sees of what is tracked.
@@ -67,7 +71,7 @@ pub(crate) struct Judgement {
     pub(crate) unable: Option<Hindrance>,
     /// What failed of what is tracked.
     pub(crate) degraded: Vec<Hindrance>,
-    /// Whether nothing speaks against it, apart from what another node serves better.
+    /// Whether nothing speaks against it, apart from maintenance, an old configuration and what another node serves better.
     pub(crate) is_otherwise_fit: bool,
     /// Everything that is tracked.
     pub(crate) tracked: Vec<Tracked>,
@@ -118,7 +122,8 @@ pub(crate) fn judge(
     let failed = || tracked.iter().filter(|tracked| tracked.state == TrackedState::Failed);
     let mut failed_weights: Vec<_> = failed().map(|tracked| tracked.weight).collect();
     let mut degraded: Vec<_> = failed().filter_map(|tracked| tracked.reason.clone()).collect();
-    if observed.is_behind {
+    let is_needed = observed.needed.contains(group);
+    if observed.is_behind && !is_needed {
         // It takes over where nobody serves, but from nobody who does.
         failed_weights.push(1);
         degraded.push(Hindrance::ConfigurationOld {});
@@ -130,7 +135,9 @@ pub(crate) fn judge(
     if own.availability == Availability::Maintenance {
         degraded.push(Hindrance::InMaintenance {});
     }
-    let is_otherwise_fit = degraded.is_empty();
+    let is_otherwise_fit = degraded
+        .iter()
+        .all(|it| matches!(it, Hindrance::ConfigurationOld {} | Hindrance::InMaintenance {}));
     if let Some(unserved) = observed.unserved.get(group) {
         failed_weights.push(SERVING_WEIGHT);
         // A group may also list the gateway of the default route.
@@ -149,7 +156,7 @@ pub(crate) fn judge(
         load_percent: load.saturating_add(spec.load_factor).saturating_mul(100)
             / own.capacity.max(1),
         failed_weights: &failed_weights,
-        in_maintenance: own.availability == Availability::Maintenance,
+        in_maintenance: own.availability == Availability::Maintenance && !is_needed,
     };
     let (unable, why) = if own.availability == Availability::Offline {
         (Some(Unable::Offline), Some(Hindrance::NodeOffline {}))
@@ -163,7 +170,11 @@ pub(crate) fn judge(
     };
     let standing = Standing {
         unable,
-        priority: fitness.priority(),
+        priority: if observed.abandoned.contains(group) {
+            LEAVING_PRIORITY
+        } else {
+            fitness.priority()
+        },
         may_volunteer: !observed.has_just_caught_up,
         contact: observed.contact,
         begin_after_ms: begin_after_ms(&fitness, load.saturating_mul(100) / own.capacity.max(1)),

@@ -48,6 +48,8 @@ pub(crate) struct GroupPlan {
     pub(crate) prefixes: Vec<(IpAddr, u8)>,
     /// Where the addresses have hardware addresses of their own: what their devices are known by.
     pub(crate) virtual_mac_alias: Option<String>,
+    /// Whether members may send their replies through the group's owner, as in mode `nat`.
+    pub(crate) is_gateway: bool,
 }
 
 impl GroupPlan {
@@ -232,6 +234,10 @@ fn plan(
         peers,
         prefixes: spec.addresses.iter().map(|a| (a.address, a.prefix_length())).collect(),
         virtual_mac_alias: spec.virtual_mac.then(|| virtual_mac_alias(node, name)),
+        is_gateway: config.virtual_servers.iter().any(|it| {
+            it.spec.mode == ballast_model::Mode::Nat
+                && it.spec.packet_settings().source_addresses.is_empty()
+        }),
     })
 }
 

@@ -107,7 +107,8 @@ fn moves(address: &str, prefix_length: u8, start: Start) {
     let _other_served = accepted(&listeners[0]);
 
     world.nodes[1].enter();
-    let ends = Ends { here: devices[1].mac, before: devices[0].mac, quic_server_id: 2 };
+    let ends =
+        Ends { here: devices[1].mac, before: devices[0].mac, quic_server_id: 2, is_gateway: false };
     let others = [VIRTUAL_V4, VIRTUAL_V6, "192.0.2.101", "2001:db8::101"];
     let addresses = others.map(|address| address.parse().unwrap());
     let relay = start(devices[1].index, ends, &addresses, PATIENCE).unwrap();
@@ -153,7 +154,8 @@ fn one_family_is_enough() {
     let world = World::new();
     let device = world.device(0, "eth0").unwrap();
     for address in [VIRTUAL_V4, VIRTUAL_V6] {
-        let ends = Ends { here: device.mac, before: device.mac, quic_server_id: 2 };
+        let ends =
+            Ends { here: device.mac, before: device.mac, quic_server_id: 2, is_gateway: false };
         Relay::prepare(device.index, &mut Netlink::open().unwrap()).unwrap();
         Relay::start(device.index, ends, &[address.parse().unwrap()], PATIENCE).unwrap();
     }
@@ -169,8 +171,12 @@ fn what_neither_of_two_nodes_knows_does_not_go_round_between_them() {
     let [first, second] = [0, 1].map(|number| {
         world.nodes[number].enter();
         ip(&format!("address add {VIRTUAL_V4}/24 dev eth0"));
-        let ends =
-            Ends { here: devices[number].mac, before: devices[1 - number].mac, quic_server_id: 2 };
+        let ends = Ends {
+            here: devices[number].mac,
+            before: devices[1 - number].mac,
+            quic_server_id: 2,
+            is_gateway: false,
+        };
         let device = devices[number].index;
         let relay = Relay::start(device, ends, &[virtual_address], PATIENCE).unwrap();
         (TcpListener::bind(socket).unwrap(), relay)

@@ -213,17 +213,24 @@ impl Share {
     /// Tells the other nodes at once what they have yet to hear, and for some seconds more often than otherwise, because
     /// traffic is about to move to one of them. Returns when those that answer know it, or after `limit`.
     pub async fn settle(&self, limit: Duration) {
-        let (done, settled) = oneshot::channel();
-        {
-            let mut settling = self.0.settling.lock().unwrap_or_else(PoisonError::into_inner);
-            // Those that waited too long have gone.
-            settling.retain(|waiting| !waiting.is_closed());
-            settling.push(done);
-        }
-        self.0.is_settling.notify_one();
-        if tokio::time::timeout(limit, settled).await.is_err() {
+        if tokio::time::timeout(limit, self.start_settling()).await.is_err() {
             tracing::debug!("timed out sending the final persistence and flow updates to peers");
         }
+    }
+
+    /// The same without waiting.
+    pub fn hurry(&self) {
+        drop(self.start_settling());
+    }
+
+    fn start_settling(&self) -> oneshot::Receiver<()> {
+        let (done, settled) = oneshot::channel();
+        let mut settling = self.0.settling.lock().unwrap_or_else(PoisonError::into_inner);
+        // Those that waited too long have gone.
+        settling.retain(|waiting| !waiting.is_closed());
+        settling.push(done);
+        self.0.is_settling.notify_one();
+        settled
     }
 
     /// What has come from other nodes.

@@ -161,7 +161,10 @@ impl Session {
             self.local.ip(),
             &mut record.server_name,
         ));
-        let why = match self.guard.until_ended(accepting).await {
+        let accepted = self.guard.until_ended(accepting).await;
+        let rejects_certificate =
+            matches!(&accepted, Ok(Err(error)) if fault::refuses_certificate(error));
+        let why = match accepted {
             Ok(Ok(None)) => return Ok(None),
             Ok(Ok(Some(stream))) => {
                 let is_resumed =
@@ -178,6 +181,12 @@ impl Session {
             Err(Interrupted::Cut) => return Err(FailureReason::Shutdown),
         };
         record.detail = why;
+        if record.server_name.is_some() {
+            let waited_us = self.worker.context.clock.now_us().saturating_sub(self.start_us);
+            self.counters
+                .outcomes
+                .count(Outcome::of_failed_handshake(rejects_certificate, waited_us));
+        }
         Err(FailureReason::TlsHandshake)
     }
 

@@ -7,6 +7,7 @@
 //! own.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use ballast_filters::Layer;
@@ -130,7 +131,7 @@ pub(crate) struct PolicyStore {
 /// A compiled region.
 #[derive(Debug)]
 struct KnownRegion {
-    revision: u64,
+    version: u64,
     /// When one of its networks leaves, in ms since the Unix epoch.
     until_ms: u64,
     compiled: CompiledRegion,
@@ -209,7 +210,7 @@ impl PolicyStore {
 
     /// A value that changes whenever [`region`](Self::region) does.
     pub(crate) fn region_version(&self, name: &str) -> Option<(u64, u64)> {
-        self.regions.get(name).map(|known| (known.revision, known.until_ms))
+        self.regions.get(name).map(|known| (known.version, known.until_ms))
     }
 
     /// The providers of tokens, by name.
@@ -261,8 +262,8 @@ impl PolicyStore {
                 Kind::Pool => sources.pools.extend(pools.get(name).map(|slot| slot.id)),
                 Kind::Region => {
                     let region = config.regions.get(name);
-                    let until_ms = self.regions.get(name).map_or(0, |region| region.until_ms);
-                    sources.regions.extend(region.map(|r| (r.uid.clone(), r.revision, until_ms)));
+                    let (version, until_ms) = self.region_version(name).unwrap_or_default();
+                    sources.regions.extend(region.map(|r| (r.uid.clone(), version, until_ms)));
                 }
                 Kind::WafRuleSet => {
                     sources
@@ -383,10 +384,13 @@ impl PolicyStore {
         let mut regions = BTreeMap::new();
         for region in config.regions.iter() {
             let known = self.regions.remove(&region.name);
-            let is_same =
-                |known: &KnownRegion| known.revision == region.revision && known.until_ms > now_ms;
+            // A block without a quorum leaves the revision as it is.
+            let mut hasher = DefaultHasher::new();
+            (region.revision, &region.spec.temporary).hash(&mut hasher);
+            let version = hasher.finish();
+            let is_same = |known: &KnownRegion| known.version == version && known.until_ms > now_ms;
             let known = known.filter(is_same).unwrap_or_else(|| KnownRegion {
-                revision: region.revision,
+                version,
                 until_ms: region.spec.next_change_ms(now_ms).unwrap_or(u64::MAX),
                 compiled: CompiledRegion::new(&region.spec, now_ms),
             });

@@ -135,6 +135,25 @@ impl Network {
         self.nft(&script)
     }
 
+    /// Drops the frames from one host to another, or lets them pass again.
+    pub(super) fn set_blocked(
+        &self,
+        segment: Segment,
+        [from, to]: [u8; 2],
+        is_blocked: bool,
+    ) -> Result<()> {
+        let (from, to) = (port(segment, from), port(segment, to));
+        let verb = if is_blocked { "add" } else { "delete" };
+        self.nft(&format!(
+            "{PARTITIONS}{verb} element bridge lab apart {{ \"{from}\" . \"{to}\" }}\n"
+        ))
+    }
+
+    /// Sets the MTU of a host's switch port.
+    pub(super) fn set_mtu(&self, segment: Segment, last: u8, mtu_bytes: u16) -> Result<()> {
+        self.batch(&self.switch, &format!("link set {} mtu {mtu_bytes}\n", port(segment, last)))
+    }
+
     /// Loses so many of a thousand TCP packets.
     pub(super) fn lose(&self, segment: Segment, per_mille: u16) -> Result<()> {
         let ports = format!("port{}-*", segment.index());

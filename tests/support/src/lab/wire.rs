@@ -18,6 +18,23 @@ impl Lab {
     pub fn lose(&self, segment: Segment, per_mille: u16) -> Result<()> {
         self.switch()?.lose(segment, per_mille)
     }
+
+    /// Drops the frames that `from` sends to `to`, but not those in the other direction, until [`Lab::unblock`] or
+    /// [`Lab::heal`].
+    ///
+    /// # Errors
+    /// In a loopback lab, or if `nft` fails.
+    pub fn block(&self, segment: Segment, from: &Host, to: &Host) -> Result<()> {
+        self.switch()?.set_blocked(segment, [from.inner.last, to.inner.last], true)
+    }
+
+    /// Ends one [`Lab::block`], and leaves the others in place.
+    ///
+    /// # Errors
+    /// If that direction is not blocked.
+    pub fn unblock(&self, segment: Segment, from: &Host, to: &Host) -> Result<()> {
+        self.switch()?.set_blocked(segment, [from.inner.last, to.inner.last], false)
+    }
 }
 
 impl Host {
@@ -30,6 +47,16 @@ impl Host {
         ip.args(words.split(' '));
         let output = crate::process::run(ip, std::time::Duration::from_secs(20)).await?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    /// Sets sysctls on the host. Each is given without the prefix `net.`, such as `ipv4.ip_forward=1`.
+    ///
+    /// # Errors
+    /// If the command fails.
+    pub async fn set_sysctls(&self, settings: &[&str]) -> Result<()> {
+        let mut sysctl = self.command("sysctl");
+        sysctl.args(settings.iter().map(|it| format!("net.{it}")));
+        crate::process::run(sysctl, std::time::Duration::from_secs(60)).await.map(drop)
     }
 
     /// Disables checksum offload. A lab's links have no NIC to fill in the checksums, so an XDP program or anything
@@ -45,6 +72,15 @@ impl Host {
             namespaces::ip(&ethtool).context("ethtool (Debian package ethtool)")?;
         }
         Ok(())
+    }
+
+    /// Sets the MTU of the host's switch port, which then drops larger packets without an ICMP error. Segmentation
+    /// offload bypasses the limit, so senders need [`Host::compute_checksums`], which turns it off too.
+    ///
+    /// # Errors
+    /// In a loopback lab, or if `ip` fails.
+    pub fn set_switch_mtu(&self, segment: Segment, mtu_bytes: u16) -> Result<()> {
+        self.lab().switch()?.set_mtu(segment, self.inner.last, mtu_bytes)
     }
 
     /// Lets a native XDP program transmit on this host's interfaces, except on the cluster network. A veth device

@@ -56,7 +56,7 @@ impl Router {
             "ipv4.fib_multipath_hash_policy=1",
             "ipv6.fib_multipath_hash_policy=1",
         ];
-        set_sysctls(host, &settings).await?;
+        host.set_sysctls(&settings).await?;
         let mut monitor = host.command("ip");
         monitor.args(["-oneline", "monitor", "route"]);
         let monitor = Process::start("route monitor", monitor, &host.dir()?.join("routes.log"))?;
@@ -78,7 +78,7 @@ impl Router {
             "ipv4.conf.eth0.accept_redirects=0",
             "ipv6.conf.eth0.accept_redirects=0",
         ];
-        set_sysctls(client, &settings).await?;
+        client.set_sysctls(&settings).await?;
         let ipv6 = self.host.ipv6().context("the lab has IPv6")?;
         addresses.iter().try_for_each(|it| {
             client.route(
@@ -152,12 +152,6 @@ impl Router {
         };
         Ok(String::from_utf8(process::run(command, LIMIT).await?.stdout)?)
     }
-}
-
-async fn set_sysctls(host: &Host, settings: &[&str]) -> Result<()> {
-    let mut command = host.command("sysctl");
-    command.args(settings.iter().map(|it| format!("net.{it}")));
-    process::run(command, LIMIT).await.map(drop)
 }
 
 fn start_bird(host: &Host, neighbors: &[IpAddr], neighbor_asn: u32) -> Result<Process> {

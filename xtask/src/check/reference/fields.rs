@@ -29,6 +29,7 @@ const KINDS: &[(&str, &str)] = &[
     ("GlobalName", "Global name"),
     ("Mesh", "Mesh"),
     ("MeshService", "Mesh service"),
+    ("Notifier", "Notifier"),
     ("Node", "Node"),
     ("User", "User"),
     ("Token", "Token"),

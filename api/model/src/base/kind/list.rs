@@ -88,6 +88,12 @@ macro_rules! for_each_kind {
             Node(node::NodeSpec) {
                 names: [nodes, "node", "nodes"],
             }
+            /// A destination for notifications: an email server or a webhook.
+            Notifier(notifier::NotifierSpec) {
+                names: [notifiers, "notifier", "notifiers"],
+                since: NOTIFIERS,
+                declared: [190, "Notifiers. Omitted when empty, for compatibility with older clients."],
+            }
             /// Rules that route, modify or reject HTTP requests.
             Policy(policy::PolicySpec) {
                 names: [policies, "policy", "policies"],

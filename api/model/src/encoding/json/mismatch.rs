@@ -103,7 +103,16 @@ pub(super) fn explain(error: &str, pointer: &str) -> (&'static str, Message) {
 
 /// Whether the value at `pointer` is write-only, so that errors must not quote it.
 fn is_secret(pointer: &str) -> bool {
-    let words = ["hmac_key", "htpasswd", "passphrase", "password", "private_key", "secret"];
+    let words = [
+        "hmac_key",
+        "htpasswd",
+        "passphrase",
+        "password",
+        "private_key",
+        "routing_key",
+        "secret",
+        "webhook/url",
+    ];
     words.iter().any(|word| pointer.contains(word))
 }
 

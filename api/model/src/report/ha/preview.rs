@@ -1,6 +1,7 @@
 //! "If this node dies: who takes what, and what does each then carry?"
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,6 +9,7 @@ use super::{Fitness, GroupState, PRIORITY_HEALTHY_MIN};
 use crate::base::message::{Message, MessageKey};
 use crate::config::Config;
 use crate::message;
+use crate::report::routing::bgp::RouteState;
 use crate::report::status::NodeStatus;
 use crate::spec::node::{Availability, NodeRole};
 
@@ -151,7 +153,11 @@ pub fn preview(situation: &Situation<'_>) -> Preview {
             capacity = node.capacity
         )
     });
-    for warning in overloaded.chain(situation.quorum_warning()).collect::<Vec<_>>() {
+    for warning in overloaded
+        .chain(situation.bgp_warnings())
+        .chain(situation.quorum_warning())
+        .collect::<Vec<_>>()
+    {
         preview.warn(warning);
     }
     preview
@@ -184,6 +190,43 @@ fn why_chosen(best: Option<&Candidate>) -> Message {
 impl<'a> Situation<'a> {
     fn is_down(&self, node: &str) -> bool {
         self.down.iter().any(|down| down == node)
+    }
+
+    /// The nodes that would get the traffic of each BGP address that loses one.
+    fn bgp_warnings(&self) -> Vec<Message> {
+        let mut announcers = BTreeMap::<_, Vec<_>>::new();
+        for status in self.statuses {
+            let routes = status.bgp.iter().flat_map(|bgp| &bgp.routes);
+            for route in routes.filter(|it| it.state != RouteState::Withdrawn) {
+                let is_preferred = route.state == RouteState::Announced;
+                let nodes = announcers.entry((&route.group, route.address)).or_default();
+                nodes.push((status.name.as_str(), is_preferred));
+            }
+        }
+        announcers.retain(|_, nodes| nodes.iter().any(|(node, _)| self.is_down(node)));
+        let warning = |((group, address), mut nodes): ((&String, IpAddr), Vec<(&str, bool)>)| {
+            nodes.retain(|(node, _)| !self.is_down(node));
+            // Routers use a draining node's route only if there is no other.
+            let best = nodes.iter().map(|it| it.1).max();
+            let left: Vec<_> =
+                nodes.iter().filter(|it| Some(it.1) == best).map(|it| it.0).collect();
+            match left.is_empty() {
+                true => message!(
+                    "preview.not_announced",
+                    "traffic group {group}: no node would announce {address}",
+                    group,
+                    address
+                ),
+                false => message!(
+                    "preview.announced_by",
+                    "traffic group {group}: all traffic to {address} would go to {nodes}",
+                    group,
+                    address,
+                    nodes = left.join(", ")
+                ),
+            }
+        };
+        announcers.into_iter().map(warning).collect()
     }
 
     /// What the remaining nodes could not do, if they would have no quorum.

@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// With this many outcomes in its window, a node has steady traffic.
+const BUSY_MIN_COUNT: u64 = 20;
+
 /// The outcomes of the last 10 to 60 s, depending on traffic. Refusals that the configuration intends, quick cancellations
 /// and 503s for lack of a member are not failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,6 +14,9 @@ pub struct Outcomes {
     pub count: u64,
     /// Those that got a 5xx status, were cut short or refused, or whose client gave up waiting.
     pub failed_count: u64,
+    /// Whether the node has had no traffic for at least 5 s, so that all of these are older.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stale: bool,
 }
 
 /// How badly something fails.
@@ -44,6 +50,11 @@ pub struct PoolStatus {
 }
 
 impl Outcomes {
+    /// Outcomes that are current.
+    pub fn new(count: u64, failed_count: u64) -> Self {
+        Self { count, failed_count, is_stale: false }
+    }
+
     /// Whether nothing was counted.
     pub fn is_empty(&self) -> bool {
         self.count == 0
@@ -52,7 +63,10 @@ impl Outcomes {
     /// The verdict on the outcomes of each node, or none if all is well. One node is enough, however little of the traffic
     /// it has.
     pub fn judge<'a>(by_node: &[(&'a str, Self)]) -> Option<Verdict<'a>> {
-        let active = || by_node.iter().filter(|(_, it)| !it.is_empty());
+        // After a failover, the old owner's failures say nothing about what clients get now.
+        let has_moved = by_node.iter().any(|(_, it)| !it.is_stale && it.count >= BUSY_MIN_COUNT);
+        let active =
+            || by_node.iter().filter(|(_, it)| !(it.is_empty() || has_moved && it.is_stale));
         // Fewer failures than the minimum are not significant.
         let levels = [(Trouble::Failing, 90, 10), (Trouble::Degraded, 5, 5)];
         levels.into_iter().find_map(|(trouble, min_percent, min_count)| {

@@ -40,7 +40,7 @@ pub struct DiskStatus {
 impl From<&PendingChange> for PendingMember {
     fn from(change: &PendingChange) -> Self {
         Self {
-            pool: change.pool.clone(),
+            pool: change.name.clone(),
             member: change.member.clone(),
             admin_state: change.state.admin_state,
             actor: change.origin.actor.clone(),

@@ -188,7 +188,7 @@ pub struct RegionSpec {
 
 /// A network that belongs to a region until it expires.
 #[settings]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TemporaryNetwork {
     /// Network in CIDR notation.
     #[schema(value_type = String)]

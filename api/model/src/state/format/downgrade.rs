@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::{ADDED, Added, declared};
 use crate::base::kind::Kind;
 use crate::base::log_format::{IDENTITIES, OPERATIONS};
+use crate::config::IncidentActions;
 use crate::state::State;
 
 mod authentication;
@@ -29,6 +30,8 @@ impl State {
         let mut state = Self { idempotency: Arc::default(), ..self.clone() };
         // They hold edits, which may use new settings too.
         Arc::make_mut(&mut state.cluster).provisional.clear();
+        // Their effects are in the resources.
+        state.config.actions = IncidentActions::default();
         let mut document = serde_json::to_value(state)?;
         if format < IDENTITIES {
             sites::fail_closed(&self.config, &mut document);

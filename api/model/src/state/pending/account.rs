@@ -11,9 +11,9 @@ impl State {
     /// A value that changes when the credential of the change's author is revoked or replaced; none if the author may not
     /// make the change. It contains password and token hashes: store only a digest of it.
     pub fn credential(&self, change: &PendingChange) -> Option<String> {
-        let pool = self.config.pools.get(&change.pool);
+        let resource = self.config.resource(change.resource().kind, &change.name);
         let is_permitted = |role: Role, scope: &Scope| {
-            role >= Role::Operator && pool.is_none_or(|pool| scope.owns(&pool.labels))
+            role >= Role::Operator && resource.as_ref().is_none_or(|it| scope.owns(it.labels()))
         };
         let ResourceRef { kind, name } = self.account_of(change);
         match kind {

@@ -18,9 +18,9 @@ pub type DownMembers = BTreeMap<String, BTreeSet<String>>;
 impl State {
     /// [`PendingChange::kept`] for a new `change`. This state includes the earlier pending changes.
     pub fn kept_members(&self, change: &PendingChange, down: &DownMembers) -> Vec<String> {
-        let Some(pool) = self.config.pools.get(&change.pool) else { return Vec::new() };
+        let Some(pool) = self.config.pools.get(&change.name) else { return Vec::new() };
         let kept = in_service(&pool.spec, [change]).into_iter();
-        kept.filter(|it| !is_down(down, &change.pool, it)).take(KEPT_MAX_COUNT).collect()
+        kept.filter(|it| !is_down(down, &change.name, it)).take(KEPT_MAX_COUNT).collect()
     }
 
     /// Overrules one change of each pool that would be left without a healthy member.
@@ -31,8 +31,9 @@ impl State {
         verdicts: &mut [PendingVerdict],
     ) {
         let mut by_pool = BTreeMap::<&str, Vec<usize>>::new();
-        for (position, change) in changes.iter().enumerate().filter(|it| it.1.voided.is_none()) {
-            by_pool.entry(&change.pool).or_default().push(position);
+        let counts = |it: &PendingChange| it.voided.is_none() && it.action.is_none();
+        for (position, change) in changes.iter().enumerate().filter(|it| counts(it.1)) {
+            by_pool.entry(&change.name).or_default().push(position);
         }
         for (name, mut positions) in by_pool {
             let (Some(pool), Some(&newest)) = (self.config.pools.get(name), positions.last())

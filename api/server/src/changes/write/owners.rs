@@ -1,4 +1,4 @@
-//! Which nodes serve a pool's floating addresses, for member changes that do not reach every node.
+//! Which nodes serve a resource's floating addresses, for member changes and incident actions that do not reach every node.
 //!
 //! Invariant: a member change is not reported as done while a node that lacks it is known to serve the pool.
 
@@ -16,7 +16,7 @@ type Group = Resource<TrafficGroupSpec>;
 
 /// Refuses a change that only this node (`own`) would have, if other nodes serve the pool and this one does not.
 pub(super) fn check_serves(config: &Config, pool: &str, own: &NodeStatus) -> Answer<()> {
-    let groups = groups_of(config, pool);
+    let groups = groups_of(config, &pool_named(pool));
     let heard = groups.iter().filter_map(|group| heard_owner(own, group));
     let owners: BTreeSet<_> = heard.collect();
     if owners.is_empty() || groups.iter().any(|group| owns(own, group)) {
@@ -41,16 +41,7 @@ pub(super) fn check_updated(
     reports: &[NodeReport],
     has_change: impl Fn(&NodeStatus) -> bool,
 ) -> Answer<()> {
-    let responding = || reports.iter().filter_map(|report| report.status.as_ref());
-    let mut lacking = BTreeSet::new();
-    for group in groups_of(config, pool) {
-        let owners: Vec<_> = responding().filter(|node| owns(node, group)).collect();
-        if owners.is_empty() {
-            let heard = responding().filter_map(|node| heard_owner(node, group));
-            lacking.extend(heard.filter(|owner| responding().all(|node| node.name != *owner)));
-        }
-        lacking.extend(owners.into_iter().filter(|it| !has_change(it)).map(|it| it.name.as_str()));
-    }
+    let lacking = lacking(&groups_of(config, &pool_named(pool)), reports, has_change);
     if lacking.is_empty() {
         return Ok(());
     }
@@ -70,9 +61,63 @@ pub(super) fn check_updated(
     ))
 }
 
-/// The traffic groups with an address of a virtual server that uses the pool, directly or through a policy or site.
-fn groups_of<'a>(config: &'a Config, pool: &str) -> Vec<&'a Group> {
-    let direct = config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() });
+/// The same for an incident action on `resource`.
+pub(super) fn check_action_updated(
+    config: &Config,
+    resource: &ResourceRef,
+    reports: &[NodeReport],
+    has_change: impl Fn(&NodeStatus) -> bool,
+) -> Answer<()> {
+    let groups = match resource.kind {
+        Kind::Node => config.traffic_groups.iter().map(AsRef::as_ref).collect(),
+        _ => groups_of(config, resource),
+    };
+    let mut lacking = lacking(&groups, reports, has_change);
+    lacking.retain(|owner| resource.kind != Kind::Node || *owner == resource.name);
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let detail = message!(
+        "api.action_not_updated",
+        "there is no quorum, so the change is stored on this node but has not reached {owners}, which gets the traffic; \
+         send the command to {owners} too",
+        owners = Vec::from_iter(lacking).join(", ")
+    );
+    Err(Failure::new(
+        424,
+        "owner_not_updated",
+        "The change did not reach a node that gets the traffic",
+        detail,
+    ))
+}
+
+/// The owners of `groups` that lack a change.
+fn lacking<'a>(
+    groups: &[&Group],
+    reports: &'a [NodeReport],
+    has_change: impl Fn(&NodeStatus) -> bool,
+) -> BTreeSet<&'a str> {
+    let responding = || reports.iter().filter_map(|report| report.status.as_ref());
+    let mut lacking = BTreeSet::new();
+    for group in groups {
+        let owners: Vec<_> = responding().filter(|node| owns(node, group)).collect();
+        if owners.is_empty() {
+            let heard = responding().filter_map(|node| heard_owner(node, group));
+            lacking.extend(heard.filter(|owner| responding().all(|node| node.name != *owner)));
+        }
+        lacking.extend(owners.into_iter().filter(|it| !has_change(it)).map(|it| it.name.as_str()));
+    }
+    lacking
+}
+
+fn pool_named(name: &str) -> ResourceRef {
+    ResourceRef { kind: Kind::Pool, name: name.to_owned() }
+}
+
+/// The traffic groups with an address of a virtual server that uses the resource, directly or through a policy or site.
+fn groups_of<'a>(config: &'a Config, resource: &ResourceRef) -> Vec<&'a Group> {
+    let mut direct = config.referrers(resource);
+    direct.push(resource.clone());
     let policies = direct.iter().filter(|it| it.kind == Kind::Policy);
     let indirect: Vec<_> = policies.flat_map(|policy| config.referrers(policy)).collect();
     let servers = direct.iter().chain(&indirect).filter(|it| it.kind == Kind::VirtualServer);

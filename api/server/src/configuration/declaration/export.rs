@@ -18,7 +18,7 @@ const RESOURCE_BYTES: usize = 1_000;
 struct ExportOptions {
     /// Labels that resources must carry.
     labels: Vec<(String, String)>,
-    /// Include the administrative states of members.
+    /// Include the administrative states of members, and what incident actions have set.
     member_states: bool,
     /// Include fields that have their default value.
     defaults: bool,
@@ -51,7 +51,8 @@ pub(crate) async fn export(call: &Call) -> Answer {
 }
 
 fn document(config: &Config, wanted: &ExportOptions) -> Result<Value, serde_json::Error> {
-    let mut declaration = serde_json::to_value(Declaration::export(config))?;
+    let config = if wanted.member_states { config.clone() } else { config.without_actions() };
+    let mut declaration = serde_json::to_value(Declaration::export(&config))?;
     if !wanted.member_states {
         strip_member_states(&mut declaration);
     }
@@ -81,6 +82,10 @@ fn document(config: &Config, wanted: &ExportOptions) -> Result<Value, serde_json
 fn strip_member_states(declaration: &mut Value) {
     let pools = declaration.get_mut("pools").and_then(Value::as_array_mut);
     for pool in pools.into_iter().flatten() {
+        // The same goes for a freeze.
+        if let Some(Value::Object(adaptive)) = pool.pointer_mut("/spec/adaptive") {
+            adaptive.retain(|name, value| name != "frozen" || *value == true);
+        }
         for list in ["members", "dns_members"] {
             let members = pool.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
             for member in members.into_iter().flatten().filter_map(Value::as_object_mut) {

@@ -87,7 +87,8 @@ fn typed<T: DeserializeOwned>(document: &str) -> Option<T> {
 /// Parses a pool in which either all members or none set `admin_state`, which is detected by counting that field.
 fn pool(document: &str) -> Option<Draft<PoolSpec>> {
     let mut draft: Draft<PoolSpec> = typed(document)?;
-    if draft.spec.given_states.is_some() || document.contains('\\') {
+    let may_give_more = document.contains('\\') || document.contains("\"frozen\"");
+    if draft.spec.given_states.is_some() || may_give_more {
         return None;
     }
     let member_count = draft.spec.members.len() + draft.spec.dns_members.len();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use ballast_model::limits::POOL_MEMBER_MAX_COUNT;
 use ballast_model::status::{Health, MemberStatus};
 use ballast_model::{
-    AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Spec, message,
+    Action, AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Spec, message,
 };
 use tokio::time::Instant;
 
@@ -177,21 +177,34 @@ fn by_name(seen: &[MemberStatus]) -> HashMap<&str, &MemberStatus> {
 
 /// The enabled virtual servers and sites that send clients to the pool, directly or through a policy.
 fn servers_of(config: &Config, pool: &str) -> Vec<String> {
-    let names_it = |references: Vec<Reference>| {
-        references.iter().any(|it| it.target.kind == Kind::Pool && it.target.name == pool)
+    let count = |references: Vec<Reference>| {
+        references
+            .iter()
+            .filter(|it| it.target.kind == Kind::Pool && it.target.name == pool)
+            .count()
     };
-    let policies = config.policies.iter().filter(|policy| names_it(policy.spec.references()));
+    // A share of 0 gets no clients, which is how a pool is taken out of a split.
+    let idle_count = |action: &Action| match action {
+        Action::Split(split) => {
+            split.pools.iter().filter(|it| it.pool == pool && it.percent == 0).count()
+        }
+        _ => 0,
+    };
+    let policies = config.policies.iter().filter(|policy| {
+        count(policy.spec.references())
+            > policy.spec.rules.iter().map(|it| idle_count(&it.action)).sum()
+    });
     let policies: BTreeSet<_> = policies.map(|policy| &policy.name).collect();
     let servers = config.virtual_servers.iter().filter(|server| {
         let spec = &server.spec;
         spec.enabled
             && spec.http.force_https.is_none()
-            && (names_it(spec.references()) || spec.all_policies().any(|it| policies.contains(it)))
+            && (count(spec.references()) > 0 || spec.all_policies().any(|it| policies.contains(it)))
     });
-    let sites = config
-        .sites
-        .iter()
-        .filter(|site| site.spec.is_serving() && names_it(site.spec.references()));
+    let sites = config.sites.iter().filter(|site| {
+        let idle = site.spec.routes.iter().map(|it| idle_count(&it.action));
+        site.spec.is_serving() && count(site.spec.references()) > idle.sum()
+    });
     let sites = sites.map(|site| ballast_model::spec::site::key(&site.name));
     servers.map(|server| server.name.clone()).chain(sites).collect()
 }

@@ -1,12 +1,14 @@
 //! Virtual servers that fail on some nodes only, so that it matters who owns their addresses.
 
-use ballast_model::diagnostic::ServingProblem;
+use ballast_model::diagnostic::{Hindrance, ServingProblem};
+use ballast_model::ha::TrackedKind;
 use ballast_model::status::NodeReport;
-use ballast_model::{Config, Diagnostic, State, message};
+use ballast_model::{Config, Diagnostic, State, TrafficGroupSpec, message};
 
 use super::moves::{Planned, not_able};
 use crate::base::failure::Answer;
 use crate::context::app::App;
+use crate::status::groups::part;
 use crate::status::{missing_certificates, unserved};
 
 /// The outages that not all nodes have.
@@ -24,7 +26,12 @@ pub(super) async fn partial_outages(
 }
 
 /// Refuses a move to a node that would turn away clients which the owner serves.
-pub(super) fn check(config: &Config, outages: &[Diagnostic], planned: Planned) -> Answer<Planned> {
+pub(super) fn check(
+    config: &Config,
+    reports: &[NodeReport],
+    outages: &[Diagnostic],
+    planned: Planned,
+) -> Answer<Planned> {
     let Planned { group, from: Some(from), to, .. } = &planned else { return Ok(planned) };
     let Some(spec) = config.traffic_groups.get(group).map(|it| &it.spec) else {
         return Ok(planned);
@@ -46,15 +53,40 @@ pub(super) fn check(config: &Config, outages: &[Diagnostic], planned: Planned) -
     if failing_now.iter().any(is_in_group) {
         return Ok(planned);
     }
-    match outages.iter().find(|it| failing_on(to, it).iter().any(is_in_group)) {
+    let causes_of = |node: &String| {
+        let report = reports.iter().find(|it| it.name == *node);
+        report.and_then(|it| part(it, group)).into_iter().flat_map(|it| &it.diagnostics)
+    };
+    let hindrance = causes_of(to)
+        .find(|it| serves_worse(spec, it))
+        .filter(|_| causes_of(from).next().is_none());
+    match outages.iter().find(|it| failing_on(to, it).iter().any(is_in_group)).or(hindrance) {
         None => Ok(planned),
         Some(outage) => Err(not_able(message!(
             "api.failover_causes_outage",
-            "traffic group {group} was not moved to {to}: {outage}; to move it anyway, put the \
-             owner into maintenance",
+            "traffic group {group} was not moved to {to}: {outage}; to move it anyway, take the \
+             owner offline",
             group,
             to,
             outage = outage.to_message()
         ))),
+    }
+}
+
+/// Whether a node is degraded because another one serves better, as opposed to something that the group tracks.
+fn serves_worse(group: &TrafficGroupSpec, cause: &Diagnostic) -> bool {
+    match cause.read() {
+        Some(Hindrance::TrackedLost { kind: TrackedKind::Gateway, name, .. }) => {
+            group.tracking.gateways.iter().all(|it| it.address.to_string() != name)
+        }
+        other => matches!(
+            other,
+            Some(
+                Hindrance::LargePacketsLost { .. }
+                    | Hindrance::ListenersFailing {}
+                    | Hindrance::NoDefaultRoute { .. }
+                    | Hindrance::PoolsFailing { .. }
+            )
+        ),
     }
 }

@@ -4,7 +4,8 @@ use ballast_model::diagnostic::{Clients, ServingProblem, Shortage};
 use ballast_model::ha::{GroupStatus, HaStatus, HeartbeatStatus, TakeoverWait, WaitKind};
 use ballast_model::status::RaftStatus;
 use ballast_model::{
-    Draft, Edit, NodeSpec, PoolSpec, Protocol, TrafficGroupSpec, VirtualServerSpec, testing,
+    AnyDraft, Availability, Draft, Edit, NodeSpec, PoolSpec, Protocol, TrafficGroupSpec,
+    VirtualServerSpec, testing,
 };
 
 use super::*;
@@ -63,6 +64,7 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         pool_outages: Vec::new(),
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
         bgp: None,
@@ -330,7 +332,12 @@ fn a_group_is_not_moved_to_a_node_that_would_turn_its_clients_away() {
     };
     let moved = |outages: &[Diagnostic]| {
         let reports = [report("a", Active), report("b", Backup)];
-        serving::check(&config, outages, moves::plan(&config, &reports, "blue", Some("b")).unwrap())
+        serving::check(
+            &config,
+            &reports,
+            outages,
+            moves::plan(&config, &reports, "blue", Some("b")).unwrap(),
+        )
     };
     let refused = moved(&[outage("shop", "b")]).unwrap_err();
     assert!(refused.problem.detail.contains("shop rejects"), "{}", refused.problem.detail);

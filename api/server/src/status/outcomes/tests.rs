@@ -8,7 +8,7 @@ use crate::status::tests::report;
 fn problem([a, b]: [(u64, u64); 2]) -> Option<String> {
     let mut nodes = [report("a", 1), report("b", 2)];
     let shop = VirtualServerStatus { name: "shop".to_owned(), ..VirtualServerStatus::default() };
-    let recent = Some(Outcomes { failed_count: a.0, count: a.1 });
+    let recent = Some(Outcomes::new(a.1, a.0));
     let statuses = [
         VirtualServerStatus { recent, ..shop.clone() },
         VirtualServerStatus { recent_5xx_count: b.0, recent_response_count: b.1, ..shop },
@@ -53,7 +53,15 @@ fn the_failures_of_a_former_owner_are_dropped_once_another_node_has_the_traffic(
     let count =
         |nodes: &[NodeReport]| crate::status::members::problems(&Config::default(), nodes).len();
     assert_eq!(count(&nodes), 1);
-    let recent = Outcomes { count: 5, failed_count: 0 };
+    let recent = Outcomes::new(5, 0);
     nodes[1].status.as_mut().unwrap().pools = vec![PoolStatus { name: "web".to_owned(), recent }];
     assert_eq!(count(&nodes), 0);
+}
+
+#[test]
+fn old_failures_count_only_until_another_node_has_steady_traffic() {
+    let old = Outcomes { is_stale: true, ..Outcomes::new(50, 50) };
+    let is_problem =
+        |count| Outcomes::judge(&[("a", old), ("b", Outcomes::new(count, 0))]).is_some();
+    assert_eq!([0, 19, 20].map(is_problem), [true, true, false]);
 }

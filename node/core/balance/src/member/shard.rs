@@ -19,7 +19,7 @@ pub(super) struct Shard {
     /// When the member last responded or accepted a TCP connection, in ms since the Unix epoch.
     pub(super) responded_at_ms: AtomicU64,
     /// Failures since the last request that did not fail, and how many had not failed at the last failure.
-    failures_in_row: AtomicU64,
+    pub(super) failures_in_row: AtomicU64,
     others_at_failure: AtomicU64,
     /// Attempts that were observed, and those of them that failed.
     pub(super) observed: AtomicU64,

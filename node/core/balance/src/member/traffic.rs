@@ -87,6 +87,11 @@ impl MemberTraffic {
         used.map(|shard| shard.failures_in_row()).sum::<Option<u64>>().unwrap_or_default()
     }
 
+    /// Ends the row of failures, because the member has recovered since.
+    pub(super) fn forget_failures_in_row(&self) {
+        self.shards().for_each(|shard| shard.failures_in_row.store(0, Relaxed));
+    }
+
     /// Takes in how long the member took to answer `worker`, for the algorithms that go by that: the time to
     /// the first byte, or to connect. `now_ms` is the time of [`PickInput`](crate::PickInput).
     pub fn observe_latency(&self, worker: usize, algorithm: Algorithm, took_us: u64, now_ms: u64) {

@@ -524,6 +524,8 @@ families! {
         RAFT_STALE = Gauge "ballast_raft_stale" [];
         /// Member state changes made on this node without a quorum that are not yet in the Raft log.
         PENDING_MEMBER_CHANGES = Gauge "ballast_pending_member_changes" [];
+        /// Incident actions in effect, such as site drains and blocked networks.
+        INCIDENT_ACTIONS = Gauge "ballast_incident_actions" ["action"];
         /// Old processes that still have connections after an upgrade or reload.
         OLD_PROCESSES = Gauge "ballast_old_processes" [];
         /// 1 on the leader, otherwise 0.
@@ -582,5 +584,10 @@ families! {
         PROCESS_THREADS = Gauge "process_threads" [];
         /// Start time of the process, as a Unix timestamp.
         PROCESS_START_TIME = Gauge "process_start_time_seconds" [];
+    }
+
+    "Notifications" {
+        /// Attempts by this node to deliver a notification, including tests, by result: `sent` or `failed`.
+        NOTIFICATIONS = Counter "ballast_notifications_total" ["notifier", "result"];
     }
 }

@@ -33,3 +33,13 @@ fn errors_expire_without_traffic() {
     assert_eq!(after(&idle(5)), (50, 50));
     assert_eq!(after(&idle(13)), (0, 0));
 }
+
+#[test]
+fn outcomes_are_stale_after_an_interval_without_any() {
+    let (start, totals) = (Instant::now(), Outcomes::new(50, 50));
+    let mut window = ResponseWindow::new(start);
+    window.sample(start + SAMPLE_INTERVAL, totals);
+    assert!(!window.recent(start + SAMPLE_INTERVAL, totals).is_stale);
+    assert!(window.recent(start + 2 * SAMPLE_INTERVAL, totals).is_stale);
+    assert!(!window.recent(start + 2 * SAMPLE_INTERVAL, Outcomes::new(51, 50)).is_stale);
+}

@@ -1,5 +1,6 @@
 //! Whether this node can serve a pool, for the comparison with the other nodes.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use ballast_balance::{NoMember, Pool};
@@ -28,6 +29,17 @@ pub(super) fn sight(pool: &Pool, now_ms: u64) -> PoolSight {
         requests_total: traffic().map(|it| it.requests_total()).sum(),
         responded_at_ms: traffic().map(|it| it.responded_at_ms()).max().unwrap_or_default(),
     }
+}
+
+/// Two members to ping. Those that are in use come first.
+pub(super) fn some_members(pool: &Pool) -> Vec<SocketAddr> {
+    let now_ms = ballast_clock::now_ms();
+    let with = |is_available: bool| {
+        let enabled =
+            pool.members().iter().filter(|it| it.socket.is_none() && it.state.admin.takes_new());
+        enabled.filter(move |it| it.state.is_available(now_ms) == is_available)
+    };
+    with(true).chain(with(false)).take(2).map(|it| it.address).collect()
 }
 
 /// Whether a member accepts a TCP connection. None if there is none to try, or the node lacks the means.

@@ -47,6 +47,11 @@ pub struct Route {
     hold_down_until_ms: Option<u64>,
     withdrawal_count: u64,
     is_stale: bool,
+    #[serde(default)]
+    is_worse: bool,
+    /// Whether another node has been better since the route was last announced normally.
+    #[serde(default)]
+    was_worse: bool,
 }
 
 impl Route {
@@ -61,12 +66,21 @@ impl Route {
             hold_down_until_ms: None,
             withdrawal_count: 0,
             is_stale: false,
+            is_worse: false,
+            was_worse: false,
         }
     }
 
     /// While the node's configuration is out of date, updates leave the route least preferred.
     pub fn set_stale(&mut self, is_stale: bool) {
         self.is_stale = is_stale;
+    }
+
+    /// While another node serves better, the route is least preferred at best. After such a fault it is least preferred
+    /// during the hold-down too, instead of withdrawn, so that clients are served if the other nodes fail.
+    pub fn set_worse_than_others(&mut self, is_worse: bool) {
+        self.is_worse = is_worse;
+        self.was_worse = is_worse || self.was_worse && self.state != RouteState::Announced;
     }
 
     /// Advances the state. `obstacle` is why the node cannot serve the address now.
@@ -87,9 +101,15 @@ impl Route {
                 (RouteState::Withdrawn, Some(obstacle))
             }
             _ if self.is_held_down(bgp, now_ms) => {
-                (RouteState::Withdrawn, Some(RouteReason::HoldDown))
+                let is_last_resort = self.was_worse && availability != Availability::Offline;
+                (
+                    if is_last_resort { RouteState::Draining } else { RouteState::Withdrawn },
+                    Some(RouteReason::HoldDown),
+                )
             }
-            (None, Availability::Available) if self.is_stale => (RouteState::Draining, None),
+            (None, Availability::Available) if self.is_stale || self.is_worse => {
+                (RouteState::Draining, None)
+            }
             (None, Availability::Available) => (RouteState::Announced, None),
             (None, Availability::Maintenance) => {
                 (RouteState::Draining, Some(RouteReason::Maintenance))

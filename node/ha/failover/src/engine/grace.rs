@@ -106,7 +106,7 @@ impl Grace {
     pub(super) fn relay(
         &mut self,
         heard: NodeId,
-        layout: &Layout,
+        (layout, is_gateway): (&Layout, bool),
         now: Time,
     ) -> Option<io::Result<()>> {
         let before = self.neighbours.get(&heard)?;
@@ -117,7 +117,8 @@ impl Grace {
             let same = theirs.find(|it| it.addresses.iter().any(|it| own.addresses.contains(it)));
             let mac = same.map(|it| it.mac).or((place == 0).then_some(before.mac));
             let Some(mac) = mac.filter(|_| !own.addresses.is_empty()) else { continue };
-            let ends = Ends { here: own.mac, before: mac, quic_server_id: heard as u16 };
+            let ends =
+                Ends { here: own.mac, before: mac, quic_server_id: heard as u16, is_gateway };
             match Relay::start(own.index, ends, &own.addresses, time) {
                 Ok(relay) => relays.push(relay),
                 Err(error) => result = result.and(Err(error)),

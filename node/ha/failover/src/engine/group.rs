@@ -372,7 +372,8 @@ impl Running {
         if moved.to == State::Active
             && moved.reason.leaves_owner_alive()
             && let Some(heard) = heard
-            && let Some(begun) = self.grace.relay(heard, &self.plan.layout, now)
+            && let Some(begun) =
+                self.grace.relay(heard, (&self.plan.layout, self.plan.is_gateway), now)
         {
             // Whoever may not, such as a process without CAP_BPF, takes over all the same.
             let error = begun.err().map(|error| error.to_string());

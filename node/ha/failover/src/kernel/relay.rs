@@ -6,6 +6,9 @@
 //! looks at what comes for the address: a segment that begins nothing and is of no open connection here goes on to the node
 //! before, as a frame to its hardware address. So does a QUIC packet whose connection ID names that node.
 //!
+//! In mode `nat`, a member's reply may arrive before its flow has been synced. Routed as it is, it would make the client
+//! reset the connection. So TCP segments for other addresses can go to the previous owner too, which has the flow.
+//!
 //! Invariant: what belongs to an open connection of this node, or begins one, is never touched, and nothing is sent back to the
 //! node that passed it on: two that do so at the same moment would have it go round. But under a flood of SYNs the kernel
 //! knows nothing of connections that it answers with cookies: those have to begin anew.
@@ -37,6 +40,8 @@ const TCP_TIME_WAIT: i32 = 6;
 const TCP_LISTEN: i32 = 10;
 const STATE_OFFSET: i16 = 72;
 
+/// The last four bytes of the destination MAC address in a frame.
+const RECEIVER_END: i16 = 2;
 /// The sender's hardware address in a frame.
 const SENDER: i16 = 6;
 /// Headers of IPv4 without options, and of TCP.
@@ -44,6 +49,7 @@ const V4_BYTES: i16 = 20;
 const TCP_BYTES: i16 = 20;
 const TCP_FLAGS: i16 = 13;
 const SYN: i32 = 2;
+const ACK: i32 = 16;
 const PROTOCOL_TCP: i32 = 6;
 const PROTOCOL_UDP: i32 = 17;
 const UDP_BYTES: i16 = 8;
@@ -72,6 +78,8 @@ pub struct Ends {
     pub before: [u8; 6],
     /// The server ID in that node's QUIC connection IDs.
     pub quic_server_id: u16,
+    /// Whether members send their replies through this node.
+    pub is_gateway: bool,
 }
 
 impl Relay {
@@ -145,6 +153,28 @@ impl Writer {
         }
     }
 
+    /// Handles a frame that is not for a floating address: looks up a TCP segment that was sent to this device and begins no
+    /// connection. `protocol` and `tcp` are offsets, and the last two arguments are those of [`Self::look_up`].
+    fn look_up_reply(
+        &mut self,
+        ends: Ends,
+        (protocol, tcp): (i16, i16),
+        offset: i16,
+        word_count: i16,
+    ) {
+        if !ends.is_gateway {
+            return self.jump(JUMP, 0, 0, Label::Pass);
+        }
+        self.load(WORD, 3, 7, RECEIVER_END);
+        self.jump(JUMP_UNEQUAL, 3, word(&ends.here[2..]), Label::Pass);
+        self.load(BYTE, 3, 7, protocol);
+        self.jump(JUMP_UNEQUAL, 3, PROTOCOL_TCP, Label::Pass);
+        self.load(BYTE, 3, 7, tcp + TCP_FLAGS);
+        self.put(AND_VALUE, 3, 0, 0, SYN | ACK);
+        self.jump(JUMP_EQUAL, 3, SYN, Label::Pass);
+        self.look_up(offset, word_count);
+    }
+
     /// Leaves segments alone that begin a connection.
     fn expect_no_syn(&mut self, tcp: i16) {
         self.load(BYTE, 3, 7, tcp + TCP_FLAGS);
@@ -178,12 +208,12 @@ fn program(device: u32, ends: Ends, addresses: &[IpAddr], until: Duration) -> Ve
     }
     if addresses.iter().any(IpAddr::is_ipv4) {
         code.jump(JUMP_UNEQUAL, 3, 0x0800_u16.to_be().into(), Label::Pass);
-        of_v4(&mut code, addresses, ends.quic_server_id);
+        of_v4(&mut code, addresses, ends);
     } else {
         code.jump(JUMP, 0, 0, Label::Pass);
     }
     if has_v6 {
-        of_v6(&mut code, addresses, ends.quic_server_id);
+        of_v6(&mut code, addresses, ends);
     }
     code.label(Label::Found);
     code.jump(JUMP_NULL, 0, 0, Label::Act);
@@ -218,7 +248,7 @@ fn program(device: u32, ends: Ends, addresses: &[IpAddr], until: Duration) -> Ve
     code.finish()
 }
 
-fn of_v4(code: &mut Writer, addresses: &[IpAddr], quic_server_id: u16) {
+fn of_v4(code: &mut Writer, addresses: &[IpAddr], ends: Ends) {
     code.load(BYTE, 3, 7, IP);
     code.jump(JUMP_UNEQUAL, 3, V4_WITHOUT_OPTIONS, Label::Pass);
     code.load(HALF, 3, 7, IP + 6);
@@ -230,22 +260,22 @@ fn of_v4(code: &mut Writer, addresses: &[IpAddr], quic_server_id: u16) {
             code.jump(JUMP_EQUAL, 3, word(&address.octets()), Label::OursV4);
         }
     }
-    code.jump(JUMP, 0, 0, Label::Pass);
+    code.look_up_reply(ends, (IP + 9, IP + V4_BYTES), IP + 12, 3);
     code.label(Label::OursV4);
     code.load(BYTE, 8, 7, IP + 9);
-    code.expect_tcp_or_act_on_quic(IP + V4_BYTES, quic_server_id);
+    code.expect_tcp_or_act_on_quic(IP + V4_BYTES, ends.quic_server_id);
     code.expect_no_syn(IP + V4_BYTES);
     code.look_up(IP + 12, 3);
 }
 
-fn of_v6(code: &mut Writer, addresses: &[IpAddr], quic_server_id: u16) {
+fn of_v6(code: &mut Writer, addresses: &[IpAddr], ends: Ends) {
     code.label(Label::V6);
     code.expect_bytes(IP + V6_BYTES + TCP_BYTES);
     code.jump_for_v6(IP + 24, addresses, Label::OursV6);
-    code.jump(JUMP, 0, 0, Label::Pass);
+    code.look_up_reply(ends, (IP + 6, IP + V6_BYTES), IP + 8, 9);
     code.label(Label::OursV6);
     code.load(BYTE, 8, 7, IP + 6);
-    code.expect_tcp_or_act_on_quic(IP + V6_BYTES, quic_server_id);
+    code.expect_tcp_or_act_on_quic(IP + V6_BYTES, ends.quic_server_id);
     code.expect_no_syn(IP + V6_BYTES);
     code.look_up(IP + 8, 9);
 }

@@ -18,6 +18,8 @@ pub(crate) struct Report {
     pub(super) failing: BTreeSet<Need>,
     /// The groups that it could take, or that it announces.
     pub(super) groups: BTreeSet<String>,
+    /// The groups that it could take if it were not in maintenance.
+    pub(super) in_maintenance: BTreeSet<String>,
 }
 
 /// What is known of another traffic node.
@@ -40,7 +42,6 @@ pub(super) struct Own<'a> {
     pub(super) failing: &'a BTreeSet<Need>,
     /// Whether it owns the group, or the group is announced by BGP.
     pub(super) attracts: bool,
-    pub(super) is_bgp: bool,
 }
 
 /// How another node is better.
@@ -51,6 +52,25 @@ pub(super) struct Advantage<'a> {
     pub(super) gain: Vec<&'a Need>,
     /// False if the node is only presumed to be better, because it cannot be asked.
     pub(super) is_confirmed: bool,
+    /// False if something else keeps that node from the group.
+    pub(super) can_take: bool,
+    /// Whether that node is in maintenance, and takes the group only because this one serves nobody.
+    is_last_resort: bool,
+}
+
+impl Own<'_> {
+    /// Whether the node should withdraw its BGP routes. Otherwise they become least preferred, which loses no client
+    /// if the other node has failed too.
+    pub(super) fn should_withdraw(&self, advantage: &Advantage<'_>) -> bool {
+        advantage.is_confirmed || self.serves_nobody(advantage)
+    }
+
+    fn serves_nobody(&self, advantage: &Advantage<'_>) -> bool {
+        let is_of_route = |need: &&Need| matches!(need, Need::LargePackets(path) if matches!(**path, Need::Route { .. }));
+        advantage.routes().next().is_some()
+            || self.needs.has_only(self.failing)
+            || advantage.is_confirmed && advantage.gain.iter().any(is_of_route)
+    }
 }
 
 impl Advantage<'_> {
@@ -76,9 +96,11 @@ pub(super) fn best<'a>(
 ) -> Option<Advantage<'a>> {
     let better = others.filter_map(|peer| match peer.is_heard {
         true => confirmed(own, peer),
-        false => presumed(own, peer, &had_route),
+        false => Some(presumed(own, peer, &had_route)),
     });
-    better.filter(|it| !it.gain.is_empty()).max_by_key(|it| (it.is_confirmed, it.gain.len()))
+    better
+        .filter(|it| !it.gain.is_empty())
+        .max_by_key(|it| (it.can_take, it.is_confirmed, !it.is_last_resort, it.gain.len()))
 }
 
 fn failing<'a>(own: &Own<'a>) -> impl Iterator<Item = &'a Need> {
@@ -87,29 +109,34 @@ fn failing<'a>(own: &Own<'a>) -> impl Iterator<Item = &'a Need> {
 
 fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
     let gain = failing(own).filter(|it| peer.report.served.contains(it)).collect();
-    let advantage = Advantage { node: &peer.name, gain, is_confirmed: true };
+    let can_take = peer.report.groups.contains(own.group);
+    let mut advantage =
+        Advantage { node: &peer.name, gain, is_confirmed: true, can_take, is_last_resort: false };
+    if peer.report.in_maintenance.contains(own.group) && own.serves_nobody(&advantage) {
+        (advantage.can_take, advantage.is_last_resort) = (true, true);
+    }
     // Without a route a node serves nobody, so that outweighs any pool.
     let gains_route = advantage.routes().next().is_some();
     let mut loss =
         peer.report.failing.difference(own.failing).filter(|it| own.needs.all.contains_key(it));
     let is_worse = loss.any(|it| matches!(it, Need::Route { .. }) || own.attracts && !gains_route);
-    (peer.report.groups.contains(own.group) && !is_worse).then_some(advantage)
+    (!is_worse).then_some(advantage)
 }
 
 /// The fault may have cut the cluster connection too. With VRRP, a standby that has the same fault is degraded as well, and
-/// takes nothing over. BGP has no such check, so there a node yields only if it serves nobody.
-fn presumed<'a>(
-    own: &Own<'a>,
-    peer: &'a Peer,
-    had_route: impl Fn(bool) -> bool,
-) -> Option<Advantage<'a>> {
+/// takes nothing over.
+fn presumed<'a>(own: &Own<'a>, peer: &'a Peer, had_route: impl Fn(bool) -> bool) -> Advantage<'a> {
     let gain = failing(own).filter(|it| match it {
         Need::Route { is_ipv6 } if !had_route(*is_ipv6) => false,
         _ => !peer.unserved.contains(it),
     });
-    let advantage = Advantage { node: &peer.name, gain: gain.collect(), is_confirmed: false };
-    let serves_nobody = || advantage.routes().next().is_some() || own.needs.has_only(own.failing);
-    (!own.is_bgp || serves_nobody()).then_some(advantage)
+    Advantage {
+        node: &peer.name,
+        gain: gain.collect(),
+        is_confirmed: false,
+        can_take: true,
+        is_last_resort: false,
+    }
 }
 
 #[cfg(test)]
@@ -124,7 +151,8 @@ mod tests {
         letters.chars().map(need).collect()
     }
 
-    /// Whether a node yields for a group that needs `a`, `b` and `r`. `role` is `owner`, `standby` or `bgp`.
+    /// Whether a node yields for a group that needs `a`, `b` and `r`. `role` is `owner`, `standby`, or
+    /// `bgp` for whether it withdraws.
     fn yields(role: &str, here: &str, there: &str, is_heard: bool) -> bool {
         let needs = Needs {
             all: set("abr").into_iter().map(|it| (it, None)).collect(),
@@ -135,16 +163,12 @@ mod tests {
             served: &failing - &there,
             failing: there.clone(),
             groups: ["g".to_owned()].into(),
+            in_maintenance: BTreeSet::new(),
         };
         let peer = Peer { is_heard, report, unserved: there, ..Peer::default() };
-        let own = Own {
-            group: "g",
-            needs: &needs,
-            failing: &failing,
-            attracts: role != "standby",
-            is_bgp: role == "bgp",
-        };
-        best(&own, [&peer].into_iter(), |_| true).is_some()
+        let own = Own { group: "g", needs: &needs, failing: &failing, attracts: role != "standby" };
+        best(&own, [&peer].into_iter(), |_| true)
+            .is_some_and(|it| role != "bgp" || own.should_withdraw(&it))
     }
 
     #[test]

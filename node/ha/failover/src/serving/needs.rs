@@ -21,6 +21,8 @@ pub(crate) enum Need {
     Listener(String),
     /// A member of this pool.
     Pool(String),
+    /// Full-size packets on the path of this route or pool.
+    LargePackets(Box<Need>),
 }
 
 /// A team's name, or none for what belongs to no team.
@@ -42,6 +44,8 @@ pub(super) struct AllNeeds {
     pub(super) servers: BTreeMap<String, Needs>,
     /// The pools that the node itself opens TCP connections to, at their members' own ports.
     pub(super) probed: BTreeSet<String>,
+    /// The routes and pools whose paths are tested with full-size packets.
+    pub(super) pinged: BTreeSet<Need>,
 }
 
 impl Needs {
@@ -73,8 +77,11 @@ impl AllNeeds {
             own.tenants.extend((!spec.sites_only).then(|| team(&server.labels)));
             let direct = needs::of_server(config, server).into_keys();
             let mut named: Vec<_> = direct.map(|(kind, name)| (kind, name.to_owned())).collect();
-            for site in
-                sites.get(server.name.as_str()).into_iter().flatten().filter(|it| it.spec.enabled)
+            for site in sites
+                .get(server.name.as_str())
+                .into_iter()
+                .flatten()
+                .filter(|it| it.spec.is_serving())
             {
                 own.tenants.insert(team(&site.labels));
                 named.extend(needs::of_site(config, &site.spec).into_keys());
@@ -99,7 +106,16 @@ impl AllNeeds {
                 .addresses
                 .iter()
                 .map(|it| (Need::Route { is_ipv6: it.address.is_ipv6() }, None));
-            all.groups.entry(group.name.clone()).or_default().all.extend(routes);
+            let own = &mut all.groups.entry(group.name.clone()).or_default().all;
+            own.extend(routes);
+            if group.spec.enabled && group.spec.tracking.automatic {
+                for (need, team) in
+                    own.clone().into_iter().filter(|it| !matches!(it.0, Need::Listener(_)))
+                {
+                    all.pinged.insert(need.clone());
+                    own.insert(Need::LargePackets(Box::new(need)), team);
+                }
+            }
         }
         all
     }

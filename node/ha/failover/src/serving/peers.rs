@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::State as Extract;
+use ballast_model::Availability;
 use ballast_raft_store::PeerError;
 use ballast_vrrp::State;
+use serde::{Deserialize, Serialize};
 
 use super::Serving;
 use super::compare::Report;
@@ -21,39 +23,59 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Most needs in a request or a response.
 const NEED_MAX_COUNT: usize = 2_000;
 
+/// What a node asks the others.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Question {
+    /// What fails on it.
+    failing: BTreeSet<Need>,
+    /// The groups that it leaves to the node that it asks.
+    yielded: BTreeSet<String>,
+}
+
 /// Asks the nodes whose turn it is. Returns whether one has gone silent: the same fault may have cut off the members.
 pub(super) fn follow(inner: &Arc<Inner>, serving: &mut Serving, now: Instant) -> bool {
     let (ids, mut has_gone_silent) = (inner.peer_ids(), false);
     serving.peers.retain(|id, _| ids.contains(id));
+    let suspected = serving.paths.losing(false);
+    let asked: BTreeSet<_> =
+        serving.failing.iter().cloned().chain(suspected).take(NEED_MAX_COUNT).collect();
     for id in ids {
         let (peer, is_heard) = (serving.peers.entry(id).or_default(), inner.hears(id));
         has_gone_silent |= peer.is_heard && !is_heard;
         (peer.name, peer.is_heard) = (inner.named(id), is_heard);
-        peer.unserved.retain(|it| serving.failing.contains(it));
-        if !is_heard || serving.failing.is_empty() {
+        peer.unserved.retain(|it| asked.contains(it));
+        if !is_heard || asked.is_empty() {
             peer.report = Report::default();
         } else if !peer.is_being_asked && peer.asked_at.is_none_or(|at| now - at >= ASK_INTERVAL) {
             (peer.is_being_asked, peer.asked_at) = (true, Some(now));
-            let failing = serving.failing.iter().take(NEED_MAX_COUNT).cloned().collect();
-            inner.tasks.spawn(ask(Arc::clone(inner), id, failing));
+            let question = Question {
+                failing: asked.clone(),
+                yielded: serving
+                    .yielded_to
+                    .iter()
+                    .filter(|it| *it.1 == peer.name)
+                    .map(|it| it.0.clone())
+                    .collect(),
+            };
+            inner.tasks.spawn(ask(Arc::clone(inner), id, question));
         }
     }
     has_gone_silent
 }
 
-async fn ask(inner: Arc<Inner>, id: u64, failing: BTreeSet<Need>) {
+async fn ask(inner: Arc<Inner>, id: u64, question: Question) {
     let called = match inner.attached.load_full() {
         Some(attached) => {
             let peers = attached.store.peers();
             attached
                 .stop
-                .run_until_cancelled(peers.call::<_, Report>(id, SERVES, &failing, ASK_TIMEOUT))
+                .run_until_cancelled(peers.call::<_, Report>(id, SERVES, &question, ASK_TIMEOUT))
                 .await
         }
         None => None,
     };
     let mut serving = inner.serving();
-    let Serving { peers, probes, .. } = &mut *serving;
+    let Serving { peers, probes, paths, .. } = &mut *serving;
     let Some(peer) = peers.get_mut(&id) else { return };
     peer.is_being_asked = false;
     let report = match called {
@@ -72,17 +94,22 @@ async fn ask(inner: Arc<Inner>, id: u64, failing: BTreeSet<Need>) {
             probes.doubt(pool);
         }
     }
-    (peer.unserved, peer.report) = (&failing - &report.served, report);
+    for need in &report.served {
+        if let Need::LargePackets(path) = need {
+            paths.confirm(path);
+        }
+    }
+    (peer.unserved, peer.report) = (&question.failing - &report.served, report);
 }
 
 /// Tells another node which of the needs that fail there work here.
 pub(crate) async fn respond(
     Extract(inner): Extract<Arc<Inner>>,
-    Json(asked): Json<BTreeSet<Need>>,
+    Json(question): Json<Question>,
 ) -> Json<Report> {
     let (snapshot, mut serving, now) = (inner.snapshot.load(), inner.serving(), Instant::now());
     let (mut served, mut is_news) = (BTreeSet::new(), false);
-    for need in asked.into_iter().take(NEED_MAX_COUNT) {
+    for need in question.failing.into_iter().take(NEED_MAX_COUNT) {
         let works = match &need {
             Need::Pool(pool) => {
                 let (is_first, works) = serving.probes.ask(pool, now);
@@ -90,22 +117,32 @@ pub(crate) async fn respond(
                 works
             }
             Need::Route { is_ipv6 } => inner.has_route(*is_ipv6),
+            Need::LargePackets(path) => serving.paths.ask(path, now),
             Need::Listener(_) => !serving.failing.contains(&need),
         };
         served.extend(works.then_some(need));
     }
+    let groups = &snapshot.state.config.traffic_groups;
+    let yielded =
+        question.yielded.into_iter().filter(|it| !served.is_empty() && groups.get(it).is_some());
+    serving.needed_at.extend(yielded.map(|group| (group, now)));
     if is_news {
         let needs = serving.needs(snapshot.index, &snapshot.state.config);
         needs.sample().for_each(|pool| serving.probes.doubt(pool));
     }
     let (published, judgements) = (inner.published.load(), inner.judgements.load());
+    let own = snapshot.state.config.nodes.get(&inner.node_name);
+    let is_in_maintenance = own.is_some_and(|it| it.spec.availability == Availability::Maintenance);
     let able = published.groups.iter().filter(|group| {
         group.view.state != State::Initialize
             && !group.layout.is_impaired()
             && judgements.groups.get(&group.name).is_some_and(|it| it.is_otherwise_fit)
     });
-    let groups = able.map(|it| &it.name).chain(&serving.announced).cloned().collect();
+    let (in_maintenance, mut groups): (_, BTreeSet<_>) =
+        able.map(|it| it.name.clone()).partition(|_| is_in_maintenance);
+    groups.extend(serving.announced.iter().cloned());
     Json(Report {
+        in_maintenance,
         served,
         failing: serving.failing.iter().take(NEED_MAX_COUNT).cloned().collect(),
         groups,

@@ -1,6 +1,6 @@
 //! Watches the node's default routes, without which it cannot reply to clients on other networks.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -94,6 +94,19 @@ impl Inner {
     pub(super) fn lost_route(&self, is_ipv6: bool) -> Option<Hindrance> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         fault(&seen, is_ipv6).filter(|_| seen.routes[usize::from(is_ipv6)].has_worked)
+    }
+
+    /// The gateway of a default route, with its interface as the scope of an IPv6 address.
+    pub(super) fn default_gateway(&self, is_ipv6: bool) -> Option<SocketAddr> {
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let target = seen.routes[usize::from(is_ipv6)].gateway.as_ref()?;
+        let mut address = SocketAddr::new(target.gateway, 0);
+        if let SocketAddr::V6(address) = &mut address {
+            address.set_scope_id(
+                self.published.load().devices.iter().find(|it| it.name == target.device)?.index,
+            );
+        }
+        Some(address)
     }
 
     /// Whether a default route is known to work.

@@ -29,6 +29,8 @@ fn well() -> Observed {
         contact: Contact::There,
         owned: Vec::new(),
         unserved: BTreeMap::new(),
+        needed: BTreeSet::new(),
+        abandoned: BTreeSet::new(),
     }
 }
 

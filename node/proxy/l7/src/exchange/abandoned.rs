@@ -10,8 +10,6 @@ use crate::session::Session;
 use crate::session::record::Record;
 use crate::upstream::Chosen;
 
-/// A client that leaves sooner has changed its mind. Over HTTP/1.1, its leaving is noticed after up to a second.
-const CANCELED_MAX_US: u64 = 1_500_000;
 /// A shorter gRPC deadline says more about the caller than about the member.
 const DEADLINE_MIN_US: u64 = 500_000;
 /// A client that has closed only its own side may still be waiting, so it counts only after this long.
@@ -20,7 +18,9 @@ pub(super) const HALF_CLOSED_MIN_US: u64 = 5_000_000;
 /// Whether a request that ended for `reason` after `waited_us` without a response was abandoned.
 pub(super) fn is_abandoned(reason: FailureReason, waited_us: u64) -> bool {
     match reason {
-        FailureReason::ClientAbort | FailureReason::ClientClosed => waited_us >= CANCELED_MAX_US,
+        FailureReason::ClientAbort | FailureReason::ClientClosed => {
+            waited_us >= Outcome::CANCELED_MAX_US
+        }
         FailureReason::DeadlineExceeded => waited_us >= DEADLINE_MIN_US,
         _ => false,
     }

@@ -3,7 +3,7 @@
 //! Invariant: a handshake that fails is counted and written down once, unless the client has said nothing at
 //! all, as whoever only looks whether the port is open does.
 
-use ballast_telemetry::FailureReason;
+use ballast_telemetry::{FailureReason, Outcome};
 use ballast_tls::fault;
 use ballast_virtual_servers::client_tls::{ClientHandshake, TOO_LATE};
 use ballast_virtual_servers::tls::TlsProfiles;
@@ -30,6 +30,8 @@ pub(crate) async fn accept(
     let accepting =
         Box::pin(handshake.accept(tls, session.server.challenges.as_deref(), session.local.ip()));
     let accepted = session.guard.until_ended(accepting).await;
+    let rejects_certificate =
+        matches!(&accepted, Ok(Err(error)) if fault::refuses_certificate(error));
     let failed = match accepted {
         Ok(Ok(_)) if handshake.is_validation => return None,
         Ok(Ok(mut stream)) => {
@@ -47,6 +49,13 @@ pub(crate) async fn accept(
         Err(Interrupted::Cut) => (FailureReason::Shutdown, String::new()),
     };
     let server_name = handshake.server_name.take().unwrap_or_default();
+    if failed.0 == FailureReason::TlsHandshake && !server_name.is_empty() {
+        let waited_us = session.worker.context.clock.now_us().saturating_sub(start_us);
+        session.count_handshake(
+            &server_name,
+            Outcome::of_failed_handshake(rejects_certificate, waited_us),
+        );
+    }
     let is_silent = handshake.into_stream().is_some_and(|stream| !stream.has_received());
     if !is_silent {
         Record::handshake_failed(session, start_us, &server_name, (failed.0, &failed.1));

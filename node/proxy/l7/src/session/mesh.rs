@@ -1,7 +1,7 @@
 //! Counts the requests at a sidecar's inbound port by caller.
 
 use ballast_mesh::Caller;
-use ballast_telemetry::FailureReason;
+use ballast_telemetry::{FailureReason, Outcome};
 
 use super::record::Record;
 
@@ -10,8 +10,7 @@ pub(super) fn count(caller: &Caller, record: &Record) {
     if record.reason.is_some_and(|it| it == FailureReason::MeshDenied || is_undelivered(it)) {
         return;
     }
-    // UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
-    let is_grpc_error = matches!(record.grpc_status, Some(2 | 4 | 13..=15));
+    let is_grpc_error = Outcome::Served.with_grpc_status(record.grpc_status) == Outcome::Failed;
     let is_cut_short =
         record.is_abandoned || record.reason.is_some_and(FailureReason::is_members_fault);
     caller.count(record.first_byte_us, record.status >= 500 || is_grpc_error || is_cut_short);

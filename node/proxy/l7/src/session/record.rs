@@ -315,7 +315,11 @@ impl Record {
     /// What is still to be counted for the request, if it ended like this.
     #[inline]
     pub(crate) fn outcome(&self, status: u16, reason: Option<FailureReason>) -> Outcome {
-        if self.is_abandoned { Outcome::Neutral } else { Outcome::of_request(status, reason) }
+        match reason {
+            _ if self.is_abandoned => Outcome::Neutral,
+            None => Outcome::of_request(status, None).with_grpc_status(self.grpc_status),
+            Some(_) => Outcome::of_request(status, reason),
+        }
     }
 
     /// Counts the request, and tells whoever wants to know.

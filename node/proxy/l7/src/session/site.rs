@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ballast_telemetry::outcome::OutcomeCounters;
+use ballast_telemetry::outcome::{Outcome, OutcomeCounters};
 use ballast_telemetry::site::SiteShard;
 use ballast_virtual_servers::VirtualServer;
 
@@ -25,6 +25,16 @@ impl Session {
     #[inline]
     pub(crate) fn outcomes(&self) -> &OutcomeCounters {
         self.site_counters().map_or(&self.counters.outcomes, |site| &site.outcomes)
+    }
+
+    /// Counts a failed TLS handshake for the site that the client named or, on a port without sites, for the virtual
+    /// server. Anyone can point a name at a shared port, so other names do not count.
+    pub(crate) fn count_handshake(&mut self, server_name: &str, outcome: Outcome) {
+        self.select_site(|| Some(server_name.as_bytes()));
+        if self.server.site.is_some() || self.listener().sites.is_none() {
+            self.outcomes().count(outcome);
+        }
+        self.leave_site();
     }
 
     /// Switches to the site that a request's host selects, or back to the virtual server.

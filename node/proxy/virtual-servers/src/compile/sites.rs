@@ -150,8 +150,10 @@ impl Compiler {
         resource: &Arc<Resource<SiteSpec>>,
         previous: Option<KnownSite>,
     ) -> KnownSite {
-        let is_edited =
-            previous.as_ref().is_none_or(|it| it.resource.revision != resource.revision);
+        // Maintenance can begin or end without a quorum, which leaves the revision as it is.
+        let is_edited = previous.as_ref().is_none_or(|KnownSite { resource: old, .. }| {
+            old.revision != resource.revision || old.spec.maintenance != resource.spec.maintenance
+        });
         let mut site = previous.unwrap_or_else(|| KnownSite {
             resource: Arc::clone(resource),
             counters: self.counters.add_site(&resource.name),

@@ -70,3 +70,21 @@ fn a_node_in_maintenance_remains_the_last_resort() {
     assert_eq!(attributes.large_communities, [[1, 2, 3]]);
     assert_eq!((attributes.local_preference, attributes.prepend_count), (0, 3));
 }
+
+#[test]
+fn a_node_that_was_worse_than_others_is_their_last_resort_during_the_hold_down() {
+    let mut route = announced();
+    let states = [
+        (true, DOWN, 1),
+        (false, None, 2),
+        (false, None, 12),
+        (false, DOWN, 13),
+        (false, None, 14),
+    ];
+    let states = states.map(|(is_worse, obstacle, now_s)| {
+        route.set_worse_than_others(is_worse);
+        route.update(obstacle, Availability::Available, &GroupBgp::default(), now_s * 1_000);
+        route.state().as_str()
+    });
+    assert_eq!(states, ["withdrawn", "draining", "announced", "withdrawn", "withdrawn"]);
+}

@@ -126,9 +126,11 @@ impl Announcer {
                 obstacle.or_else(|| address.obstacle(serving, gslb.listens_on(*ip), &self.traffic));
             let route = self.routes.entry(*ip).or_insert_with(|| Route::new(now_ms));
             let before = route.state();
+            let unfit = serving.ha.unfit_for(&address.group.name);
             if !is_stale || is_stale_for_long {
                 route.set_stale(is_stale);
             }
+            route.set_worse_than_others(unfit.is_some());
             route.update(obstacle, availability, &address.bgp, now_ms);
             if route.state() != before {
                 let (state, reason) =
@@ -257,7 +259,7 @@ impl Address {
         }
         let has =
             |state| self.virtual_servers.iter().any(|name| serving.server(name) == Some(state));
-        let unfit = serving.ha.unfit_for(&self.group.name);
+        let unfit = serving.ha.unfit_for(&self.group.name).filter(|it| *it != Unfit::LastResort);
         match self.bgp.withdraw_when {
             _ if unfit == Some(Unfit::NoRoute) => Some(RouteReason::DataPlaneFailed),
             WithdrawWhen::Never => None,

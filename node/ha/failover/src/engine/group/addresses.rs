@@ -56,6 +56,13 @@ impl Running {
         }
         if self.machine.state() == State::Active {
             self.put_held(shell);
+        }
+        self.announce_again(shell);
+    }
+
+    /// Repeats the announcements of an owner, because neighbors may have missed them.
+    pub(crate) fn announce_again(&mut self, shell: &mut Shell) {
+        if self.machine.state() == State::Active {
             let announced = self.announce(self.plan.machine.announce.repeat_count, shell);
             self.counters.failures_total += u64::from(announced.is_err());
         }

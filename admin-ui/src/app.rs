@@ -204,7 +204,6 @@ fn Navigation() -> impl IntoView {
             <Show when=move || session.may(Role::Operator)>
                 {link("/security".to_owned(), Symbol::Security, tr!("Security"))}
             </Show>
-            <p class="nav-head">{tr!("Traffic")}</p>
             {link("/sites".to_owned(), Symbol::Language, tr!("Sites"))}
             {all(kind::TRAFFIC)}
             {link("/mesh".to_owned(), Symbol::Mesh, tr!("Service mesh"))}

@@ -5,7 +5,7 @@ use ballast_model::{Kind, Role};
 use crate::i18n::{self, say, tr};
 use crate::symbol::Symbol;
 
-/// The kinds under "Traffic" in the navigation, in order.
+/// The kinds that handle traffic, in the order of the navigation.
 pub(crate) const TRAFFIC: &[Kind] = &[
     Kind::VirtualServer,
     Kind::Pool,

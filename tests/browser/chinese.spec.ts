@@ -163,7 +163,7 @@ test("a port that is in use, and keys that cannot be fetched", async ({ page }) 
   await page.getByRole("link", { name: "节点", exact: true }).click();
   await expect(page.getByRole("table")).toContainText(`虚拟服务器 taken：127.0.0.1:${origin.port} 已被其他进程占用`);
   await page.getByRole("link", { name: "概览" }).click();
-  await expect(page.getByLabel("集群健康状况")).toContainText("代理模块无法应用配置：虚拟服务器 taken：");
+  await expect(page.getByLabel("集群健康状况")).toContainText("代理模块出现错误：虚拟服务器 taken：");
   await page.goto(`${appliance.url}/jwt-providers/sso`);
   await expect(page.locator("#main .notice")).toContainText("无法连接：连接被拒绝");
   await shot(page, "zh-jwks");

@@ -19,8 +19,8 @@ extends_documentation_fragment:
 options:
   action:
     description:
-      - What to do. V(block) adds O(network) to a region, V(drain) applies to a global site, V(freeze) to a pool with the
-        adaptive algorithm, and V(silence) to a notifier.
+      - What to do. V(block) adds O(network) to a region, V(drain) applies to a global site, V(freeze) to a pool with
+        the adaptive algorithm, and V(silence) to a notifier.
     type: str
     required: true
     choices: [block, drain, freeze, node_maintenance, node_offline, silence, site_maintenance]

@@ -118,11 +118,12 @@ async fn keys_are_fetched_spans_are_sent_and_explanations_are_given() -> Result<
             "virtual_servers": [shop],
         }))
         .await?;
-    // Without keys it would be 503.
     wait_for("the keys to be fetched", SEEN_LIMIT, async || {
-        get(front, "/private").await.is_ok_and(|answer| answer.starts_with("HTTP/1.1 401 "))
+        let status = cluster.client().node_status().await;
+        status.is_ok_and(|it| it.jwt_providers.iter().any(|it| it.fetched_at_ms.is_some()))
     })
     .await?;
+    ensure!(get(front, "/private").await?.starts_with("HTTP/1.1 401 "));
     ensure!(issuer.seen().iter().any(|line| line.starts_with("GET /keys ")), "{:?}", issuer.seen());
     let status = cluster.client().node_status().await?;
     let provider = status.jwt_providers.first().context("a provider")?;

@@ -100,7 +100,7 @@ async fn what_both_nodes_serve_is_shown_live_in_metrics_as_the_guide_says_and_af
             asked_count += 1;
             let event = tail.next().await?.context("the tail ended")?;
             if let TailEvent::Record(record) = event {
-                ensure!(record["uri"] == "/?token=***", "{record:?}");
+                ensure!(record.get("uri").is_some_and(|it| it == "/?token=***"), "{record:?}");
                 ensure!(record["pool"] == "blue" && record["status"] == 200, "{record:?}");
                 shown_by.insert(record["node"].to_string(), record);
             }

@@ -198,6 +198,7 @@ async fn frr_follows_drains_over_ibgp() -> Result<()> {
     let cluster = &world.cluster;
     patch_node(cluster, "node-2", json!({ "availability": "maintenance" })).await?;
     router.wait_for_next_hops(VIP6, &hops(cluster, [0], true)).await?;
+    cluster.use_node(0).await?;
     for (down, expected) in
         [("node-1", "would go to node-2"), ("node-1,node-2", "no node would announce")]
     {

@@ -131,7 +131,7 @@ async fn without_the_cluster_connection_a_pool_that_is_dead_everywhere_blocks_no
         };
         wait_for("the node to be degraded", RETURN_LIMIT, is_degraded).await?;
     }
-    let owner = world.wait_for_settled_owner(vip).await?;
+    let owner = world.wait_for_one_holder(vip).await?;
     cut(&world, &[owner], world.origins[0].host())?;
     world.wait_for_holder(vip, 1 - owner).await?;
     probe.wait_for_answers(100, LIMIT).await

@@ -3,6 +3,7 @@
 use super::Subject;
 use super::phrase::{Phrase, clauses, duration, if_any, join, list, term};
 use crate::base::kind::Kind;
+use crate::base::message::Message;
 use crate::base::words::counted;
 
 diagnoses! {
@@ -64,7 +65,7 @@ diagnoses! {
         about Subject::new(Kind::from_noun(kind).unwrap_or(Kind::Node), name).on(node);
         says "{resource}: an incident action was changed without a quorum. Only {node} has this change; the other \
             nodes get it when the quorum returns",
-            resource = crate::Message::resource(Kind::from_noun(kind).unwrap_or(Kind::Node), name);
+            resource = Message::resource(Kind::from_noun(kind).unwrap_or(Kind::Node), name);
         /// The file system that holds a node's state directory is full.
         DiskFull(Critical, "disk_full") { node: String }
         about Subject::new(Kind::Node, node);

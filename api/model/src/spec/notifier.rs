@@ -15,7 +15,6 @@ use crate::base::message::Message;
 use crate::base::resource::{Sealed, Spec};
 use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
-use crate::diagnostic::Severity;
 use crate::encoding::pem::Content;
 use crate::message;
 
@@ -331,17 +330,6 @@ impl WebhookFormat {
                     &[Self::Json, Self::Dingtalk, Self::Feishu].map(Self::as_str).join(", "),
                 )
             });
-        }
-    }
-}
-
-impl NotifierSeverity {
-    /// Whether problems of this severity are sent.
-    pub fn includes(self, severity: Severity) -> bool {
-        match severity {
-            Severity::Critical => true,
-            Severity::Warning => self != Self::Critical,
-            Severity::Info => self == Self::Info,
         }
     }
 }

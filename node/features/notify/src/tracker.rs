@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::diagnostic::{Severity, Subject};
 use ballast_model::notifier::{DeliveryError, NotifierStatus};
-use ballast_model::spec::notifier::NotifierEvent;
+use ballast_model::spec::notifier::{NotifierEvent, NotifierSeverity};
 use ballast_model::{Diagnostic, Kind, NotifierSpec};
 use serde::{Deserialize, Serialize};
 
@@ -413,7 +413,12 @@ fn is_wanted(spec: &NotifierSpec, severity: Severity, resource: Option<&Subject>
         true => NotifierEvent::Certificates,
         false => NotifierEvent::Problems,
     };
-    spec.sends(event) && spec.min_severity.includes(severity)
+    let is_severe_enough = match severity {
+        Severity::Critical => true,
+        Severity::Warning => spec.min_severity != NotifierSeverity::Critical,
+        Severity::Info => spec.min_severity == NotifierSeverity::Info,
+    };
+    spec.sends(event) && is_severe_enough
 }
 
 /// The failover between two observations, if there was one.

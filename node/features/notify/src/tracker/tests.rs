@@ -196,7 +196,7 @@ fn a_stricter_filter_does_not_resolve_a_problem() {
     let mut it = Harness::new(json!({}));
     it.seen.problems = vec![warning("shop")];
     assert_eq!(it.run(60), ["Problem shop"]);
-    it.spec.min_severity = ballast_model::spec::notifier::NotifierSeverity::Critical;
+    it.spec.min_severity = NotifierSeverity::Critical;
     assert_eq!(it.run(5 * 3_600), NOTHING);
     it.seen.problems.clear();
     assert_eq!(it.run(60), ["Recovery shop"]);
@@ -310,7 +310,7 @@ fn queues_are_bounded_and_warnings_leave_room_for_critical_problems() {
         (250 + 1 + 1 + 100, 50 + 10)
     );
     it.is_receiver_down = false;
-    assert!(it.run(300)[0].starts_with("Problem shop, Problem w"));
+    assert!(it.run(300)[0].starts_with("Problem shop, Problem notifier_overflow, Problem w"));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use ballast_client::WriteOptions;
 use ballast_model::{Availability, NodeRole, PlanOptions, TrafficGroupSpec};
 use ballast_test_support::peers::{Router, Software};
 use ballast_test_support::probe::now_us;
-use ballast_test_support::{Disk, Host, Lab, NodeOptions, Probe, Segment, wait_for};
+use ballast_test_support::{Disk, Host, Lab, NodeOptions, Probe, Segment, process, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World};
 use serde_json::{Value, json};
 
@@ -321,6 +321,39 @@ async fn a_group_leaves_a_node_whose_switch_port_drops_large_packets() -> Result
     world.wait_for_problem("group_clients_failing", false).await?;
     ensure!(transition_count(&world).await? == before, "the group moved");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_firewall_rule_that_blocks_a_listener_is_reported() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    let nft = async |script: &str| {
+        let mut command = world.cluster.nodes[0].host().command("nft");
+        command.arg(script);
+        process::run(command, LIMIT)
+            .await
+            .map(|it| String::from_utf8_lossy(&it.stdout).into_owned())
+    };
+    let standby = world.cluster.nodes[1].host().ip();
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    // The standby resets each connection that succeeded.
+    nft(&format!(
+        "{chain}; add rule inet t c ip saddr {standby} tcp dport {PORT} tcp flags rst counter"
+    ))
+    .await?;
+    let has_passed =
+        async || nft("list table inet t").await.is_ok_and(|it| !it.contains("packets 0 "));
+    wait_for("a test by the standby", RETURN_LIMIT, has_passed).await?;
+
+    nft(&format!("add rule inet t c tcp dport {PORT} drop")).await?;
+    let text = format!(
+        "clients of virtual server web fail: node-1: node-2 can no longer connect to {vip}:{PORT};"
+    );
+    expect_problem(&world, "group_clients_failing", &text).await?;
+    nft("delete table inet t").await?;
+    world.wait_for_problem("group_clients_failing", false).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    world.expect_sole_holder(&[vip.into()], 0).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -234,6 +234,11 @@ diagnoses! {
         /// Virtual servers of the group are not listening on this node, and are not known to fail on the others.
         ListenersFailing(Warning, "listeners_fail_here") {}
         says "virtual servers of the group are not listening on this node";
+        /// Another node could connect to these listeners on the group's addresses before, and now cannot.
+        ListenersUnreachable(Warning, "listeners_unreachable") { other: String, addresses: Vec<String> }
+        says "{other} can no longer connect to {addresses}; check the owner's firewall, and that no other host uses \
+            the address",
+            addresses = some_of(addresses);
         /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}
         says "the node has not reached the cluster since it started, so its configuration may be out of date";

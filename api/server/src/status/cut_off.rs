@@ -8,7 +8,15 @@ use ballast_model::plan::needs;
 use ballast_model::status::NodeReport;
 use ballast_model::{Config, Diagnostic, Kind};
 
-/// What fails in one group.
+/// The part of a group that a fault affects. An empty list means all.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Extent {
+    group: String,
+    pools: Vec<String>,
+    servers: Vec<String>,
+}
+
+/// What fails in that part.
 #[derive(Default)]
 struct Fault {
     /// The affected addresses. Empty if all are.
@@ -22,35 +30,35 @@ pub(super) fn problems(
     nodes: &[NodeReport],
     outages: &[Diagnostic],
 ) -> Vec<Diagnostic> {
-    // By group and affected pools.
-    let mut faults = BTreeMap::<(String, Vec<String>), Fault>::new();
+    let mut faults = BTreeMap::<Extent, Fault>::new();
+    let whole = |group| Extent { group, ..Extent::default() };
     let statuses = nodes.iter().filter_map(|it| it.status.as_ref()?.ha.as_ref());
     for problem in statuses.flat_map(|it| &it.diagnostics).chain(outages) {
         match problem.read() {
-            Some(HaProblem::ClientsCutOff { group, pools, causes, .. }) => {
-                faults.entry((group, pools)).or_default().causes.extend(causes);
+            Some(HaProblem::ClientsCutOff {
+                group,
+                pools,
+                causes,
+                virtual_servers: servers,
+                ..
+            }) => {
+                faults.entry(Extent { group, pools, servers }).or_default().causes.extend(causes);
             }
             Some(HaProblem::GroupUnowned { group, .. }) => {
-                faults.entry((group, Vec::new())).or_default();
+                faults.entry(whole(group)).or_default();
             }
             _ => {}
         }
         if let Some(RoutingProblem::AddressUnannounced { group, address, .. }) = problem.read() {
-            faults
-                .entry((group, Vec::new()))
-                .or_default()
-                .addresses
-                .extend(address.parse::<IpAddr>());
+            faults.entry(whole(group)).or_default().addresses.extend(address.parse::<IpAddr>());
         }
     }
-    faults
-        .into_iter()
-        .filter_map(|((group, pools), fault)| named(config, group, pools, fault))
-        .collect()
+    faults.into_iter().filter_map(|(extent, fault)| named(config, extent, fault)).collect()
 }
 
 /// None if the fault affects no virtual server or site.
-fn named(config: &Config, group: String, pools: Vec<String>, fault: Fault) -> Option<Diagnostic> {
+fn named(config: &Config, extent: Extent, fault: Fault) -> Option<Diagnostic> {
+    let Extent { group, pools, servers } = extent;
     let Fault { mut addresses, causes } = fault;
     if addresses.is_empty() || !causes.is_empty() {
         addresses =
@@ -69,6 +77,7 @@ fn named(config: &Config, group: String, pools: Vec<String>, fault: Fault) -> Op
         .virtual_servers
         .iter()
         .filter(|it| it.spec.enabled && it.spec.addresses.iter().any(is_affected))
+        .filter(|it| servers.is_empty() || servers.contains(&it.name))
     {
         if pools.is_empty()
             || needs::of_server(config, server).keys().any(|(kind, name)| is_listed(*kind, name))

@@ -234,6 +234,11 @@ impl VirtualServerCounters {
         opened.saturating_sub(self.sum(|shard| &shard.connections_closed))
     }
 
+    /// Client connections accepted.
+    pub fn connections_total(&self) -> u64 {
+        self.sum(|shard| &shard.connections_opened)
+    }
+
     /// Everything that was counted, of all workers.
     pub fn totals(&self) -> VirtualServerTotals {
         let mut totals = self.totals_without_phases();
@@ -255,7 +260,7 @@ impl VirtualServerCounters {
         }
         VirtualServerTotals {
             connections: self.connections(),
-            connections_total: self.sum(|shard| &shard.connections_opened),
+            connections_total: self.connections_total(),
             responses: array::from_fn(|class| self.sum(|shard| &shard.responses[class])),
             unanswered_total: self.sum(|shard| &shard.unanswered),
             tls_full_total: self.sum(|shard| &shard.tls_full),

@@ -1,6 +1,6 @@
 //! The data plane, as VRRP and BGP see it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -126,6 +126,11 @@ impl TrafficView for View {
         // During a takeover, the previous process still has some listeners.
         let is_taking_over = self.traffic.inherited_status.load().is_some();
         failed.filter(|_| !is_taking_over).map(|it| it.virtual_server.clone()).collect()
+    }
+
+    fn accepted_totals(&self) -> BTreeMap<String, u64> {
+        let all = self.traffic.records.counters.all();
+        all.iter().map(|it| (it.name().to_owned(), it.connections_total())).collect()
     }
 
     fn quiesce(&self, addresses: Vec<IpAddr>, limit: Duration) -> BoxFuture<'static, Quiet> {

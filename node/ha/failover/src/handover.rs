@@ -71,6 +71,7 @@ impl Ha {
             .route(&format!("/{CLIENTS_FINISHED}"), post(finishing::handle_clients_finished))
             .route(&format!("/{HEARTBEAT}"), post(heartbeat::report))
             .route(&format!("/{SERVES}"), post(serving::respond))
+            .route(&format!("/{}", serving::inbound::CONNECTS), post(serving::inbound::respond))
             .with_state(Arc::clone(&self.0))
     }
 

@@ -36,7 +36,7 @@ mod tracking;
 mod wanted;
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::OwnedFd;
@@ -129,6 +129,10 @@ pub trait TrafficView: Send + Sync + 'static {
     /// The virtual servers that cannot accept clients on some address.
     fn not_listening(&self) -> BTreeSet<String> {
         BTreeSet::new()
+    }
+    /// The number of client connections that each virtual server has accepted.
+    fn accepted_totals(&self) -> BTreeMap<String, u64> {
+        BTreeMap::new()
     }
 
     /// Lets idle clients of these addresses go, and others after their next answer, until what it returns is dropped.
@@ -303,6 +307,7 @@ impl Ha {
         inner.tasks.spawn(tracking::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::routes::run(Arc::clone(&inner)));
+        inner.tasks.spawn(serving::inbound::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::packet_size::run(Arc::clone(&inner)));
         Ok(Self(inner))
     }

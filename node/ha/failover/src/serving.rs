@@ -5,7 +5,7 @@
 //! listeners, routes, packet size ─┴─► failing here ──► asks the other nodes ──► compare ──► VRRP priority, BGP routes
 //! ```
 //!
-//! Invariant: while nothing fails, no member gets a connection and no node is asked.
+//! Invariant: while nothing fails, no member gets a connection and no node is asked about pools.
 //!
 //! [ADR 37]: ../../../../docs/adr/0037-health-by-outcomes.md
 
@@ -25,6 +25,7 @@ use crate::{Ha, Inner};
 
 mod compare;
 mod damping;
+pub(crate) mod inbound;
 mod needs;
 pub(crate) mod packet_size;
 mod peers;
@@ -33,6 +34,7 @@ pub(crate) mod routes;
 
 use compare::{Advantage, Peer};
 use damping::Damping;
+use inbound::Inbound;
 use needs::{AllNeeds, Need};
 use packet_size::Paths;
 pub(crate) use peers::{SERVES, respond};
@@ -53,6 +55,7 @@ const REANNOUNCE_PAUSE: Duration = Duration::from_secs(3);
 pub(crate) struct Serving {
     probes: Probes,
     paths: Paths,
+    inbound: Inbound,
     /// What fails on this node.
     failing: BTreeSet<Need>,
     /// Whether something has recovered since the addresses were last announced for that reason, and when that was.
@@ -163,7 +166,8 @@ impl Inner {
 
     /// The problems that the comparison has found, apart from those that a group's status shows.
     pub(crate) fn serving_problems(&self) -> Vec<Diagnostic> {
-        self.serving().problems.clone()
+        let serving = self.serving();
+        [serving.problems.clone(), serving.inbound.problems(&self.node_name)].concat()
     }
 }
 

@@ -16,7 +16,7 @@ use crate::text::{safe, utc};
 pub(super) fn status(overview: &HaOverview, colours: bool) -> String {
     let mut text = String::new();
     if overview.problems.is_empty() {
-        text.push_str(&Tone::Good.paint("no problems found", colours));
+        text.push_str(&Tone::Good.paint("no problems found in traffic groups", colours));
         text.push('\n');
     }
     warn(&mut text, &overview.problems, colours);

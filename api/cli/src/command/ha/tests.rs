@@ -97,7 +97,10 @@ fn a_group_without_owner_and_one_with_two_stand_out() {
     overview.groups[0].owners = vec!["lb1".to_owned(), "lb2".to_owned()];
     assert!(render::status(&overview, false).contains("lb1, lb2"));
     let calm = render::status(&HaOverview::default(), false);
-    assert!(calm.starts_with("no problems found\n") && calm.contains("no traffic group"));
+    assert!(
+        calm.starts_with("no problems found in traffic groups\n")
+            && calm.contains("no traffic group")
+    );
 }
 
 #[test]

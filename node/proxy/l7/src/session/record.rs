@@ -350,7 +350,9 @@ impl Record {
         }
         let phases = self.phases(total_us);
         counters.phases(&phases);
-        if session.is_observed() || self.access_log == Some(true) {
+        // Nothing was kept of a request that began before the live tail did.
+        let is_worth_showing = || self.is_described() || self.reason.is_some();
+        if session.is_observed() && is_worth_showing() || self.access_log == Some(true) {
             self.tell(session, phases, total_us, self.rule.map_or("", |rule| *rule.0));
         }
         if self.is_traced(session) && self.is_described() {

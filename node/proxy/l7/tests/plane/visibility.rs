@@ -41,6 +41,34 @@ async fn the_live_tail_shows_a_request_without_its_secrets() {
 }
 
 #[tokio::test]
+async fn the_live_tail_omits_a_request_that_began_before_it() {
+    let origin = Origin::start(|_, mut io| async move {
+        while let Some(head) = io.head().await {
+            if head.starts_with("POST") {
+                io.send("HTTP/1.1 100 Continue\r\n\r\n").await;
+                io.body(&head).await;
+            }
+            io.send(ok("hello")).await;
+        }
+    })
+    .await;
+    let tail = Tail::default();
+    let site = site(&origin, HttpHandlers::new(AccessLog::off()).with_tail(tail.clone())).await;
+    let mut client = site.connect().await;
+    client
+        .send(
+            "POST /early HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n",
+        )
+        .await;
+    assert!(client.head().await.unwrap().starts_with("HTTP/1.1 100 "));
+    let mut reader = tail.watch(TailFilter::default()).unwrap();
+    assert_eq!(client.ask("x").await.status(), 200);
+    client.get("/late").await;
+    let record = soon(reader.next()).await.unwrap();
+    assert!(record.contains("\"uri\":\"/late\""), "{record}");
+}
+
+#[tokio::test]
 async fn a_recorded_request_is_a_span_for_itself_and_one_for_each_attempt() {
     const PARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-0";
     let origin = Origin::answering(|_| ok("hello")).await;

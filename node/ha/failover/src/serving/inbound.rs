@@ -1,0 +1,257 @@
+//! Finds listeners on floating addresses that connections no longer reach, for example because of a firewall rule. The
+//! owner sees nothing of such clients, so it asks another node to connect.
+//!
+//! Invariant: a firewall may shut out the other nodes by design, so a failure counts only if the same test has passed
+//! before, and clients do not contradict it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use axum::extract::State as Extract;
+use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
+use ballast_model::{Config, Diagnostic, Transport};
+use ballast_vrrp::State;
+use futures_util::future::join_all;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::needs::listens_on;
+use crate::Inner;
+use crate::kernel::accepts_syn;
+
+/// Path below `/peer/v1/`.
+pub(crate) const CONNECTS: &str = "ha/connects";
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Allows for one retransmission.
+const CONNECT_LIMIT: Duration = Duration::from_millis(1_500);
+const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Failures in a row that make a fault.
+const FALL_COUNT: u32 = 3;
+/// Most virtual servers that are tested at one turn.
+const SERVER_MAX_COUNT: usize = 16;
+/// Most listeners that are tested for one virtual server and group.
+const LISTENER_MAX_COUNT: usize = 8;
+
+/// A traffic group and a virtual server.
+type Key = (String, String);
+
+/// What is known of each virtual server on each group's addresses.
+#[derive(Debug, Default)]
+pub(super) struct Inbound {
+    /// The index of the configuration that `servers` is for.
+    index: Option<u64>,
+    servers: BTreeMap<Key, Server>,
+}
+
+#[derive(Debug, Default)]
+struct Server {
+    /// An edit may restrict who can connect, so it resets what is known.
+    revision: u64,
+    /// For each listener, the failures in a row since it last passed. None if it is not known to pass.
+    failures: BTreeMap<SocketAddr, Option<u32>>,
+    tested_at: Option<Instant>,
+    /// The node that ran the last test.
+    tested_by: String,
+    /// The connections that had been accepted when the previous test ended.
+    accepted_total: u64,
+}
+
+impl Server {
+    fn is_suspect(&self) -> bool {
+        self.failures.values().any(|it| matches!(it, Some(1..)))
+    }
+
+    fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
+        self.failures.iter().filter(|it| *it.1 >= Some(FALL_COUNT)).map(|it| *it.0)
+    }
+
+    fn finish(&mut self, passed: &BTreeSet<SocketAddr>, accepted_total: u64) {
+        // Before the first failure, clients may have connected just ahead of the fault.
+        let has_clients = self.is_suspect() && accepted_total > self.accepted_total;
+        let is_shut_out = has_clients && !self.failures.keys().any(|it| passed.contains(it));
+        self.accepted_total = accepted_total;
+        for (listener, failures) in &mut self.failures {
+            *failures = match passed.contains(listener) {
+                true => Some(0),
+                false => failures.filter(|_| !is_shut_out).map(|it| it.saturating_add(1)),
+            };
+        }
+    }
+}
+
+impl Inbound {
+    fn follow(&mut self, index: u64, config: &Config) {
+        if self.index.replace(index) == Some(index) {
+            return;
+        }
+        let mut before = std::mem::take(&mut self.servers);
+        for group in config.vrrp_groups().filter(|it| it.spec.enabled && it.spec.tracking.automatic)
+        {
+            for server in config.virtual_servers.iter() {
+                let spec = &server.spec;
+                let is_proxied =
+                    !spec.mode.forwards_packets() && spec.protocol.transport() == Transport::Tcp;
+                if !spec.enabled
+                    || !is_proxied
+                    || !spec.addresses.iter().any(|it| listens_on(*it, &group.spec))
+                {
+                    continue;
+                }
+                let key = (group.name.clone(), server.name.clone());
+                let mut known = before
+                    .remove(&key)
+                    .filter(|it| it.revision == server.revision)
+                    .unwrap_or_default();
+                let floating = group.spec.addresses.iter().map(|it| it.address).filter(|address| {
+                    spec.addresses.iter().any(|it| {
+                        it == address || it.is_unspecified() && it.is_ipv4() == address.is_ipv4()
+                    })
+                });
+                let listeners = floating.flat_map(|address| {
+                    spec.ports.iter().map(move |port| SocketAddr::new(address, *port))
+                });
+                let with_failures =
+                    |it: SocketAddr| (it, known.failures.get(&it).copied().flatten());
+                known.failures = listeners.take(LISTENER_MAX_COUNT).map(with_failures).collect();
+                known.revision = server.revision;
+                self.servers.insert(key, known);
+            }
+        }
+    }
+
+    /// The servers to test now, those that are failing first. Forgets the failures of those that cannot be tested.
+    fn due(&mut self, is_testable: impl Fn(&Key) -> bool) -> Vec<Key> {
+        let mut due = Vec::new();
+        for (key, server) in &mut self.servers {
+            if is_testable(key) {
+                due.push((!server.is_suspect(), server.tested_at, key));
+            } else {
+                server.failures.values_mut().flatten().for_each(|it| *it = 0);
+            }
+        }
+        due.sort_unstable();
+        due.into_iter().take(SERVER_MAX_COUNT).map(|it| it.2.clone()).collect()
+    }
+
+    /// One problem for each group that has unreachable listeners.
+    pub(super) fn problems(&self, node: &str) -> Vec<Diagnostic> {
+        let mut groups = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
+        for ((group, name), server) in
+            self.servers.iter().filter(|it| it.1.unreached().next().is_some())
+        {
+            let (names, addresses) = groups.entry((group, &server.tested_by)).or_default();
+            names.push(name.clone());
+            addresses.extend(server.unreached().map(|it| it.to_string()));
+        }
+        let problems = groups.into_iter().map(|((group, other), (virtual_servers, addresses))| {
+            let cause = Hindrance::ListenersUnreachable { other: other.clone(), addresses }.into();
+            let causes = vec![NodeHindrance { node: node.to_owned(), cause }];
+            let (group, sites, pools) = (group.clone(), Vec::new(), Vec::new());
+            HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
+        });
+        problems.collect()
+    }
+}
+
+/// Has this node's listeners tested until it stops.
+pub(crate) async fn run(inner: Arc<Inner>) {
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        inner.stop.run_until_cancelled(test(&inner)).await;
+    }
+}
+
+async fn test(inner: &Inner) -> Option<()> {
+    let other = inner.peer_ids().into_iter().find(|id| inner.hears(*id));
+    let (due, listeners) = {
+        let (snapshot, unbound, mut serving) =
+            (inner.snapshot.load(), inner.view.not_listening(), inner.serving());
+        let inbound = &mut serving.inbound;
+        inbound.follow(snapshot.index, &snapshot.state.config);
+        let due = inbound.due(|(group, server)| {
+            other.is_some()
+                && inner.state_of(group) == Some(State::Active)
+                && !unbound.contains(server)
+        });
+        let servers = due.iter().filter_map(|key| inbound.servers.get(key));
+        let listeners: BTreeSet<_> = servers.flat_map(|it| it.failures.keys().copied()).collect();
+        (due, listeners)
+    };
+    let (other, attached) = (other.filter(|_| !due.is_empty())?, inner.attached.load_full()?);
+    let peers = attached.store.peers();
+    let call =
+        peers.call::<_, Option<BTreeSet<SocketAddr>>>(other, CONNECTS, &listeners, ASK_TIMEOUT);
+    let passed = attached.stop.run_until_cancelled(call).await?.ok()??;
+    let (accepted, tested_by) = (inner.view.accepted_totals(), inner.named(other));
+    let mut serving = inner.serving();
+    for key in due {
+        let Some(server) = serving.inbound.servers.get_mut(&key) else { continue };
+        server.finish(&passed, accepted.get(&key.1).copied().unwrap_or_default());
+        (server.tested_at, server.tested_by) = (Some(Instant::now()), tested_by.clone());
+    }
+    Some(())
+}
+
+/// Tells the owner which of these listeners this node can connect to. None if its own network has a fault.
+pub(crate) async fn respond(
+    Extract(inner): Extract<Arc<Inner>>,
+    Json(listeners): Json<BTreeSet<SocketAddr>>,
+) -> Json<Option<BTreeSet<SocketAddr>>> {
+    let snapshot = inner.snapshot.load_full();
+    let config = &snapshot.state.config;
+    let floating: BTreeSet<_> =
+        config.vrrp_groups().flat_map(|it| &it.spec.addresses).map(|it| it.address).collect();
+    let listeners = listeners.into_iter().filter(|it| floating.contains(&it.ip()));
+    let tests = listeners
+        .take(SERVER_MAX_COUNT * LISTENER_MAX_COUNT)
+        .map(async |it| accepts_syn(it, CONNECT_LIMIT).await.then_some(it));
+    let passed: BTreeSet<_> = join_all(tests).await.into_iter().flatten().collect();
+    let is_impaired = inner.published.load().groups.iter().any(|it| it.layout.is_impaired());
+    if is_impaired || [false, true].into_iter().any(|it| inner.lost_route(it).is_some()) {
+        return Json(None);
+    }
+    // If this node takes the group over, the same listeners must be reachable here.
+    let mut serving = inner.serving();
+    for (listener, failures) in serving.inbound.servers.values_mut().flat_map(|it| &mut it.failures)
+    {
+        if passed.contains(listener) {
+            failures.get_or_insert(0);
+        }
+    }
+    Json(Some(passed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The unreachable ports after these tests. Each has the ports that pass, and the connections accepted so far.
+    fn unreached_after(tests: &[(&[u16], u64)]) -> Vec<u16> {
+        let listener = |port: &u16| SocketAddr::from(([192, 0, 2, 1], *port));
+        let failures = [80, 443].iter().map(|it| (listener(it), None)).collect();
+        let mut server = Server { failures, ..Server::default() };
+        for (ports, accepted_total) in tests {
+            server.finish(&ports.iter().map(listener).collect(), *accepted_total);
+        }
+        server.unreached().map(|it| it.port()).collect()
+    }
+
+    #[test]
+    fn a_listener_is_unreachable_only_if_it_has_passed_and_no_client_contradicts_that() {
+        const NONE: [u16; 0] = [];
+        let both: &[u16] = &[80, 443];
+        assert_eq!(unreached_after(&[(both, 1), (&[], 5), (&[], 5), (&[], 5)]), [80, 443]);
+        assert_eq!(unreached_after(&[(both, 1), (&[], 5), (&[], 5), (&[], 5), (both, 5)]), NONE);
+        assert_eq!(unreached_after(&[(&[], 0), (&[], 0), (&[], 0), (&[], 0)]), NONE);
+        // Only the other node is shut out.
+        assert_eq!(
+            unreached_after(&[(both, 1), (&[], 1), (&[], 2), (&[], 2), (&[], 2), (&[], 2)]),
+            NONE
+        );
+        // The clients may all be those of the other port.
+        assert_eq!(unreached_after(&[(both, 1), (&[80], 2), (&[80], 3), (&[80], 4)]), [443]);
+    }
+}

@@ -10,9 +10,10 @@ mod preview;
 mod timeline;
 mod what_if;
 
-use ballast_model::Kind;
+use ballast_model::{Diagnostic, Kind};
 use leptos::prelude::*;
 
+use super::object::problems_where;
 use super::{NewButton, name_page};
 use crate::components::{Empty, Failure, Icon, Loading, Symbol};
 use crate::ha::{self, Concern, GroupRow, NodeRow};
@@ -144,6 +145,7 @@ fn Loaded(desk: Desk) -> impl IntoView {
             .into_any();
         }
         view! {
+            {problems_where(is_outage)}
             <Verdict desk />
             <section class="card" aria-labelledby="groups-head">
                 <div class="card-head">
@@ -183,8 +185,15 @@ fn Verdict(desk: Desk) -> impl IntoView {
         grave.extend(others);
         grave
     });
+    let live = Live::here();
+    let has_outage = Memo::new(move |_| {
+        live.status.with(|it| it.iter().flat_map(|it| &it.diagnostics).any(is_outage))
+    });
     move || {
         concerns.with(|concerns| {
+            if concerns.is_empty() && has_outage.get() {
+                return None;
+            }
             let (class, symbol, title) = match concerns.first() {
                 None => (
                     "verdict good",
@@ -197,7 +206,7 @@ fn Verdict(desk: Desk) -> impl IntoView {
                 }
             };
             let list = concerns.iter().map(|c| view! { <li>{i18n::concern(c)}</li> });
-            view! {
+            Some(view! {
                 <section class=class aria-label=tr!("High availability")>
                     <Icon symbol />
                     <div>
@@ -205,7 +214,12 @@ fn Verdict(desk: Desk) -> impl IntoView {
                         <ul class="problems">{list.collect_view()}</ul>
                     </div>
                 </section>
-            }
+            })
         })
     }
+}
+
+/// Whether a problem says that a group's clients fail, or would fail on its standby. The groups' states do not show that.
+fn is_outage(problem: &Diagnostic) -> bool {
+    matches!(problem.code.as_str(), "group_clients_failing" | "listeners_were_unreachable")
 }

@@ -187,7 +187,9 @@ fn all_problems(
     nodes: &[NodeReport],
     of_features: &[Problems],
 ) -> Vec<Diagnostic> {
-    let mut problems = unserved::problems(config, nodes);
+    let outages = unserved::problems(config, nodes).into_iter();
+    let mut problems: Vec<_> =
+        outages.filter_map(|it| unserved::for_clients(config, nodes, it)).collect();
     let [unforwarded, other_packets] = packets::problems(config, nodes);
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));

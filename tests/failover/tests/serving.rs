@@ -232,7 +232,16 @@ async fn one_team_does_not_move_an_address_that_others_use() -> Result<()> {
     let _other = Probe::start(&world.client, (vip, PORT + 1).into())?;
     cut(&world, &[0], world.origins[1].host())?;
     world.wait_for_holder(vip, 1).await?;
-    probe.wait_for_answers(100, LIMIT).await
+    probe.wait_for_answers(100, LIMIT).await?;
+
+    // With one team's pool still unreachable there, the group does not return.
+    let (node, db) = (world.cluster.nodes[0].host(), world.origins[1].host());
+    world.lab.unblock(Segment::Clients, node, db)?;
+    world.lab.unblock(Segment::Clients, db, node)?;
+    expect_problem(&world, "node_degraded", "(pools affected: 1)").await?;
+    let refused = world.cluster.client_of(1).fail_over("floating", None).await;
+    ensure!(refused.is_err(), "a planned failover went there");
+    world.expect_sole_holder(&[vip.into()], 1).await
 }
 
 async fn add_default_route(world: &World, index: usize, gateway: &Host) -> Result<()> {
@@ -283,6 +292,51 @@ async fn a_group_leaves_a_node_without_its_default_route_or_gateway() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_source_based_routing_the_table_of_the_floating_address_counts() -> Result<()> {
+    let world = World::start(1).await?;
+    let (front, management) = (world.lab.host("front", 41)?, world.lab.host("management", 42)?);
+    let add_route = format!("route add default via {} table 100", front.ip());
+    for index in [0, 1] {
+        add_default_route(&world, index, &management).await?;
+        let host = world.cluster.nodes[index].host();
+        host.ip_command(&format!("rule add from {} lookup 100", world.address(100))).await?;
+        host.ip_command(&add_route).await?;
+    }
+    let (vip, _probe) = float(&world, |_| ()).await?;
+    management.link_down(Segment::Clients)?;
+    cut(&world, &[1], &front)?;
+    expect_problem(&world, "node_degraded", &format!("node-2 is degraded: gateway {}", front.ip()))
+        .await?;
+    world.lab.heal()?;
+    world.wait_for_problem("node_degraded", false).await?;
+
+    let owner = world.cluster.nodes[0].host();
+    owner.ip_command("route del default table 100").await?;
+    world.wait_for_holder(vip, 1).await?;
+    owner.ip_command(&add_route).await?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pool_that_is_down_only_on_the_standby_is_no_outage() -> Result<()> {
+    let world = World::start(1).await?;
+    let mut web = pool("web", world.origins[0].http());
+    web["spec"]["monitors"] = json!(["open"]);
+    let monitor = json!({"type": "tcp", "interval_ms": 500, "timeout_ms": 400});
+    world
+        .cluster
+        .apply(&json!({"monitors": [{"name": "open", "spec": monitor}], "pools": [web]}))
+        .await?;
+    let _client = float(&world, |_| ()).await?;
+    cut(&world, &[1], world.origins[0].host())?;
+    expect_problem(&world, "member_down", "node-2").await?;
+    let problems = world.cluster.client().status().await?.diagnostics;
+    ensure!(problems.iter().all(|it| it.code != "virtual_server_unserved"), "{problems:?}");
+    cut(&world, &[0], world.origins[0].host())?;
+    expect_problem(&world, "virtual_server_unserved", "virtual server web").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_leaves_a_node_whose_switch_port_drops_large_packets() -> Result<()> {
     // The cluster connection has large packets too.
     let world =
@@ -326,7 +380,7 @@ async fn a_group_leaves_a_node_whose_switch_port_drops_large_packets() -> Result
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_firewall_rule_that_blocks_a_listener_is_reported() -> Result<()> {
     let world = World::start(1).await?;
-    let (vip, probe) = float(&world, |_| ()).await?;
+    let (vip, probe) = float(&world, |group| group.failback.enabled = false).await?;
     let nft = async |script: &str| {
         let mut command = world.cluster.nodes[0].host().command("nft");
         command.arg(script);
@@ -350,8 +404,17 @@ async fn a_firewall_rule_that_blocks_a_listener_is_reported() -> Result<()> {
         "clients of virtual server web fail: node-1: node-2 can no longer connect to {vip}:{PORT};"
     );
     expect_problem(&world, "group_clients_failing", &text).await?;
+    world.expect_sole_holder(&[vip.into()], 0).await?;
+    let overview = world.cluster.client().ha().await?;
+    ensure!(overview.problems.iter().any(|it| it.contains(&text)), "{:?}", overview.problems);
+
+    world.cluster.client().fail_over("floating", None).await?;
+    expect_problem(&world, "listeners_were_unreachable", "while node-1 was the owner").await?;
     nft("delete table inet t").await?;
-    world.wait_for_problem("group_clients_failing", false).await?;
+    world.cluster.client().fail_over("floating", None).await?;
+    for code in ["listeners_were_unreachable", "group_clients_failing"] {
+        world.wait_for_problem(code, false).await?;
+    }
     probe.wait_for_answers(100, LIMIT).await?;
     world.expect_sole_holder(&[vip.into()], 0).await
 }

@@ -140,6 +140,11 @@ async fn set(context: &Context, timed: Timed, action: Option<ActionType>) -> Res
             ));
         }
     }
+    if action.is_some()
+        && let Ok(overview) = context.client()?.ha().await
+    {
+        render::degraded_successors(&overview, &node).for_each(|it| crate::output::note(&it));
+    }
     let written = deadline.set(context, (Kind::Node, &node), action, wait).await?;
     let state = action.map_or("available", ActionType::as_str);
     print_written(context.output, &written, &format!("{node}: {state}{}", deadline.until()))

@@ -111,6 +111,13 @@ diagnoses! {
         about Subject::new(Kind::TrafficGroup, group).on(node);
         says "traffic group {group}: {other} could serve clients that fail on {node}; to move the group, run \
             `ballastctl ha failover {group} --to {other}`";
+        /// These listeners were unreachable when the node last owned the group. Only an owner can be tested, so the
+        /// problem stays until the node owns the group again, or for an hour.
+        ListenersWereUnreachable(Warning, "listeners_were_unreachable") { group: String, node: String, addresses: Vec<String> }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: {addresses} could not be reached while {node} was the owner; check that node's \
+            firewall before the group returns there",
+            addresses = some_of(addresses);
         /// A node cannot serve a pool that another node can serve. The cause is usually that node's network.
         PoolFailsOnNode(Warning, "pool_fails_on_node") { pool: String, node: String, other: String }
         about Subject::new(Kind::Pool, pool).on(node);
@@ -236,8 +243,8 @@ diagnoses! {
         says "virtual servers of the group are not listening on this node";
         /// Another node could connect to these listeners on the group's addresses before, and now cannot.
         ListenersUnreachable(Warning, "listeners_unreachable") { other: String, addresses: Vec<String> }
-        says "{other} can no longer connect to {addresses}; check the owner's firewall, and that no other host uses \
-            the address",
+        says "{other} can no longer connect to {addresses}; check the owner's firewall and that no other host uses \
+            the address, or move the group with `ballastctl ha failover`",
             addresses = some_of(addresses);
         /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}

@@ -28,9 +28,9 @@ diagnoses! {
         says "the owner is degraded, and this node (priority {own_priority}) is healthy; last advertisement: \
             {heard}",
             heard = last_heard(heard.as_ref());
-        /// The owner is stopping or is in maintenance.
+        /// The owner is stopping, is in maintenance, or can serve no clients.
         PeerLeaving(Info, "peer_leaving") { heard: Option<Heard> }
-        says "the owner is stopping or in maintenance; last advertisement: {heard}",
+        says "the owner is stopping, is in maintenance, or can serve no clients; last advertisement: {heard}",
             heard = last_heard(heard.as_ref());
         /// This node is preferred and has been healthy for the failback delay.
         Failback(Info, "failback") { own_priority: u8, heard: Option<Heard> }

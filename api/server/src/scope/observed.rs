@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use ballast_model::diagnostic::{HaProblem, PacketProblem, ServingProblem, SiteProblem, Subject};
+use ballast_model::diagnostic::{
+    HaProblem, NotifierProblem, PacketProblem, ServingProblem, SiteProblem, Subject,
+};
 use ballast_model::event::{Event, EventBody};
 use ballast_model::spec::site;
 use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
@@ -84,6 +86,12 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
                 ServingProblem::NotListening { virtual_server, node, address, error }.into(),
             );
         }
+        if let Some(NotifierProblem::Failing { notifier, node, .. }) = diagnostic.read()
+            && sees(Kind::Notifier, &notifier)
+        {
+            let error = "an administrator can see the cause".to_owned();
+            return Some(NotifierProblem::Failing { notifier, node, error }.into());
+        }
         let is_seen = match &diagnostic.resource {
             // Every client of a site sees when its certificate is valid.
             Some(it)
@@ -91,6 +99,10 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
                     && is_inherited(scope, config, &it.name) =>
             {
                 return Some(diagnostic);
+            }
+            // The clients that fail may be another team's, and only the group's owner can act.
+            Some(it) if diagnostic.code == "failover_advised" => {
+                config.traffic_groups.get(&it.name).is_some_and(|it| scope.owns(&it.labels))
             }
             Some(it) => Kind::from_noun(&it.kind).is_some_and(|kind| sees(kind, &it.name)),
             None => {

@@ -11,12 +11,14 @@ use ballast_model::spec::traffic_group::TrafficGroupSpec;
 use ballast_model::status::NodeReport;
 use ballast_model::{Availability, Config, Diagnostic, NodeRole};
 
+use crate::status::cut_off;
 use crate::status::groups::{interface_fault, owners, part, unable};
 
 /// Everything that is not as it should be, groups first. Nodes that do not answer are named
 /// elsewhere.
 pub(crate) fn problems(config: &Config, reports: &[NodeReport]) -> Vec<Diagnostic> {
     let mut problems = outages(config, reports);
+    problems.extend(cut_off::problems(config, reports, &[]));
     problems.extend(faults(config, reports));
     problems
 }

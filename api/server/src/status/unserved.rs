@@ -11,6 +11,9 @@ use ballast_model::status::{Health, MemberStatus, NodeReport, NodeStatus, Outage
 use ballast_model::{AdminState, Config, Diagnostic, INGRESS, Kind, NodeRole, Persistence};
 
 mod sites;
+mod standby;
+
+pub(crate) use standby::for_clients;
 
 /// What befalls several virtual servers alike; the gravest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

@@ -24,8 +24,10 @@ mod email;
 /// The time limit for one attempt, including all its requests.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_MAX_BYTES: usize = 256 * 1024;
-/// Shorter parts of a URL, such as `hook`, are not credentials.
-const URL_PART_MIN_BYTES: usize = 8;
+/// Shorter segments of a URL's path, such as `hook`, are not credentials.
+const SEGMENT_MIN_BYTES: usize = 8;
+/// Shorter parts of a credential reveal too little, and would hide ordinary text.
+const WORD_MIN_BYTES: usize = 4;
 
 /// Sends the events from this node, and counts the attempt.
 pub(crate) async fn deliver(
@@ -80,7 +82,9 @@ async fn send(
         message!("notifier.secrets_unreadable", "cannot decrypt the notifier's secrets")
     })?;
     if let Some(settings) = &spec.email {
-        email::send(settings, &secrets, notification, &mut outcome.delivered_count).await?;
+        let delivered_count = &mut outcome.delivered_count;
+        email::send(settings, &secrets, notification, delivered_count, email::Deferred::spawn)
+            .await?;
     } else if let Some(settings) = &spec.webhook {
         for request in webhook::requests(settings.format, &secrets, notification) {
             let event_count = request.event_count;
@@ -127,13 +131,28 @@ async fn post(
 fn quote(response: &str, secrets: &NotifierSecrets) -> String {
     let NotifierSecrets { url, routing_key, secret, password } = secrets;
     let target = url.as_deref().and_then(|it| it.splitn(4, ['/', '?']).nth(3)).unwrap_or_default();
-    let parts = target.split(['/', '?', '&', '=']).filter(|it| it.len() >= URL_PART_MIN_BYTES);
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let (path, query) =
+        if path.contains('=') && query.is_empty() { ("", path) } else { (path, query) };
+    let segments = path.split('/').filter(|it| it.len() >= SEGMENT_MIN_BYTES);
+    let values = query.split('&').map(|it| it.split_once('=').map_or(it, |it| it.1));
+    let parts = segments
+        .chain(values)
+        .flat_map(|it| words(it).chain([it]))
+        .filter(|it| it.len() >= WORD_MIN_BYTES);
     let keys = [routing_key, secret, password].into_iter().filter_map(Option::as_deref);
     let mut hidden: Vec<_> = parts.chain(keys).collect();
     hidden.sort_by_key(|it| std::cmp::Reverse(it.len()));
     let text =
         hidden.into_iter().fold(response.trim().to_owned(), |text, it| text.replace(it, "***"));
     short(&format::clip(&text, 2_000))
+}
+
+/// The runs of letters and digits in a part of a URL. They stay the same however a receiver encodes it.
+fn words(part: &str) -> impl Iterator<Item = &str> {
+    let unescaped =
+        part.split('%').enumerate().filter_map(|(at, it)| it.get(if at == 0 { 0 } else { 2 }..));
+    unescaped.flat_map(|it| it.split(|it: char| !it.is_ascii_alphanumeric()))
 }
 
 #[cfg(test)]

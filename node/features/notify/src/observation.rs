@@ -8,6 +8,7 @@ use std::fmt::Write;
 use ballast_api::scope::{limit_diagnostics, sees};
 use ballast_model::diagnostic::Subject;
 use ballast_model::ha::GroupState;
+use ballast_model::plan::needs;
 use ballast_model::status::ClusterStatus;
 use ballast_model::{Config, Diagnostic, Kind, NodeRole, NotifierSpec, Resource};
 use serde::{Deserialize, Serialize};
@@ -53,6 +54,10 @@ pub(crate) struct Observation {
     pub(crate) owners: BTreeMap<String, Vec<Owner>>,
     /// The nodes that did not report.
     pub(crate) silent_nodes: BTreeSet<String>,
+    /// The sites, virtual servers and pools that exist, but have served nobody recently.
+    pub(crate) idle: BTreeSet<(Kind, String)>,
+    /// The sites in maintenance, and what they need.
+    pub(crate) paused: BTreeSet<(Kind, String)>,
     /// Whether no traffic node reported, so that nothing is known about traffic.
     pub(crate) is_blind: bool,
 }
@@ -103,6 +108,8 @@ impl Observation {
             teams: problems.iter().map(|it| team_of(config, it)).collect(),
             problems,
             owners,
+            idle: idle(status, config),
+            paused: paused(config),
             silent_nodes: silent.map(|it| it.name.clone()).collect(),
             is_blind: !reported().any(|it| it.role == NodeRole::Traffic),
         }
@@ -114,22 +121,47 @@ impl Observation {
         else {
             return false;
         };
-        self.problems.iter().filter(|it| OUTAGES.contains(&it.code.as_str())).any(|outage| {
-            let listed = outage.parameters.get(&format!("{kind}s")).and_then(|it| it.as_array());
-            let of_cause = outage.parameters.get("cause").and_then(|it| it["parameters"].get(kind));
-            listed.into_iter().flatten().chain(of_cause).any(|it| it == name)
-        })
+        // An outage on some nodes does not explain the failures on the others.
+        let is_everywhere =
+            |it: &&Diagnostic| it.parameters.get("nodes").is_none_or(|it| it[0].is_null());
+        self.problems
+            .iter()
+            .filter(|it| OUTAGES.contains(&it.code.as_str()))
+            .filter(is_everywhere)
+            .any(|outage| {
+                let listed =
+                    outage.parameters.get(&format!("{kind}s")).and_then(|it| it.as_array());
+                let of_cause =
+                    outage.parameters.get("cause").and_then(|it| it["parameters"].get(kind));
+                listed.into_iter().flatten().chain(of_cause).any(|it| it == name)
+            })
     }
 
-    /// Whether every recent request of `resource` has failed, however few there were. A critical problem turns into a
-    /// warning when traffic drops, and that is no recovery.
-    pub(crate) fn fails_entirely(&self, code: &str, resource: Option<&Subject>) -> bool {
+    /// Whether most recent requests of `resource` have failed, however few there were. A critical problem then turns into a
+    /// warning, and that is no recovery.
+    pub(crate) fn fails_mostly(&self, code: &str, resource: Option<&Subject>) -> bool {
+        let count = |it: &Diagnostic, name: &str| {
+            it.parameters.get(name).and_then(|it| it.as_u64()).unwrap_or_default()
+        };
         let mut counted = self.problems.iter().filter(|it| {
             it.resource.as_ref() == resource && OF_OUTCOMES.contains(&it.code.as_str())
         });
         OF_OUTCOMES.contains(&code)
             && counted
-                .any(|it| it.parameters.get("error_count") == it.parameters.get("response_count"))
+                .any(|it| count(it, "error_count").saturating_mul(2) > count(it, "response_count"))
+    }
+
+    /// Whether a problem with this code may have ended without a recovery: no requests reach its cause, or it got worse.
+    pub(crate) fn is_untested(&self, code: &str, resource: Option<&Subject>) -> bool {
+        let key = resource.and_then(|it| Some((Kind::from_noun(&it.kind)?, it.name.clone())));
+        key.is_some_and(|key| match code {
+            "certificate_expiring" => self
+                .problems
+                .iter()
+                .any(|it| it.code == "certificate_expired" && it.resource.as_ref() == resource),
+            "site_unserved" => self.paused.contains(&key),
+            _ => OF_OUTCOMES.contains(&code) && self.idle.contains(&key),
+        })
     }
 
     /// Whether a problem of `resource` would be listed if it still existed. A silent node reports none of its problems.
@@ -143,6 +175,38 @@ impl Observation {
             None => !self.is_blind,
         }
     }
+}
+
+fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
+    let mut served = BTreeSet::new();
+    for node in status.nodes.iter().flat_map(|it| &it.status) {
+        let servers = node
+            .virtual_servers
+            .iter()
+            .map(|it| (Kind::VirtualServer, &it.name, it.recent.unwrap_or_default()));
+        let sites = node.sites.iter().map(|it| (Kind::Site, &it.name, it.recent));
+        let pools = node.pools.iter().map(|it| (Kind::Pool, &it.name, it.recent));
+        let all = servers.chain(sites).chain(pools);
+        served.extend(all.filter(|it| it.2.count > it.2.failed_count).map(|it| (it.0, it.1)));
+    }
+    let servers = config
+        .virtual_servers
+        .iter()
+        .filter(|it| it.spec.enabled)
+        .map(|it| (Kind::VirtualServer, &it.name));
+    let sites = config.sites.iter().filter(|it| it.spec.enabled).map(|it| (Kind::Site, &it.name));
+    let pools = config.pools.iter().map(|it| (Kind::Pool, &it.name));
+    let idle = servers.chain(sites).chain(pools).filter(|it| !served.contains(it));
+    idle.map(|(kind, name)| (kind, name.clone())).collect()
+}
+
+fn paused(config: &Config) -> BTreeSet<(Kind, String)> {
+    let sites = config.sites.iter().filter(|it| it.spec.enabled && !it.spec.is_serving());
+    sites
+        .flat_map(|it| {
+            needs::of_site(config, &it.spec).into_keys().chain([(Kind::Site, it.name.clone())])
+        })
+        .collect()
 }
 
 fn team_of(config: &Config, problem: &Diagnostic) -> Option<String> {

@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::diagnostic::{Severity, Subject};
+use ballast_model::diagnostic::{Severity, Subject, transition_summary};
 use ballast_model::notifier::{DeliveryError, NotifierStatus};
 use ballast_model::spec::notifier::{NotifierEvent, NotifierSeverity};
 use ballast_model::{Diagnostic, Kind, NotifierSpec};
@@ -72,6 +72,9 @@ struct Alert {
     /// sent if it is present most of the time.
     lasted_ms: u64,
     gone_at_ms: Option<u64>,
+    /// Whether the status no longer lists it, but no request has shown that it is over. It gets no reminders then.
+    #[serde(default)]
+    is_untested: bool,
     is_attempted: bool,
     sent_at_ms: Option<u64>,
 }
@@ -175,7 +178,13 @@ impl Tracker {
     }
 
     /// Adds what another sender did at the same time, so that its problems get their recoveries too.
-    pub(crate) fn merge(&mut self, other: Self) {
+    pub(crate) fn merge(&mut self, mut other: Self) {
+        // A node that could reach neither the receiver nor its peers has seen only itself take the groups over.
+        match (self.failure_count > 0, other.failure_count > 0) {
+            (true, false) => (self.failovers, self.observed_at_ms) = (Vec::new(), 0),
+            (false, true) => (other.failovers, other.observed_at_ms) = (Vec::new(), 0),
+            _ => {}
+        }
         for (key, theirs) in other.alerts {
             if let Some(ours) = self.alerts.get_mut(&key) {
                 ours.is_attempted |= theirs.is_attempted;
@@ -269,9 +278,13 @@ impl Tracker {
                 return alert.lasted_ms > 0;
             }
             let resource = alert.event.resource.as_ref();
-            if !seen.covers(resource)
+            alert.is_untested = alert.gone_at_ms.is_none()
+                && seen.is_untested(&alert.event.code, resource)
+                && !seen.fails_mostly(&alert.event.code, resource);
+            if alert.is_untested
+                || !seen.covers(resource)
                 || seen.has_outage_behind(&alert.event.code, resource)
-                || seen.fails_entirely(&alert.event.code, resource)
+                || seen.fails_mostly(&alert.event.code, resource)
             {
                 return true;
             }
@@ -359,6 +372,7 @@ impl Alert {
             team: None,
             lasted_ms: 0,
             gone_at_ms: None,
+            is_untested: false,
             is_attempted: false,
             sent_at_ms: None,
         }
@@ -366,7 +380,7 @@ impl Alert {
 
     /// Notes that the problem is present. Returns whether a recovery is thereby canceled.
     fn refresh(&mut self, message: &str, elapsed_ms: u64, spec: &NotifierSpec) -> bool {
-        self.event.message = clip(message, MESSAGE_MAX_BYTES);
+        (self.event.message, self.is_untested) = (clip(message, MESSAGE_MAX_BYTES), false);
         self.lasted_ms = (self.lasted_ms + elapsed_ms).min(wait_ms(spec));
         self.gone_at_ms.take().is_some() && self.is_attempted
     }
@@ -380,7 +394,7 @@ impl Alert {
             (Some(_), _) => return None,
             _ if !is_wanted(spec, event.severity, resource) => return None,
             (None, None) => (EventType::Problem, self.lasted_ms, wait_ms(spec)),
-            (None, Some(_)) if spec.repeat_interval_s == 0 => return None,
+            (None, Some(_)) if spec.repeat_interval_s == 0 || self.is_untested => return None,
             (None, Some(at_ms)) => {
                 // A certificate is reported as expiring for weeks.
                 let is_slow = is_certificate(resource) && event.severity != Severity::Critical;
@@ -423,7 +437,7 @@ fn is_wanted(spec: &NotifierSpec, severity: Severity, resource: Option<&Subject>
 
 /// The failover between two observations, if there was one.
 fn failover(group: &str, previous: &Owner, owner: &Owner, at_ms: u64) -> Option<Event> {
-    let Owner { node, reason, .. } = owner;
+    let (node, reason) = (&owner.node, transition_summary(&owner.reason).unwrap_or(&owner.reason));
     let message = if previous.node != *node {
         format!("traffic group {group} moved from {} to {node}: {reason}", previous.node)
     } else if previous.started_at_ms == owner.started_at_ms

@@ -300,10 +300,9 @@ impl Serving {
             }
             let wait = self.damping.get(&group.name).map(|it| it.wait(since)).unwrap_or_default();
             let is_damped = now - since < wait && !before.contains_key(&group.name);
-            if group.spec.tracking.automatic
-                && !is_damped
-                && !needs.would_harm_others(&advantage.gain)
-            {
+            // A standby that steps back moves nothing, so it does that for one team too.
+            let harms_others = attracts && needs.would_harm_others(&advantage.gain);
+            if group.spec.tracking.automatic && !is_damped && !harms_others {
                 // A standby steps back at once, so that it never takes a group that it cannot serve.
                 if has_lasted || !attracts || before.contains_key(&group.name) {
                     shown.extend(hindrances.iter().filter(|_| !is_bgp).cloned());

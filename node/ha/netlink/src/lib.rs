@@ -30,6 +30,7 @@ mod link;
 mod macvlan;
 mod monitor;
 mod neighbour;
+mod policy;
 mod route;
 
 pub use abort::abort_connection;

@@ -105,7 +105,7 @@ fn route_request(address: IpAddr) -> RouteNetlinkMessage {
     RouteNetlinkMessage::GetRoute(message)
 }
 
-fn route(body: &[u8]) -> Option<Route> {
+pub(crate) fn route(body: &[u8]) -> Option<Route> {
     let family = i32::from(*body.first()?);
     let mut route = Route { is_local: *body.get(7)? == libc::RTN_LOCAL, ..Route::default() };
     for (kind, value) in decode::attributes(body.get(ROUTE_HEADER_BYTES..)?) {

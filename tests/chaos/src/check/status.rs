@@ -5,6 +5,8 @@ use crate::history::{History, Site, Span, Status, failures};
 
 /// Each period of this length must have failures, so that one short outage does not count as a long one.
 const SLICE_MS: u64 = 3_000;
+/// Clients have recovered if no request fails for this long.
+const RECOVERY_MS: u64 = 2_000;
 /// A status counts if it arrives this close to the deadline. It takes seconds when another node does not respond.
 const POLL_MS: u64 = 3_000;
 
@@ -17,6 +19,9 @@ pub(super) fn unreported(history: &History, site: &Site, rules: &Rules) -> Vec<V
         if failures(requests).count() * 10 < requests.len()
             || !slices(span, SLICE_MS).chain([after]).all(has_failure)
         {
+            return None;
+        }
+        if has_recovered_within(span, history, site, rules) {
             return None;
         }
         let around = Span::new(span.to_ms.saturating_sub(POLL_MS), span.to_ms + POLL_MS);
@@ -36,6 +41,17 @@ pub(super) fn unreported(history: &History, site: &Site, rules: &Rules) -> Vec<V
         Violation { property: Property::Status, span, text }
     };
     join(periods).into_iter().map(violation).collect()
+}
+
+/// Whether a status named the site, and its clients then succeeded. The problem must clear, so a new outage gets new time.
+fn has_recovered_within(span: Span, history: &History, site: &Site, rules: &Rules) -> bool {
+    let failed: Vec<_> = failures(span.of(&site.requests)).map(|it| it.at_ms).collect();
+    let Some(pause) = failed.windows(2).rfind(|it| it[1] - it[0] >= RECOVERY_MS) else {
+        return false;
+    };
+    let mut statuses = history.nodes.iter().flat_map(|node| &node.statuses);
+    statuses
+        .any(|it| Span::new(span.from_ms, pause[1]).contains(it.at_ms) && names(it, site, rules))
 }
 
 pub(super) fn uncleared(history: &History, site: &Site, rules: &Rules) -> Vec<Violation> {

@@ -104,6 +104,15 @@ fn the_report_must_be_timely_lasting_and_about_that_site() {
 }
 
 #[test]
+fn a_reported_outage_that_has_ended_does_not_count_toward_the_next() {
+    let mut history = with_a_bad_member(20..31, 2);
+    fail(&mut history.sites[0].requests, 33..37, 2);
+    assert_eq!(violated(&history), [Reported]);
+    report(&mut history, "shop", 23..31);
+    assert_eq!(violated(&history), []);
+}
+
+#[test]
 fn an_ignored_code_is_no_report() {
     let mut history = with_a_bad_member(20..60, 2);
     report(&mut history, "shop", 25..60);

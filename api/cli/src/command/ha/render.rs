@@ -12,6 +12,21 @@ use ballast_model::ha::{
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 
+/// A warning for each of the node's groups whose next owner is degraded.
+pub(super) fn degraded_successors(
+    overview: &HaOverview,
+    node: &str,
+) -> impl Iterator<Item = String> {
+    overview.groups.iter().filter(move |it| it.owners == [node]).filter_map(|group| {
+        let next = group.parts.iter().find(|it| group.next.as_ref() == Some(&it.node))?;
+        let cause = safe(next.status.degraded.first()?);
+        Some(format!(
+            "warning: the next owner of traffic group {}, {}, is degraded: {cause}; check `ballastctl ha status`",
+            group.group, next.node
+        ))
+    })
+}
+
 /// What is wrong, then the groups with their next owners, then each group on each node.
 pub(super) fn status(overview: &HaOverview, colours: bool) -> String {
     let mut text = String::new();

@@ -63,6 +63,13 @@ fn overview() -> HaOverview {
     }
 }
 
+#[test]
+fn taking_an_owner_out_of_service_warns_of_a_degraded_successor() {
+    let warnings = |node| render::degraded_successors(&overview(), node).collect::<String>();
+    assert!(warnings("lb1").contains("blue, lb2, is degraded: gateway 192.0.2.1 is lost"));
+    assert_eq!(warnings("lb2"), "");
+}
+
 /// The columns of a line, which are two spaces apart.
 fn columns(line: &str) -> Vec<&str> {
     line.split("  ").map(str::trim).filter(|column| !column.is_empty()).collect()

@@ -113,7 +113,7 @@ fn is_secret(pointer: &str) -> bool {
         "secret",
         "webhook/url",
     ];
-    words.iter().any(|word| pointer.contains(word))
+    words.iter().any(|word| pointer.contains(word)) || pointer.ends_with("/webhook")
 }
 
 /// The error for a number that does not fit its Rust type. The field's own range is usually narrower and not known here.

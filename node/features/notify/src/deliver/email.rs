@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use ballast_api::base::blocking::off_runtime;
 use ballast_model::spec::notifier::{NotifierEmail, NotifierSecrets, SmtpEncryption};
 use ballast_model::{Message, message};
+use lettre::address::Envelope;
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::transport::smtp;
@@ -13,13 +14,31 @@ use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
+use tokio::sync::Semaphore;
 
-use super::quote;
+use super::{DELIVERY_TIMEOUT, quote};
 use crate::format::{Markup, Notification};
 
 const BODY_MAX_BYTES: usize = 64 * 1024;
+const DEFERRED_MAX_COUNT: usize = 64;
+/// Greylisting usually lasts for 5 minutes.
+const RETRY_PAUSES: [Duration; 3] =
+    [Duration::from_secs(60), Duration::from_secs(300), Duration::from_secs(900)];
 
 type AnyError = Box<dyn Error + Send + Sync>;
+
+/// An email that is ready to be sent.
+struct Letter {
+    transport: AsyncSmtpTransport<Tokio1Executor>,
+    from: Address,
+    bytes: Vec<u8>,
+}
+
+/// An email that some recipients got, and that the server has rejected temporarily for others, as greylisting does.
+pub(super) struct Deferred {
+    letter: Letter,
+    to: Vec<Address>,
+}
 
 /// One closed mailbox does not keep the message from the other recipients, but is an error.
 pub(super) async fn send(
@@ -27,40 +46,97 @@ pub(super) async fn send(
     secrets: &NotifierSecrets,
     notification: &Notification<'_>,
     delivered_count: &mut usize,
+    defer: impl FnOnce(Deferred),
 ) -> Result<(), Message> {
-    let result = submit(settings, secrets, notification, false).await;
-    let response = result.as_ref().err().and_then(|it| it.downcast_ref::<smtp::Error>()?.status());
-    let may_reach_others = response.is_some() && settings.to.len() > 1;
-    if result.is_ok()
-        || may_reach_others && submit(settings, secrets, notification, true).await.is_ok()
-    {
-        *delivered_count = notification.events.len();
-    }
-    result.map_err(|error| {
+    let sending = async {
+        let letter = prepare(settings, secrets, notification).await?;
+        let to: Vec<Address> = settings.to.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
+        let result = letter.send(to.clone()).await;
+        let mut is_delivered = result.is_ok();
+        if to.len() > 1 && response(&result).is_some() {
+            let to_retry;
+            (is_delivered, to_retry) = letter.send_to_each(to).await;
+            if is_delivered && !to_retry.is_empty() {
+                defer(Deferred { letter, to: to_retry });
+            }
+        }
+        *delivered_count = if is_delivered { notification.events.len() } else { 0 };
+        result
+    };
+    sending.await.map_err(|error| {
         let error = quote(&error.to_string(), secrets);
         message!("notifier.smtp_failed", "SMTP: {error}", error)
     })
 }
 
-async fn submit(
+/// The error, if it is the server's response.
+fn response(result: &Result<(), AnyError>) -> Option<&smtp::Error> {
+    result.as_ref().err()?.downcast_ref::<smtp::Error>().filter(|it| it.status().is_some())
+}
+
+impl Letter {
+    async fn send(&self, to: Vec<Address>) -> Result<(), AnyError> {
+        let envelope = Envelope::new(Some(self.from.clone()), to)?;
+        self.transport.send_raw(&envelope, &self.bytes).await?;
+        Ok(())
+    }
+
+    /// Returns whether any recipient got it, and those for whom another attempt may succeed.
+    async fn send_to_each(&self, to: Vec<Address>) -> (bool, Vec<Address>) {
+        let (mut is_delivered, mut to_retry) = (false, Vec::new());
+        for address in to {
+            let result = self.send(vec![address.clone()]).await;
+            is_delivered |= result.is_ok();
+            if result.is_err() && !response(&result).is_some_and(smtp::Error::is_permanent) {
+                to_retry.push(address);
+            }
+        }
+        (is_delivered, to_retry)
+    }
+}
+
+impl Deferred {
+    /// Retries in the background, unless too many emails are waiting.
+    pub(super) fn spawn(self) {
+        static ROOM: Semaphore = Semaphore::const_new(DEFERRED_MAX_COUNT);
+        let Ok(place) = ROOM.try_acquire() else { return };
+        tokio::spawn(async move {
+            self.retry(&RETRY_PAUSES).await;
+            drop(place);
+        });
+    }
+
+    pub(super) async fn retry(mut self, pauses: &[Duration]) {
+        for pause in pauses {
+            tokio::time::sleep(*pause).await;
+            let attempt = self.letter.send_to_each(self.to.clone());
+            if let Ok((_, left)) = tokio::time::timeout(DELIVERY_TIMEOUT, attempt).await {
+                self.to = left;
+            }
+            if self.to.is_empty() {
+                return;
+            }
+        }
+        tracing::warn!(recipient_count = self.to.len(), "stopped retrying an email");
+    }
+}
+
+async fn prepare(
     settings: &NotifierEmail,
     secrets: &NotifierSecrets,
     notification: &Notification<'_>,
-    skips_rejected: bool,
-) -> Result<(), AnyError> {
+) -> Result<Letter, AnyError> {
     let from: Address = settings.from.parse()?;
     let owned = settings.clone();
     let mut transport = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(&settings.host)
         .port(settings.port())
         .tls(off_runtime(move || tls(&owned)).await?)
-        .hello_name(ClientId::Domain(from.domain().to_owned()))
-        .allow_partial_recipients(skips_rejected);
+        .hello_name(ClientId::Domain(from.domain().to_owned()));
     if let Some((username, password)) = settings.username.clone().zip(secrets.password.clone()) {
         transport = transport.credentials(Credentials::new(username, password));
     }
-    let email = compose(from, &settings.to, notification)?;
-    transport.build::<Tokio1Executor>().send(email).await?;
-    Ok(())
+    let bytes = compose(from.clone(), &settings.to, notification)?.formatted();
+    Ok(Letter { transport: transport.build(), from, bytes })
 }
 
 fn compose(

@@ -48,6 +48,9 @@ async fn converse(
             Some("STAR") => "220 ready\r\n".to_owned(),
             Some("AUTH") => "235 accepted\r\n".to_owned(),
             Some("RCPT") if line.contains("gone@") => "550 5.1.1 no such mailbox\r\n".to_owned(),
+            Some("RCPT") if line.contains("grey@") && heard.matches("TO:<grey@").count() < 3 => {
+                "451 4.7.1 try again later\r\n".to_owned()
+            }
             Some("DATA") => "354 go on\r\n".to_owned(),
             _ => "250 ok\r\n".to_owned(),
         };
@@ -80,7 +83,17 @@ async fn send_to(server: &str, changes: Value, event: Event) -> (Result<(), Stri
     };
     let secrets = NotifierSecrets { password: Some("hunter2".to_owned()), ..Default::default() };
     let events = [event];
-    let sending = async { email::send(&settings, &secrets, &notification(&events), &mut 0).await };
+    let sending = async {
+        let mut deferred = None;
+        let result = email::send(&settings, &secrets, &notification(&events), &mut 0, |it| {
+            deferred = Some(it);
+        })
+        .await;
+        if let Some(deferred) = deferred {
+            deferred.retry(&[Duration::ZERO]).await;
+        }
+        result
+    };
     let result = soon(async {
         tokio::select! {
             result = sending => result,
@@ -141,6 +154,28 @@ async fn an_unknown_recipient_is_an_error_but_does_not_block_the_others() {
     let (result, heard) = send_to("starttls", changes, problem()).await;
     assert!(result.as_ref().is_err_and(|it| it.contains("no such mailbox")), "{result:?}");
     assert!(heard.encrypted.contains("[CRITICAL]"), "{heard:?}");
+}
+
+#[tokio::test]
+async fn a_greylisted_recipient_gets_the_email_later_and_the_others_only_once() {
+    let changes = json!({ "to": ["grey@example.com", "ops@example.com"] });
+    let (_, heard) = send_to("starttls", changes, problem()).await;
+    for recipient in ["grey", "ops"] {
+        let accepted = format!("RCPT TO:<{recipient}@example.com>\r\nDATA");
+        assert_eq!(heard.encrypted.matches(&accepted).count(), 1, "{heard:?}");
+    }
+}
+
+#[test]
+fn secrets_are_hidden_in_any_encoding() {
+    for url in [
+        "https://a.test/hook?sig=SEKRET%2Bcdefgh%3D&t=abc1234",
+        "https://a.test?sig=SEKRET%2Bcdefgh%3D&t=abc1234",
+    ] {
+        let secrets = NotifierSecrets { url: Some(url.to_owned()), ..Default::default() };
+        assert_eq!(quote("sig=SEKRET+cdefgh=&t=abc1234", &secrets), "sig=***+***=&t=***");
+        assert_eq!(quote("sig%3DSEKRET%252Bcdefgh", &secrets), "sig%3D***%252B***");
+    }
 }
 
 #[test]

@@ -192,6 +192,37 @@ fn filters_select_by_severity_and_event() {
 }
 
 #[test]
+fn a_site_without_requests_or_in_maintenance_has_not_recovered() {
+    let (sites, nodes) = (vec!["shop".to_owned()], Vec::new());
+    let shop = || [(Kind::Site, "shop".to_owned())].into();
+    let cause = Shortage::PoolDown { pool: "web".to_owned() }.into();
+    let outage = SiteProblem::Unserved { sites, is_total: true, nodes, cause };
+    for problem in [outage.into(), critical("shop", 1)] {
+        let mut it = Harness::new(json!({}));
+        it.seen.problems = vec![problem];
+        assert_eq!(it.run(60), ["Problem shop"]);
+        (it.seen.problems, it.seen.idle, it.seen.paused) = (Vec::new(), shop(), shop());
+        assert_eq!(it.run(9 * 3_600), NOTHING);
+        (it.seen.idle, it.seen.paused) = Default::default();
+        assert_eq!(it.run(60), ["Recovery shop"]);
+    }
+}
+
+#[test]
+fn the_takeover_of_an_isolated_node_is_not_sent_when_it_returns() {
+    let [mut isolated, mut connected] = [(); 2].map(|()| Harness::new(json!({})));
+    for it in [&mut isolated, &mut connected] {
+        it.set_owners(&[("lb2", 1)]);
+        it.run(5);
+    }
+    isolated.is_receiver_down = true;
+    isolated.set_owners(&[("lb1", 1)]);
+    assert_eq!([isolated.run(65), connected.run(60)], [NOTHING; 2]);
+    connected.tracker.merge(isolated.tracker);
+    assert_eq!(connected.run(600), NOTHING);
+}
+
+#[test]
 fn a_stricter_filter_does_not_resolve_a_problem() {
     let mut it = Harness::new(json!({}));
     it.seen.problems = vec![warning("shop")];

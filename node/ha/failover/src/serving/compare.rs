@@ -117,8 +117,11 @@ fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
     }
     // Without a route a node serves nobody, so that outweighs any pool.
     let gains_route = advantage.routes().next().is_some();
-    let mut loss =
-        peer.report.failing.difference(own.failing).filter(|it| own.needs.all.contains_key(it));
+    let mut loss = peer
+        .report
+        .failing
+        .difference(own.failing)
+        .filter(|it| own.needs.all.contains_key(it) || own.needs.paused.contains(it));
     let is_worse = loss.any(|it| matches!(it, Need::Route { .. }) || own.attracts && !gains_route);
     (!is_worse).then_some(advantage)
 }
@@ -151,11 +154,12 @@ mod tests {
         letters.chars().map(need).collect()
     }
 
-    /// Whether a node yields for a group that needs `a`, `b` and `r`. `role` is `owner`, `standby`, or
+    /// Whether a node yields for a group that needs `a`, `b` and `r`, and `p` for a site in maintenance. `role` is `owner`, `standby`, or
     /// `bgp` for whether it withdraws.
     fn yields(role: &str, here: &str, there: &str, is_heard: bool) -> bool {
         let needs = Needs {
             all: set("abr").into_iter().map(|it| (it, None)).collect(),
+            paused: set("p"),
             ..Needs::default()
         };
         let (failing, there) = (set(here), set(there));
@@ -180,6 +184,8 @@ mod tests {
             ("ab", "a", [true, true]),
             ("a", "ab", [false, false]),
             ("a", "b", [false, true]),
+            ("p", "", [false, false]),
+            ("a", "p", [false, true]),
             ("a", "x", [true, true]),
             ("r", "b", [true, true]),
             ("a", "r", [false, false]),
@@ -210,6 +216,7 @@ mod tests {
         let mut needs = Needs {
             all: all.iter().cloned().zip([team("web"), team("db"), None]).collect(),
             tenants: [team("web"), team("db")].into(),
+            ..Needs::default()
         };
         assert!(needs.would_harm_others(&[&all[0]]));
         assert!(!needs.would_harm_others(&[&all[0], &all[1]]));

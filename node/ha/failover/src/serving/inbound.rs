@@ -29,6 +29,8 @@ const CONNECT_LIMIT: Duration = Duration::from_millis(1_500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Failures in a row that make a fault.
 const FALL_COUNT: u32 = 3;
+/// How long a fault is remembered that can no longer be tested.
+const FAULT_LIFE: Duration = Duration::from_secs(3_600);
 /// Most virtual servers that are tested at one turn.
 const SERVER_MAX_COUNT: usize = 16;
 /// Most listeners that are tested for one virtual server and group.
@@ -47,11 +49,13 @@ pub(super) struct Inbound {
 
 #[derive(Debug, Default)]
 struct Server {
-    /// An edit may restrict who can connect, so it resets what is known.
+    /// An edit may restrict who can connect, so the listeners that passed must pass again.
     revision: u64,
     /// For each listener, the failures in a row since it last passed. None if it is not known to pass.
     failures: BTreeMap<SocketAddr, Option<u32>>,
     tested_at: Option<Instant>,
+    /// Whether this node has owned the group since the last test.
+    is_current: bool,
     /// The node that ran the last test.
     tested_by: String,
     /// The connections that had been accepted when the previous test ended.
@@ -67,17 +71,23 @@ impl Server {
         self.failures.iter().filter(|it| *it.1 >= Some(FALL_COUNT)).map(|it| *it.0)
     }
 
-    fn finish(&mut self, passed: &BTreeSet<SocketAddr>, accepted_total: u64) {
+    /// Takes in a test. Returns whether clients get through although the other node does not.
+    fn finish(&mut self, passed: &BTreeSet<SocketAddr>, accepted_total: u64) -> bool {
         // Before the first failure, clients may have connected just ahead of the fault.
-        let has_clients = self.is_suspect() && accepted_total > self.accepted_total;
-        let is_shut_out = has_clients && !self.failures.keys().any(|it| passed.contains(it));
-        self.accepted_total = accepted_total;
+        let has_clients =
+            self.is_current && self.is_suspect() && accepted_total > self.accepted_total;
+        (self.accepted_total, self.is_current) = (accepted_total, true);
         for (listener, failures) in &mut self.failures {
             *failures = match passed.contains(listener) {
                 true => Some(0),
-                false => failures.filter(|_| !is_shut_out).map(|it| it.saturating_add(1)),
+                false => failures.map(|it| it.saturating_add(1)),
             };
         }
+        has_clients && !self.failures.keys().any(|it| passed.contains(it))
+    }
+
+    fn forget_failures(&mut self) {
+        self.failures.values_mut().for_each(|it| *it = it.filter(|count| *count == 0));
     }
 }
 
@@ -100,10 +110,7 @@ impl Inbound {
                     continue;
                 }
                 let key = (group.name.clone(), server.name.clone());
-                let mut known = before
-                    .remove(&key)
-                    .filter(|it| it.revision == server.revision)
-                    .unwrap_or_default();
+                let mut known = before.remove(&key).unwrap_or_default();
                 let floating = group.spec.addresses.iter().map(|it| it.address).filter(|address| {
                     spec.addresses.iter().any(|it| {
                         it == address || it.is_unspecified() && it.is_ipv4() == address.is_ipv4()
@@ -112,8 +119,10 @@ impl Inbound {
                 let listeners = floating.flat_map(|address| {
                     spec.ports.iter().map(move |port| SocketAddr::new(address, *port))
                 });
-                let with_failures =
-                    |it: SocketAddr| (it, known.failures.get(&it).copied().flatten());
+                let is_kept = |count: &u32| *count > 0 || known.revision == server.revision;
+                let with_failures = |it: SocketAddr| {
+                    (it, known.failures.get(&it).copied().flatten().filter(is_kept))
+                };
                 known.failures = listeners.take(LISTENER_MAX_COUNT).map(with_failures).collect();
                 known.revision = server.revision;
                 self.servers.insert(key, known);
@@ -121,15 +130,18 @@ impl Inbound {
         }
     }
 
-    /// The servers to test now, those that are failing first. Forgets the failures of those that cannot be tested.
+    /// The servers to test now, those that are failing first. The others keep a confirmed fault for a while.
     fn due(&mut self, is_testable: impl Fn(&Key) -> bool) -> Vec<Key> {
         let mut due = Vec::new();
         for (key, server) in &mut self.servers {
             if is_testable(key) {
                 due.push((!server.is_suspect(), server.tested_at, key));
-            } else {
-                server.failures.values_mut().flatten().for_each(|it| *it = 0);
+                continue;
             }
+            let is_recent = server.tested_at.is_some_and(|at| at.elapsed() < FAULT_LIFE);
+            let failures = server.failures.values_mut().flatten();
+            failures.filter(|it| **it < FALL_COUNT || !is_recent).for_each(|it| *it = 0);
+            server.is_current = false;
         }
         due.sort_unstable();
         due.into_iter().take(SERVER_MAX_COUNT).map(|it| it.2.clone()).collect()
@@ -141,11 +153,16 @@ impl Inbound {
         for ((group, name), server) in
             self.servers.iter().filter(|it| it.1.unreached().next().is_some())
         {
-            let (names, addresses) = groups.entry((group, &server.tested_by)).or_default();
+            let (names, addresses) =
+                groups.entry((group, server.is_current.then_some(&server.tested_by))).or_default();
             names.push(name.clone());
             addresses.extend(server.unreached().map(|it| it.to_string()));
         }
         let problems = groups.into_iter().map(|((group, other), (virtual_servers, addresses))| {
+            let Some(other) = other else {
+                let (group, node) = (group.clone(), node.to_owned());
+                return HaProblem::ListenersWereUnreachable { group, node, addresses }.into();
+            };
             let cause = Hindrance::ListenersUnreachable { other: other.clone(), addresses }.into();
             let causes = vec![NodeHindrance { node: node.to_owned(), cause }];
             let (group, sites, pools) = (group.clone(), Vec::new(), Vec::new());
@@ -187,10 +204,15 @@ async fn test(inner: &Inner) -> Option<()> {
     let passed = attached.stop.run_until_cancelled(call).await?.ok()??;
     let (accepted, tested_by) = (inner.view.accepted_totals(), inner.named(other));
     let mut serving = inner.serving();
+    let mut is_shut_out = false;
     for key in due {
         let Some(server) = serving.inbound.servers.get_mut(&key) else { continue };
-        server.finish(&passed, accepted.get(&key.1).copied().unwrap_or_default());
+        is_shut_out |= server.finish(&passed, accepted.get(&key.1).copied().unwrap_or_default());
         (server.tested_at, server.tested_by) = (Some(Instant::now()), tested_by.clone());
+    }
+    // The same rule probably keeps that node from the virtual servers that have no clients just now.
+    if is_shut_out {
+        serving.inbound.servers.values_mut().for_each(Server::forget_failures);
     }
     Some(())
 }
@@ -234,7 +256,9 @@ mod tests {
         let failures = [80, 443].iter().map(|it| (listener(it), None)).collect();
         let mut server = Server { failures, ..Server::default() };
         for (ports, accepted_total) in tests {
-            server.finish(&ports.iter().map(listener).collect(), *accepted_total);
+            if server.finish(&ports.iter().map(listener).collect(), *accepted_total) {
+                server.forget_failures();
+            }
         }
         server.unreached().map(|it| it.port()).collect()
     }

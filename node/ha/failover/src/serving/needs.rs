@@ -33,6 +33,8 @@ type Tenant = Option<String>;
 pub(super) struct Needs {
     /// Each with the team that can make it fail.
     pub(super) all: BTreeMap<Need, Tenant>,
+    /// The pools of sites in maintenance. They move no group, but a group must not move to a node that lacks them.
+    pub(super) paused: BTreeSet<Need>,
     /// The teams whose clients come here.
     pub(super) tenants: BTreeSet<Tenant>,
 }
@@ -77,14 +79,17 @@ impl AllNeeds {
             own.tenants.extend((!spec.sites_only).then(|| team(&server.labels)));
             let direct = needs::of_server(config, server).into_keys();
             let mut named: Vec<_> = direct.map(|(kind, name)| (kind, name.to_owned())).collect();
-            for site in sites
-                .get(server.name.as_str())
-                .into_iter()
-                .flatten()
-                .filter(|it| it.spec.is_serving())
+            for site in
+                sites.get(server.name.as_str()).into_iter().flatten().filter(|it| it.spec.enabled)
             {
                 own.tenants.insert(team(&site.labels));
-                named.extend(needs::of_site(config, &site.spec).into_keys());
+                let needed = needs::of_site(config, &site.spec).into_keys();
+                if site.spec.is_serving() {
+                    named.extend(needed);
+                } else {
+                    own.paused
+                        .extend(needed.filter(|it| it.0 == Kind::Pool).map(|it| Need::Pool(it.1)));
+                }
             }
             let pools = named.iter().filter(|it| it.0 == Kind::Pool);
             for pool in pools.filter_map(|(_, name)| config.pools.get(name)) {
@@ -95,6 +100,7 @@ impl AllNeeds {
                 if spec.addresses.iter().any(|it| listens_on(*it, &group.spec)) {
                     let shared = all.groups.entry(group.name.clone()).or_default();
                     shared.all.extend(own.all.clone());
+                    shared.paused.extend(own.paused.clone());
                     shared.tenants.extend(own.tenants.clone());
                 }
             }

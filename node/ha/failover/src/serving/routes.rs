@@ -28,44 +28,57 @@ pub(crate) struct DefaultRoute {
     pub(crate) gateway: Option<Target>,
     /// Whether it has worked since the process started.
     has_worked: bool,
+    /// Whether it is in a table that a rule selects for replies from a floating address.
+    is_by_source: bool,
 }
 
 /// Looks the routes up for the address families that traffic groups use, until the node stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
     while inner.stop.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
-        let is_used = [false, true].map(|is_ipv6| {
+        let floating = [false, true].map(|is_ipv6| {
             let snapshot = inner.snapshot.load();
             let groups = snapshot.state.config.traffic_groups.iter().filter(|it| it.spec.enabled);
-            groups.flat_map(|it| &it.spec.addresses).any(|it| it.address.is_ipv6() == is_ipv6)
+            let addresses = groups.flat_map(|it| &it.spec.addresses).map(|it| it.address);
+            addresses.filter(|it| it.is_ipv6() == is_ipv6).collect::<Vec<_>>()
         });
+        let is_used = floating.each_ref().map(|it| !it.is_empty());
         if is_used == [false; 2] {
             inner.seen.lock().unwrap_or_else(PoisonError::into_inner).routes = Default::default();
             continue;
         }
         // The kernel can block a lookup for seconds.
-        let lookup = tokio::task::spawn_blocking(|| Netlink::open()?.routes_to(&FAR_AWAY));
+        let lookup = tokio::task::spawn_blocking(move || {
+            let mut netlink = Netlink::open()?;
+            // A kernel may have no support for rules.
+            let by_source = floating.map(|it| netlink.default_route_from(&it).ok().flatten());
+            netlink.routes_to(&FAR_AWAY).map(|it| it.into_iter().zip(by_source))
+        });
         let Some(Ok(Ok(found))) = inner.stop.run_until_cancelled(lookup).await else { continue };
         let devices = Arc::clone(&inner.published.load().devices);
         let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        for (family, route) in found.into_iter().enumerate() {
+        for (family, (main, by_source)) in found.enumerate() {
             if !is_used[family] {
                 seen.routes[family] = DefaultRoute::default();
                 continue;
             }
-            let gateway = route.as_ref().ok().and_then(|route| {
+            // A table that has never had a default route leaves that to the main table.
+            let by_source = by_source.filter(|it| it.is_some() || seen.routes[family].is_by_source);
+            let (route, is_by_source) = (by_source.unwrap_or(main.ok()), by_source.is_some());
+            let gateway = route.as_ref().and_then(|route| {
                 let device =
                     devices.iter().find(|it| it.index == route.interface && it.mac != [0; 6])?;
                 Some(Target { device: device.name.clone(), gateway: route.gateway? })
             });
             let works = match (&route, &gateway) {
-                (Ok(_), Some(target)) => {
+                (Some(_), Some(target)) => {
                     matches!(seen.gateway(target, Instant::now()), Sighting::Well { .. })
                 }
-                (Ok(route), None) => route.gateway.is_none() || !devices.is_empty(),
-                (Err(_), _) => false,
+                (Some(route), None) => route.gateway.is_none() || !devices.is_empty(),
+                (None, _) => false,
             };
             let has_worked = seen.routes[family].has_worked || works;
-            seen.routes[family] = DefaultRoute { exists: Some(route.is_ok()), gateway, has_worked };
+            seen.routes[family] =
+                DefaultRoute { exists: Some(route.is_some()), gateway, has_worked, is_by_source };
         }
     }
 }

@@ -300,6 +300,7 @@ async fn with_source_based_routing_the_table_of_the_floating_address_counts() ->
         add_default_route(&world, index, &management).await?;
         let host = world.cluster.nodes[index].host();
         host.ip_command(&format!("rule add from {} lookup 100", world.address(100))).await?;
+        host.ip_command(&format!("route add {} dev eth0 table 100", world.client.ip())).await?;
         host.ip_command(&add_route).await?;
     }
     let (vip, _probe) = float(&world, |_| ()).await?;

@@ -359,15 +359,16 @@ impl Declared {
                 });
                 continue;
             }
-            let draft = match read_draft_fully(kind, value, &pointer) {
-                Ok(draft) => draft,
-                Err(faults) => {
-                    for fault in faults {
-                        errors.at(&fault.pointer, &fault.code, || fault.to_message());
+            let draft =
+                match read_draft_fully(kind, export::without_default_freeze(value), &pointer) {
+                    Ok(draft) => draft,
+                    Err(faults) => {
+                        for fault in faults {
+                            errors.at(&fault.pointer, &fault.code, || fault.to_message());
+                        }
+                        continue;
                     }
-                    continue;
-                }
-            };
+                };
             let resource = ResourceRef { kind, name: draft.name().to_owned() };
             if let Some(first) = self.pointers.insert(resource.clone(), pointer.clone()) {
                 errors.of(resource.clone(), |errors| {

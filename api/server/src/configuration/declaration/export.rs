@@ -77,15 +77,19 @@ fn document(config: &Config, wanted: &ExportOptions) -> Result<Value, serde_json
     Ok(declaration)
 }
 
+/// Removes `frozen: false` from a declared pool. Exports contain it, and applying one must not end a freeze.
+pub(super) fn without_default_freeze(mut resource: Value) -> Value {
+    if let Some(Value::Object(adaptive)) = resource.pointer_mut("/spec/adaptive") {
+        adaptive.retain(|name, value| name != "frozen" || *value != false);
+    }
+    resource
+}
+
 /// Removes the administrative states of members from an export. Otherwise, applying the file later could cancel a
 /// drain or restart one.
 fn strip_member_states(declaration: &mut Value) {
     let pools = declaration.get_mut("pools").and_then(Value::as_array_mut);
     for pool in pools.into_iter().flatten() {
-        // The same goes for a freeze.
-        if let Some(Value::Object(adaptive)) = pool.pointer_mut("/spec/adaptive") {
-            adaptive.retain(|name, value| name != "frozen" || *value == true);
-        }
         for list in ["members", "dns_members"] {
             let members = pool.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
             for member in members.into_iter().flatten().filter_map(Value::as_object_mut) {

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
+use super::export::without_default_freeze;
 use crate::context::call::read_draft;
 
 const ADMIN_STATE: &str = "\"admin_state\"";
@@ -71,7 +72,8 @@ fn read_one(kind: Kind, document: &str) -> Option<AnyDraft> {
         Kind::VirtualServer => typed(document).map(AnyDraft::VirtualServer),
         _ => None,
     };
-    quickly.or_else(|| read_draft(kind, json::parse(document).ok()?, "").ok())
+    quickly
+        .or_else(|| read_draft(kind, without_default_freeze(json::parse(document).ok()?), "").ok())
 }
 
 /// Whether deserializing directly gives the same result as the slow path. It may not if there is a `null`, which can

@@ -172,8 +172,8 @@
         duration_s: 600
         state: "{{ item.0 }}"
       loop: [[present, true], [present, false], [absent, true], [absent, false]]
-      register: block
-      failed_when: block is failed or block.changed != item.1
+      register: blocking
+      failed_when: blocking is failed or blocking.changed != item.1
 
     - name: Delete the deny list
       ballast.lb.region: {name: blocked, state: absent}

@@ -217,7 +217,7 @@ async fn test(inner: &Inner) -> Option<()> {
     Some(())
 }
 
-/// Tells the owner which of these listeners this node can connect to. None if its own network has a fault.
+/// Tells the owner which of these listeners this node can connect to. None if the test says nothing about the owner.
 pub(crate) async fn respond(
     Extract(inner): Extract<Arc<Inner>>,
     Json(listeners): Json<BTreeSet<SocketAddr>>,
@@ -232,7 +232,14 @@ pub(crate) async fn respond(
         .map(async |it| accepts_syn(it, CONNECT_LIMIT).await.then_some(it));
     let passed: BTreeSet<_> = join_all(tests).await.into_iter().flatten().collect();
     let is_impaired = inner.published.load().groups.iter().any(|it| it.layout.is_impaired());
-    if is_impaired || [false, true].into_iter().any(|it| inner.lost_route(it).is_some()) {
+    // After a failover during the test, this node has connected to itself.
+    let mut owned =
+        config.vrrp_groups().filter(|it| inner.state_of(&it.name) == Some(State::Active));
+    let has_moved = owned.any(|group| passed.iter().any(|it| listens_on(it.ip(), &group.spec)));
+    if has_moved
+        || is_impaired
+        || [false, true].into_iter().any(|it| inner.lost_route(it).is_some())
+    {
         return Json(None);
     }
     // If this node takes the group over, the same listeners must be reachable here.

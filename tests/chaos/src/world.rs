@@ -147,7 +147,7 @@ impl World {
         Ok(all)
     }
 
-    /// Starts the nodes that have exited by themselves, as systemd would. Returns their names.
+    /// Starts the nodes that have exited unexpectedly, as systemd would. Returns their names.
     pub(crate) fn supervise(&mut self) -> Result<Vec<String>> {
         let mut started = Vec::new();
         for (node, is_down) in self.cluster.nodes.iter_mut().zip(&self.is_down) {

@@ -168,13 +168,18 @@ async fn expect_options(world: &PacketWorld, vip: Ipv4Addr) -> Result<()> {
     let shop = SocketAddr::from((vip, SHOP_PORT));
     let _persistent = world.start_persistent_clients(Mode::Nat, shop, CLIENT_COUNT).await?;
     let client = &world.world.client;
-    let mut ends = sockets(client, &["dst", &shop.to_string()]).await?;
-    ensure!(ends.len() >= usize::from(CLIENT_COUNT), "{ends:?}");
-    for origin in &world.world.origins {
-        ends.extend(sockets(origin.host(), &["dst", &client.ip().to_string()]).await?);
+    let mut ends = sockets(client, &["state", "established", "dst", &shop.to_string()]).await?;
+    ensure!(ends.len() == usize::from(CLIENT_COUNT), "{ends:?}");
+    // Members may have sockets without a client. After the flood they use Linux's own SYN cookies, which accept a
+    // duplicate of the last ACK of an empty connection as a new handshake.
+    for end in ends.clone() {
+        let source = end.split_whitespace().nth(2).context("ss prints the local address")?;
+        for origin in &world.world.origins {
+            ends.extend(sockets(origin.host(), &["state", "established", "dst", source]).await?);
+        }
     }
-    ensure!(ends.len() >= 2 * usize::from(CLIENT_COUNT), "{ends:?}");
-    for end in ends.iter().filter(|end| end.starts_with("ESTAB")) {
+    ensure!(ends.len() == 2 * usize::from(CLIENT_COUNT), "{ends:?}");
+    for end in &ends {
         let words: Vec<_> = end.split_whitespace().collect();
         let has = |word| words.contains(&word);
         let is_scaled = words.iter().any(|word| {

@@ -27,8 +27,9 @@ pub(super) fn unreported(history: &History, site: &Site, rules: &Rules) -> Vec<V
         let around = Span::new(span.to_ms.saturating_sub(POLL_MS), span.to_ms + POLL_MS);
         let statuses = history.nodes.iter().flat_map(|node| &node.statuses);
         let statuses: Vec<_> = statuses.filter(|it| around.contains(it.at_ms)).collect();
-        // If no node responds, there is none that knows.
-        let is_silent = !statuses.is_empty() && !statuses.iter().any(|it| names(it, site, rules));
+        // If no node responds by the deadline, there is none that knows.
+        let is_silent = statuses.iter().any(|it| it.at_ms <= span.to_ms)
+            && !statuses.iter().any(|it| names(it, site, rules));
         is_silent.then_some((span, ()))
     });
     let violation = |(span, ()): (Span, ())| {

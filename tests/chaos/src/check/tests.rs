@@ -126,8 +126,8 @@ fn an_ignored_code_is_no_report() {
 fn no_report_is_expected_while_no_node_responds() {
     let mut history = with_a_bad_member(20..40, 1);
     for node in &mut history.nodes {
-        node.statuses.retain(|it| !(20_000..45_000).contains(&it.at_ms));
-        fail(&mut node.liveness, 20..45, 1);
+        node.statuses.retain(|it| !(20_000..40_000).contains(&it.at_ms));
+        fail(&mut node.liveness, 20..40, 1);
     }
     assert_eq!(violated(&history), []);
 }

@@ -52,6 +52,11 @@ impl Ownership {
         })
     }
 
+    /// Whether an address is floating, and another node holds it.
+    pub(crate) fn is_held_elsewhere(&self, address: IpAddr) -> bool {
+        self.0.get(&address.into()) == Some(&Holder::Another)
+    }
+
     /// Whether a flow, in the client's direction, is known to be another node's. A copy of a connection to a routed address
     /// is not: its next packet may come here.
     pub(crate) fn is_elsewhere(&self, key: &FlowKey, flow: &Flow, now_s: u32) -> bool {

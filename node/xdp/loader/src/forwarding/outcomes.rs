@@ -60,7 +60,10 @@ impl Forwarding {
     ) {
         let (now_ms, pools) = (ballast_clock::now_ms(), self.image.pools());
         let served = self.image.served().filter(|served| {
+            // After a failover, the old owner has only stalled flows left, and no client that could clear them.
+            let mut addresses = served.resource.spec.addresses.iter();
             served.left.is_none()
+                && !addresses.all(|it| self.ownership.is_held_elsewhere(*it))
                 && served.resource.spec.protocol.transport() == Transport::Tcp
                 && services.get(served.index as usize).is_some_and(|counts| counts.flows > 0)
         });

@@ -81,6 +81,60 @@ async fn a_failing_canary_is_reported_and_client_errors_are_not() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn redirects_and_refusals_do_not_hide_an_outage() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    let rules = json!([
+        {"name": "old", "when": {"path": {"prefix": "/old"}}, "action": {"redirect": {"status": 308, "host": "new.test"}}},
+        {"name": "bots", "when": {"path": {"prefix": "/admin"}}, "action": {"respond": {"status": 403}}},
+    ]);
+    let pool = json!({"name": "web", "spec": {"members": [member("a", origin.http())]}});
+    let declaration =
+        json!({"pools": [pool], "policies": [{"name": "p", "spec": {"rules": rules}}]});
+    let address =
+        serve(&cluster, declaration, json!({"protocol": "http", "policies": ["p"]})).await?;
+    for _ in 0..15 {
+        for (target, status) in [("/old", 308), ("/admin", 403), ("/?status=500", 500)] {
+            let response = get(address, target).await?;
+            ensure!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
+        }
+    }
+    let is_failing = async || {
+        codes(&cluster).await.is_ok_and(|it| it.iter().any(|it| it == "virtual_server_failing"))
+    };
+    wait_for("the problem", LIMIT, is_failing).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_response_that_comes_too_late_is_a_failure_unless_the_client_only_half_closed()
+-> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    let pools = json!([{"name": "web", "spec": {"members": [member("a", origin.http())]}}]);
+    let address = serve(&cluster, json!({"pools": pools}), json!({"protocol": "http"})).await?;
+    let half_close = async |_| -> Result<String> {
+        let (mut stream, mut response) = (send(address, "/?delay_ms=2000").await?, String::new());
+        stream.shutdown().await?;
+        stream.read_to_string(&mut response).await?;
+        Ok(response)
+    };
+    for response in join_all((0..12).map(half_close)).await {
+        ensure!(response?.starts_with("HTTP/1.1 200"));
+    }
+    ensure!(codes(&cluster).await?.is_empty());
+    join_all(
+        (0..12).map(|_| timeout(Duration::from_millis(2_500), get(address, "/?delay_ms=4000"))),
+    )
+    .await;
+    let is_reported = async || {
+        codes(&cluster).await.is_ok_and(|it| it.iter().any(|it| it.starts_with("virtual_server_")))
+    };
+    wait_for("the problem", LIMIT, is_reported).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hung_member_is_ejected_although_its_clients_leave_before_any_timeout() -> Result<()> {
     let lab = Lab::loopback()?;
     let (cluster, origin) =

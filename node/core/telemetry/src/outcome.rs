@@ -8,7 +8,7 @@ use crate::reason::{FailureReason, Side};
 /// What a request or connection says about the health of what served it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The client got a response, which may be a refusal that the configuration intends.
+    /// The client got a response from a member, from the cache or from a rule.
     Served,
     /// The client failed through no fault of its own.
     Failed,
@@ -38,7 +38,8 @@ impl Outcome {
             // A tunnel may end in any way, and a status that was worth a retry is judged as it is.
             Some(reason) if status != 101 && reason != R::UpstreamStatus => match reason.side() {
                 Side::Member | Side::Node => Self::Failed,
-                _ if status == 0 => Self::Neutral,
+                // Refusing a bot does not show that the site works, and must not outweigh the clients that fail.
+                _ if matches!(status, 0 | 400..500) => Self::Neutral,
                 Side::Client if status >= 500 => Self::Neutral,
                 _ => Self::of_status(status),
             },
@@ -114,7 +115,7 @@ mod tests {
         for (status, reason, expected) in [
             (200, None, Outcome::Served),
             (500, None, Outcome::Failed),
-            (403, Some(R::WafBlocked), Outcome::Served),
+            (403, Some(R::WafBlocked), Outcome::Neutral),
             (404, Some(R::UpstreamStatus), Outcome::Served),
             (101, Some(R::UpstreamClosedEarly), Outcome::Served),
             (200, Some(R::UpstreamClosedEarly), Outcome::Failed),

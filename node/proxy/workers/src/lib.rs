@@ -39,6 +39,7 @@ pub mod source;
 pub mod splice;
 mod stall;
 mod stream;
+pub mod tcp_info;
 pub mod transfer;
 pub mod unix_socket;
 mod unwanted;

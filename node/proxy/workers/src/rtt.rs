@@ -3,9 +3,10 @@
 //! Invariant: while nobody collects, an accepted connection costs one load. A worker never waits for the lock.
 
 use std::net::{IpAddr, TcpStream};
-use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
+
+use crate::tcp_info::rtt_us;
 
 /// Samples between two collections.
 const SAMPLE_MAX_COUNT: usize = 256;
@@ -32,23 +33,4 @@ impl RttSamples {
         self.has_room.store(wants_more, Relaxed);
         std::mem::take(&mut samples)
     }
-}
-
-/// None after a handshake with a SYN cookie, which the kernel may not have timed.
-#[expect(unsafe_code, reason = "no safe wrapper has TCP_INFO")]
-fn rtt_us(stream: &TcpStream) -> Option<u32> {
-    let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
-    // SAFETY: all fields are integers, and the kernel writes at most `length` bytes. A failed call leaves them zeroed.
-    let info = unsafe {
-        let mut info: libc::tcp_info = std::mem::zeroed();
-        libc::getsockopt(
-            stream.as_raw_fd(),
-            libc::IPPROTO_TCP,
-            libc::TCP_INFO,
-            (&raw mut info).cast(),
-            &raw mut length,
-        );
-        info
-    };
-    Some(info.tcpi_rtt).filter(|rtt_us| *rtt_us > 0)
 }

@@ -189,11 +189,12 @@ pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
                     .get(&it.name)
                     .is_some_and(|site| site.spec.virtual_servers.contains(&defense.virtual_server))
             });
-            let count = server
-                .map(|it| it.recent_response_count + hosted.map(|it| it.recent.count).sum::<u64>())
-                .or(of_site.map(|it| it.recent.count));
+            // A site's outcomes do not include the requests that it refused.
+            let own =
+                server.map_or(0, |it| it.recent_response_count).max(defense.recent_blocked_count);
+            let count = own + hosted.chain(of_site).map(|it| it.recent.count).sum::<u64>();
             let sum = sums.entry(&defense.virtual_server).or_default();
-            sum.0 += defense.recent_request_count.max(count.unwrap_or(0));
+            sum.0 += defense.recent_request_count.max(count);
             sum.1 += defense.recent_blocked_count;
             if defense.is_challenging {
                 let (virtual_server, node) = (defense.virtual_server.clone(), node.name.clone());

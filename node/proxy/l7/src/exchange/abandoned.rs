@@ -33,11 +33,9 @@ pub(super) fn count(
     (chosen, in_flight): (&Chosen, &InFlight),
     asked_us: u64,
 ) {
-    if std::mem::replace(&mut record.is_abandoned, true) {
+    if !count_outcome(session, record, chosen) {
         return;
     }
-    session.outcomes().count(Outcome::Failed);
-    chosen.counters.count(|shard| shard.outcomes.count(Outcome::Failed));
     let context = &session.worker.context;
     let waited_ms = context.clock.now_us().saturating_sub(asked_us) / 1_000;
     let asked_ms = context.clock.coarse_unix_ms().saturating_sub(waited_ms);
@@ -45,4 +43,31 @@ pub(super) fn count(
         in_flight.count_failure();
         chosen.observe(context, asked_us, None);
     }
+}
+
+/// Counts a request whose response begins after `waited_us`, if its client has given up meanwhile. A client that only
+/// half-closes does so right after its request, so the time of the close tells the two apart.
+#[inline]
+pub(super) fn count_if_too_late(
+    session: &Session,
+    (record, chosen): (&mut Record, &Chosen),
+    waited_us: u64,
+    left_ago_ms: impl FnOnce() -> Option<u32>,
+) {
+    let has_given_up = |ago_ms: u32| {
+        waited_us.saturating_sub(u64::from(ago_ms) * 1_000) >= Outcome::CANCELED_MAX_US
+    };
+    if waited_us >= Outcome::CANCELED_MAX_US && left_ago_ms().is_some_and(has_given_up) {
+        count_outcome(session, record, chosen);
+    }
+}
+
+/// Returns false if the request has already been counted.
+fn count_outcome(session: &Session, record: &mut Record, chosen: &Chosen) -> bool {
+    let is_first = !std::mem::replace(&mut record.is_abandoned, true);
+    if is_first {
+        session.outcomes().count(Outcome::Failed);
+        chosen.counters.count(|shard| shard.outcomes.count(Outcome::Failed));
+    }
+    is_first
 }

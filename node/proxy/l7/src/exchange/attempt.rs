@@ -136,7 +136,7 @@ impl Exchange<'_> {
             is_subrequest: *is_subrequest,
             own_page: None,
         };
-        let begin_us = clock.coarse_us();
+        let (begin_us, has_body) = (clock.coarse_us(), body.length != BodyLength::None);
         let mut relay =
             Relay::new(session, self.client, member, &chosen.member.state, body, settings);
         let mut interim_count = 0;
@@ -163,7 +163,18 @@ impl Exchange<'_> {
             *asked_us = (*asked_us).max(relay.last_sent_us());
             arrived?;
             if interim_count == 0 {
-                self.record.response_began(clock.now_us());
+                let now_us = clock.now_us();
+                self.record.response_began(now_us);
+                if !asked.is_subrequest {
+                    // Without a body, the client has also waited for a queue and for earlier attempts.
+                    let sent_us = begin_us.max(relay.last_sent_us());
+                    let since_us = if has_body { sent_us } else { self.record.head_us };
+                    let (counted, waited_us) =
+                        ((&mut *self.record, &*chosen), now_us.saturating_sub(since_us));
+                    abandoned::count_if_too_late(session, counted, waited_us, || {
+                        relay.client_left_ago_ms()
+                    });
+                }
             }
             interim_count += 1;
             let holds = filters.is_some();

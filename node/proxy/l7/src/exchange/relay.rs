@@ -410,6 +410,11 @@ impl<'a> Relay<'a> {
         self.state == UploadState::Sent && self.client.link().has_left()
     }
 
+    /// How long ago the client closed its side, in ms.
+    pub(super) fn client_left_ago_ms(&mut self) -> Option<u32> {
+        self.client.link().left_ago_ms().filter(|_| self.state == UploadState::Sent)
+    }
+
     fn can_be_repeated_on_reset(&self) -> bool {
         !self.member.has_input() && self.can_be_repeated_if(self.settings.repeats_on_reset)
     }

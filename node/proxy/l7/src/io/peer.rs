@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use ballast_telemetry::FailureReason;
-use ballast_workers::{ClientStream, keep_alive};
+use ballast_workers::{ClientStream, keep_alive, tcp_info};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -64,6 +64,11 @@ pub(crate) trait Link {
     /// now and then while nothing is read. Streams of which this can't be told are never gone.
     fn has_left(&self) -> bool {
         false
+    }
+
+    /// How long ago the other side left, in ms. None if it has not, or if that is not known.
+    fn left_ago_ms(&self) -> Option<u32> {
+        None
     }
 
     /// Ready when the other side may have closed or reset the connection, or has sent something that was
@@ -176,6 +181,10 @@ impl Link for ClientStream {
         self.socket().is_none_or(|socket| has_left(&socket))
     }
 
+    fn left_ago_ms(&self) -> Option<u32> {
+        tcp_info::silent_ms(&self.socket().filter(has_left)?)
+    }
+
     fn has_unread(&self) -> bool {
         self.socket().is_some_and(|socket| is_any(&socket, PollFlags::IN))
     }
@@ -211,6 +220,10 @@ impl<S: Stream> Link for Box<TlsStream<S>> {
 
     fn has_left(&self) -> bool {
         self.get_ref().0.has_left()
+    }
+
+    fn left_ago_ms(&self) -> Option<u32> {
+        self.get_ref().0.left_ago_ms()
     }
 
     fn has_unread(&self) -> bool {

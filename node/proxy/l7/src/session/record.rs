@@ -336,7 +336,16 @@ impl Record {
         if let Some(reason) = self.reason {
             counters.failure(reason);
         }
-        session.outcomes().count(self.outcome(self.status, self.reason));
+        let is_neutral = match self.status {
+            // The client's next request, usually over HTTPS, shows whether it is served.
+            301..=303 | 307 | 308 => self.chosen.is_none() && session.tls_version.is_empty(),
+            // A rule has refused the request with a response of its own.
+            400..500 => self.chosen.is_none() && self.reason.is_none(),
+            _ => false,
+        };
+        if !is_neutral {
+            session.outcomes().count(self.outcome(self.status, self.reason));
+        }
         if let Some(site) = session.site_counters() {
             counters.request_of_site(self.status, self.reason);
             site.request(self.status, total_us, self.received_bytes, self.sent_bytes);

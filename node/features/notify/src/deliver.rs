@@ -21,6 +21,8 @@ use crate::shared::Shared;
 
 mod email;
 
+pub(crate) use email::Backlog;
+
 /// The time limit for one attempt, including all its requests.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_MAX_BYTES: usize = 256 * 1024;
@@ -46,13 +48,15 @@ pub(crate) async fn deliver(
         events,
     };
     let mut outcome = Outcome::default();
-    let sending = send(app.store.keys(), &notifier.spec, &notification, &mut outcome);
+    let backlog = shared.lock().backlogs.entry(notifier.name.clone()).or_default().clone();
+    let sending = send(app.store.keys(), &notifier.spec, &notification, &backlog, &mut outcome);
     let result = tokio::time::timeout(DELIVERY_TIMEOUT, sending).await;
     let error =
         result.unwrap_or_else(|_| Err(HttpError::Late(DELIVERY_TIMEOUT).to_message())).err();
 
     let mut inner = shared.lock();
     inner.attempts.retain(|name, _| snapshot.state.config.notifiers.get(name).is_some());
+    inner.backlogs.retain(|name, _| snapshot.state.config.notifiers.get(name).is_some());
     let attempts = inner.attempts.entry(notifier.name.clone()).or_default();
     if let Some(error) = &error {
         attempts.failed_total += 1;
@@ -76,6 +80,7 @@ async fn send(
     keys: &ClusterKey,
     spec: &NotifierSpec,
     notification: &Notification<'_>,
+    backlog: &Backlog,
     outcome: &mut Outcome,
 ) -> Result<(), Message> {
     let secrets = secrets(keys, spec).ok_or_else(|| {
@@ -83,8 +88,7 @@ async fn send(
     })?;
     if let Some(settings) = &spec.email {
         let delivered_count = &mut outcome.delivered_count;
-        email::send(settings, &secrets, notification, delivered_count, email::Deferred::spawn)
-            .await?;
+        email::send(settings, &secrets, notification, delivered_count, backlog).await?;
     } else if let Some(settings) = &spec.webhook {
         for request in webhook::requests(settings.format, &secrets, notification) {
             let event_count = request.event_count;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use ballast_api::scope::{limit_diagnostics, sees};
-use ballast_model::diagnostic::Subject;
+use ballast_model::diagnostic::{Clients, Subject};
 use ballast_model::ha::GroupState;
 use ballast_model::plan::needs;
 use ballast_model::status::ClusterStatus;
@@ -137,8 +137,8 @@ impl Observation {
             })
     }
 
-    /// Whether most recent requests of `resource` have failed, however few there were. A critical problem then turns into a
-    /// warning, and that is no recovery.
+    /// Whether most recent requests of `resource` have failed, however few there were. A problem then turns into another
+    /// one, and that is no recovery.
     pub(crate) fn fails_mostly(&self, code: &str, resource: Option<&Subject>) -> bool {
         let count = |it: &Diagnostic, name: &str| {
             it.parameters.get(name).and_then(|it| it.as_u64()).unwrap_or_default()
@@ -146,7 +146,7 @@ impl Observation {
         let mut counted = self.problems.iter().filter(|it| {
             it.resource.as_ref() == resource && OF_OUTCOMES.contains(&it.code.as_str())
         });
-        OF_OUTCOMES.contains(&code)
+        (OF_OUTCOMES.contains(&code) || OUTAGES.contains(&code))
             && counted
                 .any(|it| count(it, "error_count").saturating_mul(2) > count(it, "response_count"))
     }
@@ -160,6 +160,7 @@ impl Observation {
                 .iter()
                 .any(|it| it.code == "certificate_expired" && it.resource.as_ref() == resource),
             "site_unserved" => self.paused.contains(&key),
+            "member_failing" => self.idle.contains(&key),
             _ => OF_OUTCOMES.contains(&code) && self.idle.contains(&key),
         })
     }
@@ -189,6 +190,25 @@ fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
         let all = servers.chain(sites).chain(pools);
         served.extend(all.filter(|it| it.2.count > it.2.failed_count).map(|it| (it.0, it.1)));
     }
+    // A redirect or a cached response does not show that the pool behind it works again.
+    let is_unproven = |kind: Kind, name: &str| {
+        kind == Kind::Pool && !served.contains(&(Kind::Pool, &name.to_owned()))
+    };
+    let unproven: Vec<_> = served
+        .iter()
+        .filter(|(kind, name)| match kind {
+            Kind::Site => config.sites.get(name).is_some_and(|site| {
+                let mut needs = needs::of_site(config, &site.spec).into_iter();
+                needs.any(|((kind, name), is_total)| is_total && is_unproven(kind, &name))
+            }),
+            Kind::VirtualServer => config.virtual_servers.get(name).is_some_and(|server| {
+                let mut needs = needs::of_server(config, server).into_iter();
+                needs.any(|((kind, name), (who, _))| who == Clients::All && is_unproven(kind, name))
+            }),
+            _ => false,
+        })
+        .map(|(kind, name)| (*kind, (*name).clone()))
+        .collect();
     let servers = config
         .virtual_servers
         .iter()
@@ -197,7 +217,7 @@ fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
     let sites = config.sites.iter().filter(|it| it.spec.enabled).map(|it| (Kind::Site, &it.name));
     let pools = config.pools.iter().map(|it| (Kind::Pool, &it.name));
     let idle = servers.chain(sites).chain(pools).filter(|it| !served.contains(it));
-    idle.map(|(kind, name)| (kind, name.clone())).collect()
+    idle.map(|(kind, name)| (kind, name.clone())).chain(unproven).collect()
 }
 
 fn paused(config: &Config) -> BTreeSet<(Kind, String)> {

@@ -9,6 +9,7 @@ use ballast_api::base::blocking::off_runtime;
 use ballast_api::context::app::App;
 use ballast_model::notifier::NotifierStatus;
 
+use crate::deliver::Backlog;
 use crate::ledger::{Ledger, Version};
 
 pub(crate) struct Shared {
@@ -25,6 +26,8 @@ pub(crate) struct Inner {
     pub(crate) statuses: Vec<NotifierStatus>,
     /// This node's attempts, by notifier.
     pub(crate) attempts: BTreeMap<String, Attempts>,
+    /// This node's emails that wait for some recipients, by notifier.
+    pub(crate) backlogs: BTreeMap<String, Backlog>,
     saved: Version,
 }
 

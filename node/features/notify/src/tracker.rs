@@ -231,9 +231,11 @@ impl Tracker {
         for (at, problem) in seen.problems.iter().enumerate() {
             let (key, team) = (key_of(problem), seen.teams.get(at).cloned().flatten());
             let is_sent = self.alerts.get(&key).is_some_and(|it| it.is_attempted);
-            if !is_sent && seen.has_outage_behind(&problem.code, problem.resource.as_ref())
-                || !present.insert(key.clone())
-            {
+            let is_covered = || {
+                seen.has_outage_behind(&problem.code, problem.resource.as_ref())
+                    || self.is_fading(problem)
+            };
+            if !is_sent && is_covered() || !present.insert(key.clone()) {
                 continue;
             }
             if let Some(alert) = self.alerts.get_mut(&key) {
@@ -283,6 +285,8 @@ impl Tracker {
                 && !seen.fails_mostly(&alert.event.code, resource);
             if alert.is_untested
                 || !seen.covers(resource)
+                // It compares two nodes, and the better one may be the one that is silent.
+                || alert.event.code == "pool_fails_on_node" && !seen.silent_nodes.is_empty()
                 || seen.has_outage_behind(&alert.event.code, resource)
                 || seen.fails_mostly(&alert.event.code, resource)
             {
@@ -295,6 +299,17 @@ impl Tracker {
             is_kept
         });
         has_changed
+    }
+
+    /// Whether a warning of failing requests follows a critical problem whose recovery has not been sent yet. The old
+    /// failures still count for up to a minute.
+    fn is_fading(&self, problem: &Diagnostic) -> bool {
+        let Some(kind) = problem.code.strip_suffix("_degraded") else { return false };
+        self.alerts.values().any(|it| {
+            it.is_attempted
+                && it.event.resource == problem.resource
+                && it.event.code.strip_suffix("_failing") == Some(kind)
+        })
     }
 
     fn has_room(&self, severity: Severity, team: Option<&String>) -> bool {

@@ -1,7 +1,8 @@
 //! Sends a notification as a plain text email.
 
 use std::error::Error;
-use std::time::{Duration, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ballast_api::base::blocking::off_runtime;
 use ballast_model::spec::notifier::{NotifierEmail, NotifierSecrets, SmtpEncryption};
@@ -14,7 +15,7 @@ use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
-use tokio::sync::Semaphore;
+use tokio::sync::Mutex;
 
 use super::{DELIVERY_TIMEOUT, quote};
 use crate::format::{Markup, Notification};
@@ -22,8 +23,8 @@ use crate::format::{Markup, Notification};
 const BODY_MAX_BYTES: usize = 64 * 1024;
 const DEFERRED_MAX_COUNT: usize = 64;
 /// Greylisting usually lasts for 5 minutes.
-const RETRY_PAUSES: [Duration; 3] =
-    [Duration::from_secs(60), Duration::from_secs(300), Duration::from_secs(900)];
+const DEFERRED_LIFE: Duration = Duration::from_secs(20 * 60);
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
@@ -35,10 +36,15 @@ struct Letter {
 }
 
 /// An email that some recipients got, and that the server has rejected temporarily for others, as greylisting does.
-pub(super) struct Deferred {
+struct Deferred {
     letter: Letter,
     to: Vec<Address>,
+    since: Instant,
 }
+
+/// A notifier's deferred emails. They are sent before each new one, so that no problem arrives after its recovery.
+#[derive(Clone, Default)]
+pub(crate) struct Backlog(Arc<Mutex<Vec<Deferred>>>);
 
 /// One closed mailbox does not keep the message from the other recipients, but is an error.
 pub(super) async fn send(
@@ -46,8 +52,9 @@ pub(super) async fn send(
     secrets: &NotifierSecrets,
     notification: &Notification<'_>,
     delivered_count: &mut usize,
-    defer: impl FnOnce(Deferred),
+    backlog: &Backlog,
 ) -> Result<(), Message> {
+    backlog.flush().await;
     let sending = async {
         let letter = prepare(settings, secrets, notification).await?;
         let to: Vec<Address> = settings.to.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
@@ -57,7 +64,7 @@ pub(super) async fn send(
             let to_retry;
             (is_delivered, to_retry) = letter.send_to_each(to).await;
             if is_delivered && !to_retry.is_empty() {
-                defer(Deferred { letter, to: to_retry });
+                backlog.push(Deferred { letter, to: to_retry, since: Instant::now() }).await;
             }
         }
         *delivered_count = if is_delivered { notification.events.len() } else { 0 };
@@ -95,29 +102,44 @@ impl Letter {
     }
 }
 
-impl Deferred {
-    /// Retries in the background, unless too many emails are waiting.
-    pub(super) fn spawn(self) {
-        static ROOM: Semaphore = Semaphore::const_new(DEFERRED_MAX_COUNT);
-        let Ok(place) = ROOM.try_acquire() else { return };
-        tokio::spawn(async move {
-            self.retry(&RETRY_PAUSES).await;
-            drop(place);
-        });
+impl Backlog {
+    pub(super) async fn is_empty(&self) -> bool {
+        self.0.lock().await.is_empty()
     }
 
-    pub(super) async fn retry(mut self, pauses: &[Duration]) {
-        for pause in pauses {
-            tokio::time::sleep(*pause).await;
-            let attempt = self.letter.send_to_each(self.to.clone());
-            if let Ok((_, left)) = tokio::time::timeout(DELIVERY_TIMEOUT, attempt).await {
-                self.to = left;
-            }
-            if self.to.is_empty() {
-                return;
-            }
+    /// Adds an email unless too many are waiting. The first one starts the retries.
+    async fn push(&self, deferred: Deferred) {
+        let mut waiting = self.0.lock().await;
+        if waiting.is_empty() {
+            let backlog = self.clone();
+            tokio::spawn(async move {
+                while !backlog.is_empty().await {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    backlog.flush().await;
+                }
+            });
         }
-        tracing::warn!(recipient_count = self.to.len(), "stopped retrying an email");
+        if waiting.len() < DEFERRED_MAX_COUNT {
+            waiting.push(deferred);
+        }
+    }
+
+    /// Tries the waiting emails once, oldest first.
+    async fn flush(&self) {
+        let flushing = async {
+            let mut waiting = self.0.lock().await;
+            let count = waiting.len();
+            waiting.retain(|it| it.since.elapsed() < DEFERRED_LIFE);
+            if waiting.len() < count {
+                tracing::warn!(email_count = count - waiting.len(), "stopped retrying emails");
+            }
+            for it in waiting.iter_mut() {
+                it.to = it.letter.send_to_each(it.to.clone()).await.1;
+            }
+            waiting.retain(|it| !it.to.is_empty());
+        };
+        // A slow server must leave time for the new email.
+        let _timed_out = tokio::time::timeout(DELIVERY_TIMEOUT / 3, flushing).await;
     }
 }
 

@@ -84,13 +84,14 @@ async fn send_to(server: &str, changes: Value, event: Event) -> (Result<(), Stri
     let secrets = NotifierSecrets { password: Some("hunter2".to_owned()), ..Default::default() };
     let events = [event];
     let sending = async {
-        let mut deferred = None;
-        let result = email::send(&settings, &secrets, &notification(&events), &mut 0, |it| {
-            deferred = Some(it);
-        })
-        .await;
-        if let Some(deferred) = deferred {
-            deferred.retry(&[Duration::ZERO]).await;
+        let backlog = Backlog::default();
+        let result =
+            email::send(&settings, &secrets, &notification(&events), &mut 0, &backlog).await;
+        if !backlog.is_empty().await {
+            let events = [Event { kind: EventType::Recovery, ..events[0].clone() }];
+            email::send(&settings, &secrets, &notification(&events), &mut 0, &backlog)
+                .await
+                .unwrap();
         }
         result
     };
@@ -157,13 +158,15 @@ async fn an_unknown_recipient_is_an_error_but_does_not_block_the_others() {
 }
 
 #[tokio::test]
-async fn a_greylisted_recipient_gets_the_email_later_and_the_others_only_once() {
+async fn a_greylisted_recipient_gets_a_problem_before_its_recovery_and_the_others_only_once() {
     let changes = json!({ "to": ["grey@example.com", "ops@example.com"] });
     let (_, heard) = send_to("starttls", changes, problem()).await;
-    for recipient in ["grey", "ops"] {
-        let accepted = format!("RCPT TO:<{recipient}@example.com>\r\nDATA");
-        assert_eq!(heard.encrypted.matches(&accepted).count(), 1, "{heard:?}");
-    }
+    let emails: Vec<_> =
+        heard.encrypted.split("MAIL FROM").filter(|it| it.contains("DATA\r\n")).collect();
+    let has = |text: &str| emails.iter().map(|it| it.contains(text)).collect::<Vec<_>>();
+    assert_eq!(has("RCPT TO:<ops@"), [true, false, true], "{heard:?}");
+    assert_eq!(has("RCPT TO:<grey@"), [false, true, true], "{heard:?}");
+    assert_eq!(has("[RESOLVED]"), [false, false, true], "{heard:?}");
 }
 
 #[test]

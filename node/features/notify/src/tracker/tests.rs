@@ -1,6 +1,6 @@
 use ballast_model::diagnostic::Shortage;
 use ballast_model::diagnostic::{
-    CertificateFault, CertificateProblem, ClusterProblem, SiteProblem,
+    CertificateFault, CertificateProblem, ClusterProblem, ServingProblem, SiteProblem,
 };
 use serde_json::{Value, json};
 
@@ -414,4 +414,61 @@ fn less_traffic_is_no_recovery() {
             vec![SiteProblem::Degraded { site, error_count, response_count: 7, nodes }.into()];
         assert_eq!(it.run(120), expected);
     }
+}
+
+#[test]
+fn the_last_failures_of_an_outage_are_no_new_problem() {
+    for (length_s, expected) in
+        [(50, &["Recovery shop"][..]), (150, &["Recovery shop", "Problem shop", "Recovery shop"])]
+    {
+        let mut it = Harness::new(json!({}));
+        it.seen.problems = vec![critical("shop", 1_000)];
+        assert_eq!(it.run(60), ["Problem shop"]);
+        let (site, nodes) = ("shop".to_owned(), Vec::new());
+        it.seen.problems =
+            vec![SiteProblem::Degraded { site, error_count: 5, response_count: 23, nodes }.into()];
+        let mut sent = it.run(length_s);
+        it.seen.problems.clear();
+        sent.extend(it.run(120));
+        assert_eq!(sent, expected);
+    }
+}
+
+#[test]
+fn an_outage_is_not_resolved_while_its_clients_fail_for_another_reason() {
+    let (sites, nodes) = (vec!["shop".to_owned()], Vec::new());
+    let cause = Shortage::PoolDown { pool: "web".to_owned() }.into();
+    let mut it = Harness::new(json!({}));
+    it.seen.problems = vec![SiteProblem::Unserved { sites, is_total: true, nodes, cause }.into()];
+    assert_eq!(it.run(60), ["Problem shop"]);
+    it.seen.problems = vec![critical("shop", 1_000)];
+    assert_eq!(it.run(120), ["Problem shop"]);
+    it.seen.problems.clear();
+    assert_eq!(it.run(60), ["Recovery shop, Recovery shop"]);
+}
+
+#[test]
+fn a_failing_member_has_not_recovered_until_its_pool_serves_someone() {
+    let (pool, member, nodes) = ("web".to_owned(), "m".to_owned(), Vec::new());
+    let failing =
+        ServingProblem::MemberFailing { pool, member, failure_count: 9, is_monitored: true, nodes };
+    let mut it = Harness::new(json!({}));
+    it.seen.problems = vec![failing.into()];
+    assert_eq!(it.run(60), ["Problem web"]);
+    (it.seen.problems, it.seen.idle) = (Vec::new(), [(Kind::Pool, "web".to_owned())].into());
+    assert_eq!(it.run(600), NOTHING);
+    it.seen.idle.clear();
+    assert_eq!(it.run(60), ["Recovery web"]);
+}
+
+#[test]
+fn a_certificate_that_expires_has_not_recovered() {
+    let mut it = Harness::new(json!({}));
+    it.seen.problems = vec![expiring()];
+    assert_eq!(it.run(60), ["Problem shop-tls"]);
+    let code = "certificate_expired".to_owned();
+    it.seen.problems = vec![Diagnostic { code, severity: Severity::Critical, ..expiring() }];
+    assert_eq!(it.run(120), ["Problem shop-tls"]);
+    it.seen.problems.clear();
+    assert_eq!(it.run(60), ["Recovery shop-tls, Recovery shop-tls"]);
 }

@@ -219,7 +219,7 @@ fn Verdict(desk: Desk) -> impl IntoView {
     }
 }
 
-/// Whether a problem says that a group's clients fail, or would fail on its standby. The groups' states do not show that.
+/// Whether a problem says that a group's clients fail. The groups' states do not show that.
 fn is_outage(problem: &Diagnostic) -> bool {
-    matches!(problem.code.as_str(), "group_clients_failing" | "listeners_were_unreachable")
+    matches!(problem.code.as_str(), "group_clients_failing" | "failover_advised")
 }

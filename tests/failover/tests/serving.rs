@@ -3,16 +3,20 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use anyhow::{Result, ensure};
-use ballast_client::WriteOptions;
+use ballast_client::{MemberAction, WriteOptions};
 use ballast_model::{Availability, NodeRole, PlanOptions, TrafficGroupSpec};
 use ballast_test_support::peers::{Router, Software};
 use ballast_test_support::probe::now_us;
-use ballast_test_support::{Disk, Host, Lab, NodeOptions, Probe, Segment, process, wait_for};
+use ballast_test_support::{
+    Disk, Host, Lab, Load, LoadOptions, NodeOptions, Probe, Segment, wait_for,
+};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World};
 use serde_json::{Value, json};
 
+use crate::serving_listeners::nft;
+
 /// Creates a group that the first node owns. Returns its address, and a client that keeps using it.
-async fn float(
+pub(crate) async fn float(
     world: &World,
     change: impl FnOnce(&mut TrafficGroupSpec),
 ) -> Result<(Ipv4Addr, Probe)> {
@@ -40,7 +44,7 @@ async fn transition_count(world: &World) -> Result<u64> {
 }
 
 /// Waits until the status has a problem with this code and text.
-async fn expect_problem(world: &World, code: &str, text: &str) -> Result<()> {
+pub(crate) async fn expect_problem(world: &World, code: &str, text: &str) -> Result<()> {
     let found = world.cluster.wait_for_status(code, RETURN_LIMIT, |status| {
         status.diagnostics.iter().any(|it| it.code == code && it.message.contains(text))
     });
@@ -315,7 +319,53 @@ async fn with_source_based_routing_the_table_of_the_floating_address_counts() ->
     owner.ip_command("route del default table 100").await?;
     world.wait_for_holder(vip, 1).await?;
     owner.ip_command(&add_route).await?;
-    world.wait_for_holder(vip, 0).await
+    world.wait_for_holder(vip, 0).await?;
+
+    // Without the rule, replies leave through the management gateway.
+    management.link_up(Segment::Clients)?;
+    let delete_rule = format!("rule del from {vip} lookup 100");
+    owner.ip_command(&delete_rule).await?;
+    world.wait_for_holder(vip, 1).await?;
+    expect_problem(&world, "node_degraded", "check `ip route` and `ip rule`").await?;
+    // Clients show that the rule is not needed.
+    world.cluster.nodes[1].host().ip_command(&delete_rule).await?;
+    let options = LoadOptions {
+        rate: Some(10.0),
+        requests_per_connection: Some(1),
+        ..LoadOptions::new(format!("http://{vip}:{PORT}/"))
+    };
+    let _clients = Load::start(&world.client, &options).await?;
+    world.wait_for_holder(vip, 0).await?;
+    world.wait_for_problem("node_degraded", false).await?;
+    world.wait_for_problem("group_clients_failing", false).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_planned_failover_tests_the_pools_that_have_no_monitor() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, _probe) = float(&world, |group| group.failback.enabled = false).await?;
+    // Pings still get through, so the standby has no reason for doubt.
+    let (standby, port) = (world.cluster.nodes[1].host(), world.origins[0].http().port());
+    let chain = "add table inet t; add chain inet t c { type filter hook output priority 0; }";
+    nft(
+        standby,
+        &format!(
+            "{chain}; add rule inet t c ip daddr {} tcp dport {port} drop",
+            world.origins[0].host().ip()
+        ),
+    )
+    .await?;
+    let refused = world.cluster.client().fail_over("floating", None).await.err();
+    ensure!(
+        refused.as_ref().is_some_and(|it| it.to_string().contains("(pools affected: 1)")),
+        "{refused:?}"
+    );
+    world.expect_sole_holder(&[vip.into()], 0).await?;
+    expect_problem(&world, "pool_fails_on_node", "pool web: node-2").await?;
+    nft(standby, "delete table inet t").await?;
+    world.wait_for_problem("node_degraded", false).await?;
+    world.cluster.client().fail_over("floating", None).await?;
+    world.wait_for_holder(vip, 1).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -333,6 +383,16 @@ async fn a_pool_that_is_down_only_on_the_standby_is_no_outage() -> Result<()> {
     expect_problem(&world, "member_down", "node-2").await?;
     let problems = world.cluster.client().status().await?.diagnostics;
     ensure!(problems.iter().all(|it| it.code != "virtual_server_unserved"), "{problems:?}");
+
+    // The standby stays degraded while the members are offline for a deployment.
+    expect_problem(&world, "node_degraded", "node-2").await?;
+    let (client, wait) = (world.cluster.client(), WriteOptions::new().wait_applied());
+    let member = world.origins[0].http().to_string();
+    client.member_action("web", &member, MemberAction::ForceOffline, &wait).await?;
+    expect_problem(&world, "virtual_server_unserved", "virtual server web").await?;
+    ensure!(client.fail_over("floating", None).await.is_err(), "a planned failover went there");
+    client.member_action("web", &member, MemberAction::Enable, &wait).await?;
+    world.wait_for_problem("virtual_server_unserved", false).await?;
     cut(&world, &[0], world.origins[0].host())?;
     expect_problem(&world, "virtual_server_unserved", "virtual server web").await
 }
@@ -376,48 +436,6 @@ async fn a_group_leaves_a_node_whose_switch_port_drops_large_packets() -> Result
     world.wait_for_problem("group_clients_failing", false).await?;
     ensure!(transition_count(&world).await? == before, "the group moved");
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_firewall_rule_that_blocks_a_listener_is_reported() -> Result<()> {
-    let world = World::start(1).await?;
-    let (vip, probe) = float(&world, |group| group.failback.enabled = false).await?;
-    let nft = async |script: &str| {
-        let mut command = world.cluster.nodes[0].host().command("nft");
-        command.arg(script);
-        process::run(command, LIMIT)
-            .await
-            .map(|it| String::from_utf8_lossy(&it.stdout).into_owned())
-    };
-    let standby = world.cluster.nodes[1].host().ip();
-    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
-    // The standby resets each connection that succeeded.
-    nft(&format!(
-        "{chain}; add rule inet t c ip saddr {standby} tcp dport {PORT} tcp flags rst counter"
-    ))
-    .await?;
-    let has_passed =
-        async || nft("list table inet t").await.is_ok_and(|it| !it.contains("packets 0 "));
-    wait_for("a test by the standby", RETURN_LIMIT, has_passed).await?;
-
-    nft(&format!("add rule inet t c tcp dport {PORT} drop")).await?;
-    let text = format!(
-        "clients of virtual server web fail: node-1: node-2 can no longer connect to {vip}:{PORT};"
-    );
-    expect_problem(&world, "group_clients_failing", &text).await?;
-    world.expect_sole_holder(&[vip.into()], 0).await?;
-    let overview = world.cluster.client().ha().await?;
-    ensure!(overview.problems.iter().any(|it| it.contains(&text)), "{:?}", overview.problems);
-
-    world.cluster.client().fail_over("floating", None).await?;
-    expect_problem(&world, "listeners_were_unreachable", "while node-1 was the owner").await?;
-    nft("delete table inet t").await?;
-    world.cluster.client().fail_over("floating", None).await?;
-    for code in ["listeners_were_unreachable", "group_clients_failing"] {
-        world.wait_for_problem(code, false).await?;
-    }
-    probe.wait_for_answers(100, LIMIT).await?;
-    world.expect_sole_holder(&[vip.into()], 0).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

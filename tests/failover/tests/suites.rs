@@ -30,6 +30,7 @@ mod packet_selection;
 mod packet_takeover;
 mod pair;
 mod serving;
+mod serving_listeners;
 mod starved;
 mod strangers;
 mod takeover;

@@ -111,13 +111,6 @@ diagnoses! {
         about Subject::new(Kind::TrafficGroup, group).on(node);
         says "traffic group {group}: {other} could serve clients that fail on {node}; to move the group, run \
             `ballastctl ha failover {group} --to {other}`";
-        /// These listeners were unreachable when the node last owned the group. Only an owner can be tested, so the
-        /// problem stays until the node owns the group again, or for an hour.
-        ListenersWereUnreachable(Warning, "listeners_were_unreachable") { group: String, node: String, addresses: Vec<String> }
-        about Subject::new(Kind::TrafficGroup, group).on(node);
-        says "traffic group {group}: {addresses} could not be reached while {node} was the owner; check that node's \
-            firewall before the group returns there",
-            addresses = some_of(addresses);
         /// A node cannot serve a pool that another node can serve. The cause is usually that node's network.
         PoolFailsOnNode(Warning, "pool_fails_on_node") { pool: String, node: String, other: String }
         about Subject::new(Kind::Pool, pool).on(node);
@@ -226,9 +219,10 @@ diagnoses! {
             kind = term("tracked", kind.as_str()),
             colon = if *kind == TrackedKind::Network && *loss != Loss::Recovering { ":" } else { "" },
             loss = loss.phrase();
-        /// The node has no default route, although it had one or another node has one.
+        /// Replies from the floating addresses have no default route, although they had one or have one on another node.
         NoDefaultRoute(Warning, "no_default_route") { is_ipv6: bool }
-        says "the node has no {family} default route, so it cannot reply to clients on other networks",
+        says "the node has no {family} default route for replies to clients on other networks; check `ip route` and \
+            `ip rule`",
             family = if *is_ipv6 { "IPv6" } else { "IPv4" };
         /// Small pings are answered and full-size ones are not, although they were before or are on another node.
         LargePacketsLost(Warning, "large_packets_lost") { to_members: bool }
@@ -245,6 +239,12 @@ diagnoses! {
         ListenersUnreachable(Warning, "listeners_unreachable") { other: String, addresses: Vec<String> }
         says "{other} can no longer connect to {addresses}; check the owner's firewall and that no other host uses \
             the address, or move the group with `ballastctl ha failover`",
+            addresses = some_of(addresses);
+        /// These listeners were unreachable when the node last owned the group. Only an owner can be tested, so the node
+        /// stays degraded until it owns the group again.
+        ListenersWereUnreachable(Warning, "listeners_were_unreachable") { group: String, node: String, addresses: Vec<String> }
+        says "{addresses} could not be reached when the node last owned the group; check its firewall, then run \
+            `ballastctl ha failover {group} --to {node}`",
             addresses = some_of(addresses);
         /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}

@@ -151,7 +151,10 @@ pub(crate) async fn failover(call: &Call) -> Answer {
         return Err(Failure::missing(Kind::TrafficGroup, call.name()));
     }
     let reports = reports(&call.app, config).await;
-    let planned = moves::plan(config, &reports, call.name(), request.to.as_deref())?;
+    let mut planned = moves::plan(config, &reports, call.name(), request.to.as_deref())?;
+    if request.to.is_none() {
+        planned = serving::check_listeners(&reports, planned)?;
+    }
     let outages = visible_outages(call, &snapshot.state, &reports).await;
     let planned = serving::check(config, &reports, &outages, planned)?;
     let report = carry_out(&call.app, config, planned).await;
@@ -194,7 +197,8 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
     }
     let outages = visible_outages(call, &snapshot.state, &reports).await;
     let moves = owned_by(&reports, name).into_iter().map(|group| async {
-        let planned = moves::plan(config, &reports, &group, None);
+        let planned = moves::plan(config, &reports, &group, None)
+            .and_then(|planned| serving::check_listeners(&reports, planned));
         match planned.and_then(|planned| serving::check(config, &reports, &outages, planned)) {
             Ok(planned) => carry_out(&call.app, config, planned).await,
             Err(failure) => MoveReport {

@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use ballast_model::diagnostic::{ServingProblem, Severity, SiteProblem};
-use ballast_model::status::{NodeReport, Outcomes, Trouble, Verdict};
+use ballast_model::ha::{GroupState, GroupStatus};
+use ballast_model::status::{NodeReport, NodeStatus, Outcomes, Trouble, Verdict};
 use ballast_model::{Config, Diagnostic, Kind};
 
 use super::members::observers;
+
+/// How long after a failover the old owner can have outcomes: its last requests time out, and their window passes.
+const HANDED_OVER_MS: u64 = 90_000;
 
 /// The critical problems first, and among them the pools, because they cause the others.
 pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
@@ -22,12 +26,28 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
             all.entry((kind, name)).or_default().push((node, outcomes));
         }
     }
-    let problems = all.into_iter().filter_map(|((kind, name), by_node)| {
+    let former_owners: Vec<_> =
+        observers(nodes).into_iter().filter(|it| has_handed_over(it.1)).map(|it| it.0).collect();
+    let problems = all.into_iter().filter_map(|((kind, name), mut by_node)| {
+        let is_served = |it: &Outcomes| !it.is_empty() && !it.is_stale && it.failed_count == 0;
+        if by_node.iter().any(|(node, it)| is_served(it) && !former_owners.contains(node)) {
+            by_node.retain(|(node, _)| !former_owners.contains(node));
+        }
         Some((kind, problem(config, (kind, name), Outcomes::judge(&by_node)?)?))
     });
     let mut problems: Vec<_> = problems.collect();
     problems.sort_by_key(|(kind, it)| (it.severity != Severity::Critical, *kind != Kind::Pool));
     problems.into_iter().map(|(_, problem)| problem).collect()
+}
+
+/// Whether a node has just given up its last traffic group.
+fn has_handed_over(status: &NodeStatus) -> bool {
+    let groups = || status.ha.iter().flat_map(|it| &it.groups);
+    // A node that has only started has had one transition.
+    let has_left = |it: &GroupStatus| {
+        it.transitions_total > 2 && it.since_ms.abs_diff(ballast_clock::now_ms()) < HANDED_OVER_MS
+    };
+    groups().all(|it| it.state != GroupState::Active) && groups().any(has_left)
 }
 
 fn problem(

@@ -15,7 +15,7 @@ use axum::extract::State as Extract;
 use axum::routing::post;
 use axum::{Json, Router};
 use ballast_model::ha::MoveReport;
-use ballast_model::{Message, MessageKey, message};
+use ballast_model::{Diagnostic, Message, MessageKey, message};
 use ballast_vrrp::announce::MacAddress;
 use ballast_vrrp::{NodeId, State};
 use serde::{Deserialize, Serialize};
@@ -72,6 +72,7 @@ impl Ha {
             .route(&format!("/{HEARTBEAT}"), post(heartbeat::report))
             .route(&format!("/{SERVES}"), post(serving::respond))
             .route(&format!("/{}", serving::inbound::CONNECTS), post(serving::inbound::respond))
+            .route(&format!("/{}", serving::target::REACHES), post(serving::target::respond))
             .with_state(Arc::clone(&self.0))
     }
 
@@ -128,6 +129,12 @@ impl Inner {
             .load_full()
             .ok_or_else(|| message!("failover.node_starting", "this node is starting"))?;
         let store = &attached.store;
+        let refusal = |error: Message| {
+            message!("failover.refused", "node {to} cannot take over: {error}", to, error)
+        };
+        if let Some(hindrance) = serving::target::test(self, store, group, target_id).await {
+            return Err(refusal(Diagnostic::from(hindrance).to_message()));
+        }
         let started = Instant::now();
         // Until all is done: who connects meanwhile is told to come again, too.
         let _quiet = self.view.quiesce(self.held_of(group), QUIESCE_LIMIT).await;
@@ -145,12 +152,9 @@ impl Inner {
         let asked = store.peers().call::<_, TookOver>(target_id, TAKE_OVER, &ask, TAKE_OVER_LIMIT);
         let answer = asked.await;
         let refused = match &answer {
-            Ok(TookOver { error: Some(error), error_key }) => Some(message!(
-                "failover.refused",
-                "node {to} cannot take over: {error}",
-                to,
-                error = Message::from_parts(error, error_key.clone())
-            )),
+            Ok(TookOver { error: Some(error), error_key }) => {
+                Some(refusal(Message::from_parts(error, error_key.clone())))
+            }
             Err(error) if error.is_certainly_not_sent() => Some(message!(
                 "failover.unreachable",
                 "cannot reach node {to}: {error}",

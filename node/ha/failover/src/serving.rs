@@ -5,7 +5,7 @@
 //! listeners, routes, packet size ─┴─► failing here ──► asks the other nodes ──► compare ──► VRRP priority, BGP routes
 //! ```
 //!
-//! Invariant: while nothing fails, no member gets a connection and no node is asked about pools.
+//! Invariant: while nothing fails and no failover is planned, no member gets a connection and no node is asked about pools.
 //!
 //! [ADR 37]: ../../../../docs/adr/0037-health-by-outcomes.md
 
@@ -31,6 +31,7 @@ pub(crate) mod packet_size;
 mod peers;
 mod probes;
 pub(crate) mod routes;
+pub(crate) mod target;
 
 use compare::{Advantage, Peer};
 use damping::Damping;
@@ -47,6 +48,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const GRACE: Duration = Duration::from_secs(2);
 /// A node counts as getting a group's traffic for this long after a failover, until the new owner has reported.
 const ATTRACTS_AFTER: Duration = Duration::from_secs(2);
+/// A node tests the pools for this long before a failback, which is enough to find a fault and compare it.
+const FAILBACK_TEST_US: u64 = 5_000_000;
 /// The shortest time between two announcements that recoveries cause.
 const REANNOUNCE_PAUSE: Duration = Duration::from_secs(3);
 
@@ -61,6 +64,8 @@ pub(crate) struct Serving {
     /// Whether something has recovered since the addresses were last announced for that reason, and when that was.
     has_recovered: bool,
     reannounced_at: Option<Instant>,
+    /// The connections that had been accepted at the last turn, while a routing rule is missing.
+    accepted_total: Option<u64>,
     /// By node ID.
     peers: BTreeMap<u64, Peer>,
     /// Worked out when it is first needed, for the configuration with that index.
@@ -147,9 +152,21 @@ impl Inner {
         self.serving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn is_about_to_fail_back(&self) -> bool {
+        let published = self.published.load();
+        let mut left = published.groups.iter().filter_map(|it| it.view.failback_in_us);
+        left.any(|it| (1..FAILBACK_TEST_US).contains(&it))
+    }
+
     /// Why this node yields to another, by group.
     pub(crate) fn serving_hindrances(&self) -> BTreeMap<String, Vec<Hindrance>> {
-        self.serving().hindrances.clone()
+        let serving = self.serving();
+        let mut all = serving.hindrances.clone();
+        let unreachable = serving.inbound.hindrances(self).into_iter();
+        for (group, hindrance) in unreachable.filter(|it| !serving.needed_at.contains_key(&it.0)) {
+            all.entry(group).or_default().push(hindrance);
+        }
+        all
     }
 
     /// The groups that another node leaves to this one, because it cannot serve them.
@@ -167,7 +184,7 @@ impl Inner {
     /// The problems that the comparison has found, apart from those that a group's status shows.
     pub(crate) fn serving_problems(&self) -> Vec<Diagnostic> {
         let serving = self.serving();
-        [serving.problems.clone(), serving.inbound.problems(&self.node_name)].concat()
+        [serving.problems.clone(), serving.inbound.problems(self)].concat()
     }
 }
 
@@ -188,7 +205,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         let now = Instant::now();
         // A group must not fail back to a node that has started without a path to the members.
         let fails_back = || config.vrrp_groups().any(|it| it.spec.failback.enabled);
+        serving.review_lost_rules(&inner, config, now);
         let is_in_doubt = serving.observe(&inner, now)
+            | inner.is_about_to_fail_back()
             | peers::follow(&inner, &mut serving, now)
             | (std::mem::take(&mut is_first) && fails_back());
         if is_in_doubt {

@@ -37,7 +37,7 @@ pub(super) fn status(overview: &HaOverview, colours: bool) -> String {
     warn(&mut text, &overview.problems, colours);
     if overview.groups.is_empty() {
         text.push_str(
-            "\nno traffic groups use VRRP; for those that use BGP, run `ballastctl bgp status`",
+            "\nno traffic groups that you can see use VRRP; for those that use BGP, run `ballastctl bgp status`",
         );
     } else {
         let mut table = Table::new(&["GROUP", "ADDRESSES", "OWNER", "NEXT"]);

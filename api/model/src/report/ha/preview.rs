@@ -138,6 +138,14 @@ pub fn preview(situation: &Situation<'_>) -> Preview {
                 why
             ));
         }
+        if let Some(best) = best.filter(|it| it.priority < PRIORITY_HEALTHY_MIN) {
+            preview.warn(message!(
+                "preview.next_is_degraded",
+                "traffic group {name} would move to {node}, which is degraded; `ballastctl ha status` shows why",
+                name,
+                node = best.node
+            ));
+        }
         let to = best.map(|best| best.node.clone());
         let Message { text: why, key: why_key } = why;
         preview.moves.push(GroupMove { group: name.to_owned(), from, to, why, why_key });

@@ -53,16 +53,21 @@ pub(super) fn plan(
         return Ok(Planned { group: group.to_owned(), from: Some(to.clone()), to, ask: None });
     }
     if let Some(why) = unfit(config, reports, group, &to) {
-        return Err(not_able(message!(
-            "api.node_ineligible",
-            "node {to} cannot own traffic group {group}: {why}",
-            to,
-            group,
-            why
-        )));
+        return Err(ineligible(&to, group, &why));
     }
     let ask = Some(from.clone().unwrap_or_else(|| to.clone()));
     Ok(Planned { group: group.to_owned(), from, to, ask })
+}
+
+/// A move to a node that must not own the group.
+pub(super) fn ineligible(to: &str, group: &str, why: &Message) -> Failure {
+    not_able(message!(
+        "api.node_ineligible",
+        "node {to} cannot own traffic group {group}: {why}",
+        to,
+        group,
+        why = why.clone()
+    ))
 }
 
 /// A move that the state of things does not allow.

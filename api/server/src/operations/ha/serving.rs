@@ -5,7 +5,7 @@ use ballast_model::ha::TrackedKind;
 use ballast_model::status::NodeReport;
 use ballast_model::{Config, Diagnostic, State, TrafficGroupSpec, message};
 
-use super::moves::{Planned, not_able};
+use super::moves::{Planned, ineligible, not_able};
 use crate::base::failure::Answer;
 use crate::context::app::App;
 use crate::status::groups::part;
@@ -70,6 +70,19 @@ pub(super) fn check(
             to,
             outage = outage.to_message()
         ))),
+    }
+}
+
+/// Refuses a move to a node whose listeners were unreachable. Nothing can show that they have recovered, so this check is only
+/// for a target that the operator has not named.
+pub(super) fn check_listeners(reports: &[NodeReport], planned: Planned) -> Answer<Planned> {
+    let Planned { group, to, from, .. } = &planned;
+    let target = reports.iter().find(|it| it.name == *to && from.is_some());
+    let mut causes =
+        target.and_then(|it| part(it, group)).into_iter().flat_map(|it| &it.diagnostics);
+    match causes.find(|it| matches!(it.read(), Some(Hindrance::ListenersWereUnreachable { .. }))) {
+        Some(cause) => Err(ineligible(to, group, &cause.to_message())),
+        None => Ok(planned),
     }
 }
 

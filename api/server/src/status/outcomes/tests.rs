@@ -65,3 +65,27 @@ fn old_failures_count_only_until_another_node_has_steady_traffic() {
         |count| Outcomes::judge(&[("a", old), ("b", Outcomes::new(count, 0))]).is_some();
     assert_eq!([0, 19, 20].map(is_problem), [true, true, false]);
 }
+
+#[test]
+fn a_node_that_has_just_handed_over_is_not_judged_while_the_new_owner_serves() {
+    let count = |left_ago_ms: u64, of_owner: Outcomes| {
+        let mut nodes = [report("a", 1), report("b", 2)];
+        for (node, recent) in nodes.iter_mut().zip([Outcomes::new(10, 10), of_owner]) {
+            node.status.as_mut().unwrap().pools =
+                vec![PoolStatus { name: "web".to_owned(), recent }];
+        }
+        let part = GroupStatus {
+            state: GroupState::Backup,
+            since_ms: ballast_clock::now_ms() - left_ago_ms,
+            transitions_total: 3,
+            ..GroupStatus::default()
+        };
+        nodes[0].status.as_mut().unwrap().ha.get_or_insert_default().groups = vec![part];
+        problems(&Config::default(), &nodes).len()
+    };
+    assert_eq!(count(0, Outcomes::new(3, 0)), 0);
+    assert_eq!(count(0, Outcomes::new(3, 1)), 1);
+    assert_eq!(count(0, Outcomes::default()), 1);
+    // These clients come to the node's own address.
+    assert_eq!(count(2 * HANDED_OVER_MS, Outcomes::new(3, 0)), 1);
+}

@@ -21,8 +21,11 @@ pub(super) fn sight(pool: &Pool, now_ms: u64) -> PoolSight {
     let traffic = || pool.members().iter().map(|it| &it.state.traffic);
     PoolSight {
         is_down: match pool.why_unserved(now_ms) {
-            // An operator has caused this. Without a quorum, it may hold on one node only.
-            None | Some(NoMember::AllDisabled) => false,
+            None => false,
+            // An operator has caused this. What counts is whether the members would work here when they are enabled again.
+            Some(NoMember::AllDisabled) => {
+                !pool.members().iter().any(|it| it.state.is_available(now_ms))
+            }
             Some(NoMember::NoMembers) => !pool.spec().dns_members.is_empty(),
             Some(_) => true,
         },

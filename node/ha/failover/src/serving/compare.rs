@@ -18,8 +18,11 @@ pub(crate) struct Report {
     pub(super) failing: BTreeSet<Need>,
     /// The groups that it could take, or that it announces.
     pub(super) groups: BTreeSet<String>,
-    /// The groups that it could take if it were not in maintenance.
+    /// The groups that it takes only as a last resort: it is in maintenance, or its listeners were unreachable.
     pub(super) in_maintenance: BTreeSet<String>,
+    /// For IPv4 and IPv6, whether it replies to clients without a source-based routing rule.
+    #[serde(default)]
+    pub(super) uses_main_table: [bool; 2],
 }
 
 /// What is known of another traffic node.
@@ -75,9 +78,7 @@ impl Own<'_> {
 
 impl Advantage<'_> {
     pub(super) fn pools(&self) -> impl Iterator<Item = &str> {
-        self.gain
-            .iter()
-            .filter_map(|it| if let Need::Pool(pool) = it { Some(pool.as_str()) } else { None })
+        self.gain.iter().filter_map(|it| it.pool())
     }
 
     /// For each route, whether it is the IPv6 one.
@@ -104,7 +105,10 @@ pub(super) fn best<'a>(
 }
 
 fn failing<'a>(own: &Own<'a>) -> impl Iterator<Item = &'a Need> {
-    own.failing.iter().filter(|it| own.needs.all.contains_key(it))
+    let (needs, attracts) = (own.needs, own.attracts);
+    own.failing
+        .iter()
+        .filter(move |it| needs.all.contains_key(it) || !attracts && needs.paused.contains(it))
 }
 
 fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
@@ -167,7 +171,7 @@ mod tests {
             served: &failing - &there,
             failing: there.clone(),
             groups: ["g".to_owned()].into(),
-            in_maintenance: BTreeSet::new(),
+            ..Report::default()
         };
         let peer = Peer { is_heard, report, unserved: there, ..Peer::default() };
         let own = Own { group: "g", needs: &needs, failing: &failing, attracts: role != "standby" };
@@ -184,7 +188,7 @@ mod tests {
             ("ab", "a", [true, true]),
             ("a", "ab", [false, false]),
             ("a", "b", [false, true]),
-            ("p", "", [false, false]),
+            ("p", "", [false, true]),
             ("a", "p", [false, true]),
             ("a", "x", [true, true]),
             ("r", "b", [true, true]),

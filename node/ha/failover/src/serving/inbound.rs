@@ -15,11 +15,16 @@ use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
 use ballast_model::{Config, Diagnostic, Transport};
 use ballast_vrrp::State;
 use futures_util::future::join_all;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::needs::listens_on;
 use crate::Inner;
 use crate::kernel::accepts_syn;
+
+mod clients;
+mod stored;
+
+use clients::Clients;
 
 /// Path below `/peer/v1/`.
 pub(crate) const CONNECTS: &str = "ha/connects";
@@ -29,8 +34,6 @@ const CONNECT_LIMIT: Duration = Duration::from_millis(1_500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Failures in a row that make a fault.
 const FALL_COUNT: u32 = 3;
-/// How long a fault is remembered that can no longer be tested.
-const FAULT_LIFE: Duration = Duration::from_secs(3_600);
 /// Most virtual servers that are tested at one turn.
 const SERVER_MAX_COUNT: usize = 16;
 /// Most listeners that are tested for one virtual server and group.
@@ -54,12 +57,13 @@ struct Server {
     /// For each listener, the failures in a row since it last passed. None if it is not known to pass.
     failures: BTreeMap<SocketAddr, Option<u32>>,
     tested_at: Option<Instant>,
-    /// Whether this node has owned the group since the last test.
+    /// Whether `failures` is about this node's present time as the owner.
     is_current: bool,
+    /// Whether the listeners last passed on another node, and have not passed here since.
+    is_unproven: bool,
     /// The node that ran the last test.
     tested_by: String,
-    /// The connections that had been accepted when the previous test ended.
-    accepted_total: u64,
+    clients: Clients,
 }
 
 impl Server {
@@ -72,17 +76,21 @@ impl Server {
     }
 
     /// Takes in a test. Returns whether clients get through although the other node does not.
-    fn finish(&mut self, passed: &BTreeSet<SocketAddr>, accepted_total: u64) -> bool {
+    fn finish(&mut self, passed: &BTreeSet<SocketAddr>, accepted_total: u64, now: Instant) -> bool {
         // Before the first failure, clients may have connected just ahead of the fault.
-        let has_clients =
-            self.is_current && self.is_suspect() && accepted_total > self.accepted_total;
-        (self.accepted_total, self.is_current) = (accepted_total, true);
+        let is_ongoing = self.is_current && self.is_suspect();
+        let has_clients = is_ongoing && self.clients.get_through(accepted_total, now);
+        if !is_ongoing {
+            self.clients.mark(accepted_total, now, self.is_current && !passed.is_empty());
+        }
+        self.is_current = true;
         for (listener, failures) in &mut self.failures {
             *failures = match passed.contains(listener) {
                 true => Some(0),
                 false => failures.map(|it| it.saturating_add(1)),
             };
         }
+        self.is_unproven &= self.is_suspect();
         has_clients && !self.failures.keys().any(|it| passed.contains(it))
     }
 
@@ -130,54 +138,101 @@ impl Inbound {
         }
     }
 
-    /// The servers to test now, those that are failing first. The others keep a confirmed fault for a while.
-    fn due(&mut self, is_testable: impl Fn(&Key) -> bool) -> Vec<Key> {
+    /// The servers to test now, those that are failing first. The others keep only a confirmed fault.
+    fn due(&mut self, owns: impl Fn(&str) -> bool, is_testable: impl Fn(&str) -> bool) -> Vec<Key> {
         let mut due = Vec::new();
         for (key, server) in &mut self.servers {
-            if is_testable(key) {
+            if owns(&key.0) && is_testable(&key.1) {
                 due.push((!server.is_suspect(), server.tested_at, key));
                 continue;
             }
-            let is_recent = server.tested_at.is_some_and(|at| at.elapsed() < FAULT_LIFE);
             let failures = server.failures.values_mut().flatten();
-            failures.filter(|it| **it < FALL_COUNT || !is_recent).for_each(|it| *it = 0);
-            server.is_current = false;
+            failures.filter(|it| **it < FALL_COUNT).for_each(|it| *it = 0);
+            server.is_current = owns(&key.0) && server.is_suspect();
         }
         due.sort_unstable();
         due.into_iter().take(SERVER_MAX_COUNT).map(|it| it.2.clone()).collect()
     }
 
-    /// One problem for each group that has unreachable listeners.
-    pub(super) fn problems(&self, node: &str) -> Vec<Diagnostic> {
-        let mut groups = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
-        for ((group, name), server) in
-            self.servers.iter().filter(|it| it.1.unreached().next().is_some())
-        {
-            let (names, addresses) =
-                groups.entry((group, server.is_current.then_some(&server.tested_by))).or_default();
-            names.push(name.clone());
-            addresses.extend(server.unreached().map(|it| it.to_string()));
+    /// Without another node to run the test, only clients can show that a fault is over.
+    fn trust_clients(&mut self, accepted: impl Fn(&str) -> u64) {
+        for ((_, name), server) in self.servers.iter_mut().filter(|it| it.1.is_current) {
+            if server.clients.get_through(accepted(name), Instant::now()) {
+                server.forget_failures();
+            }
         }
-        let problems = groups.into_iter().map(|((group, other), (virtual_servers, addresses))| {
-            let Some(other) = other else {
-                let (group, node) = (group.clone(), node.to_owned());
-                return HaProblem::ListenersWereUnreachable { group, node, addresses }.into();
-            };
-            let cause = Hindrance::ListenersUnreachable { other: other.clone(), addresses }.into();
-            let causes = vec![NodeHindrance { node: node.to_owned(), cause }];
+    }
+
+    /// The virtual servers with unreachable listeners, and those listeners, by group.
+    fn faults(&self, is_wanted: impl Fn(&str, &Server) -> bool) -> BTreeMap<&String, Fault<'_>> {
+        let mut groups = BTreeMap::<_, Fault<'_>>::new();
+        for ((group, name), server) in &self.servers {
+            if server.unreached().next().is_some() && is_wanted(group, server) {
+                let fault = groups.entry(group).or_default();
+                fault.virtual_servers.push(name.clone());
+                fault.addresses.extend(server.unreached().map(|it| it.to_string()));
+                fault.tested_by = &server.tested_by;
+            }
+        }
+        groups
+    }
+
+    /// One problem for each group that this node owns, and that has unreachable listeners.
+    pub(super) fn problems(&self, inner: &Inner) -> Vec<Diagnostic> {
+        let faults = self.faults(|group, server| server.is_current && owns(inner, group));
+        let problems = faults.into_iter().map(|(group, fault)| {
+            let Fault { virtual_servers, addresses, tested_by } = fault;
+            let cause = Hindrance::ListenersUnreachable { other: tested_by.to_owned(), addresses };
+            let causes = vec![NodeHindrance { node: inner.node_name.clone(), cause: cause.into() }];
             let (group, sites, pools) = (group.clone(), Vec::new(), Vec::new());
             HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
         });
         problems.collect()
     }
+
+    /// The groups that another node should own. Either this node had unreachable listeners when it last owned the group,
+    /// or it has had them since it took the group from a node where they worked.
+    pub(super) fn hindrances(&self, inner: &Inner) -> BTreeMap<String, Hindrance> {
+        let faults =
+            self.faults(|group, it| !owns(inner, group) || it.is_current && it.is_unproven);
+        let hindrances = faults.into_iter().map(|(group, Fault { addresses, tested_by, .. })| {
+            let (name, node) = (group.clone(), inner.node_name.clone());
+            let hindrance = match owns(inner, group) {
+                true => Hindrance::ListenersUnreachable { other: tested_by.to_owned(), addresses },
+                false => Hindrance::ListenersWereUnreachable { group: name, node, addresses },
+            };
+            (group.clone(), hindrance)
+        });
+        hindrances.collect()
+    }
+}
+
+/// The unreachable listeners of one group.
+#[derive(Default)]
+struct Fault<'a> {
+    virtual_servers: Vec<String>,
+    addresses: Vec<String>,
+    tested_by: &'a str,
+}
+
+fn owns(inner: &Inner, group: &str) -> bool {
+    inner.state_of(group) == Some(State::Active)
 }
 
 /// Has this node's listeners tested until it stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // Until the first configuration is applied, the stored faults would be discarded as those of deleted groups.
+    while inner.snapshot.load().state.config.nodes.is_empty() {
+        if inner.stop.run_until_cancelled(sleep(super::INTERVAL)).await.is_none() {
+            return;
+        }
+    }
+    let mut file = stored::File::load(&inner);
     while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
         inner.stop.run_until_cancelled(test(&inner)).await;
+        file.update(&inner).await;
     }
 }
 
@@ -188,11 +243,12 @@ async fn test(inner: &Inner) -> Option<()> {
             (inner.snapshot.load(), inner.view.not_listening(), inner.serving());
         let inbound = &mut serving.inbound;
         inbound.follow(snapshot.index, &snapshot.state.config);
-        let due = inbound.due(|(group, server)| {
-            other.is_some()
-                && inner.state_of(group) == Some(State::Active)
-                && !unbound.contains(server)
-        });
+        let is_testable = |server: &str| other.is_some() && !unbound.contains(server);
+        let due = inbound.due(|group| owns(inner, group), is_testable);
+        if other.is_none() && inbound.servers.values().any(|it| it.is_current) {
+            let accepted = inner.view.accepted_totals();
+            inbound.trust_clients(|name| accepted.get(name).copied().unwrap_or_default());
+        }
         let servers = due.iter().filter_map(|key| inbound.servers.get(key));
         let listeners: BTreeSet<_> = servers.flat_map(|it| it.failures.keys().copied()).collect();
         (due, listeners)
@@ -207,7 +263,11 @@ async fn test(inner: &Inner) -> Option<()> {
     let mut is_shut_out = false;
     for key in due {
         let Some(server) = serving.inbound.servers.get_mut(&key) else { continue };
-        is_shut_out |= server.finish(&passed, accepted.get(&key.1).copied().unwrap_or_default());
+        is_shut_out |= server.finish(
+            &passed,
+            accepted.get(&key.1).copied().unwrap_or_default(),
+            Instant::now(),
+        );
         (server.tested_at, server.tested_by) = (Some(Instant::now()), tested_by.clone());
     }
     // The same rule probably keeps that node from the virtual servers that have no clients just now.
@@ -226,17 +286,24 @@ pub(crate) async fn respond(
     let config = &snapshot.state.config;
     let floating: BTreeSet<_> =
         config.vrrp_groups().flat_map(|it| &it.spec.addresses).map(|it| it.address).collect();
-    let listeners = listeners.into_iter().filter(|it| floating.contains(&it.ip()));
+    // Around a failover, this node may have the address too, and then connects to itself.
+    let is_local = || {
+        let published = inner.published.load();
+        let held = published.groups.iter().flat_map(|it| it.held.iter().copied());
+        let assigned = published.devices.iter().flat_map(|it| &it.addresses).map(|it| it.address);
+        held.chain(assigned).any(|address| listeners.iter().any(|it| it.ip() == address))
+    };
+    let was_local = is_local();
     let tests = listeners
+        .iter()
+        .copied()
+        .filter(|it| floating.contains(&it.ip()))
         .take(SERVER_MAX_COUNT * LISTENER_MAX_COUNT)
         .map(async |it| accepts_syn(it, CONNECT_LIMIT).await.then_some(it));
     let passed: BTreeSet<_> = join_all(tests).await.into_iter().flatten().collect();
     let is_impaired = inner.published.load().groups.iter().any(|it| it.layout.is_impaired());
-    // After a failover during the test, this node has connected to itself.
-    let mut owned =
-        config.vrrp_groups().filter(|it| inner.state_of(&it.name) == Some(State::Active));
-    let has_moved = owned.any(|group| passed.iter().any(|it| listens_on(it.ip(), &group.spec)));
-    if has_moved
+    if was_local
+        || is_local()
         || is_impaired
         || [false, true].into_iter().any(|it| inner.lost_route(it).is_some())
     {
@@ -244,11 +311,14 @@ pub(crate) async fn respond(
     }
     // If this node takes the group over, the same listeners must be reachable here.
     let mut serving = inner.serving();
-    for (listener, failures) in serving.inbound.servers.values_mut().flat_map(|it| &mut it.failures)
-    {
-        if passed.contains(listener) {
+    serving.inbound.follow(snapshot.index, config);
+    let servers = serving.inbound.servers.values_mut();
+    for server in servers.filter(|it| it.failures.keys().any(|it| listeners.contains(it))) {
+        for (_, failures) in server.failures.iter_mut().filter(|it| passed.contains(it.0)) {
             failures.get_or_insert(0);
         }
+        server.is_unproven =
+            server.failures.iter().all(|it| it.1.is_none() || passed.contains(it.0));
     }
     Json(Some(passed))
 }
@@ -262,8 +332,10 @@ mod tests {
         let listener = |port: &u16| SocketAddr::from(([192, 0, 2, 1], *port));
         let failures = [80, 443].iter().map(|it| (listener(it), None)).collect();
         let mut server = Server { failures, ..Server::default() };
+        let mut now = Instant::now();
         for (ports, accepted_total) in tests {
-            if server.finish(&ports.iter().map(listener).collect(), *accepted_total) {
+            now += INTERVAL;
+            if server.finish(&ports.iter().map(listener).collect(), *accepted_total, now) {
                 server.forget_failures();
             }
         }
@@ -282,6 +354,9 @@ mod tests {
             unreached_after(&[(both, 1), (&[], 1), (&[], 2), (&[], 2), (&[], 2), (&[], 2)]),
             NONE
         );
+        // Of many clients, only an uptime check still gets through.
+        let busy = [(both, 0), (both, 100), (&[], 150), (&[], 151), (&[], 152), (&[], 153)];
+        assert_eq!(unreached_after(&busy), [80, 443]);
         // The clients may all be those of the other port.
         assert_eq!(unreached_after(&[(both, 1), (&[80], 2), (&[80], 3), (&[80], 4)]), [443]);
     }

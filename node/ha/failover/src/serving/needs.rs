@@ -25,6 +25,13 @@ pub(crate) enum Need {
     LargePackets(Box<Need>),
 }
 
+impl Need {
+    /// The name of the pool, if this is one.
+    pub(super) fn pool(&self) -> Option<&str> {
+        if let Self::Pool(pool) = self { Some(pool) } else { None }
+    }
+}
+
 /// A team's name, or none for what belongs to no team.
 type Tenant = Option<String>;
 
@@ -96,6 +103,8 @@ impl AllNeeds {
                 own.all.insert(Need::Pool(pool.name.clone()), team(&pool.labels));
                 all.probed.extend(connects_to_members(spec).then(|| pool.name.clone()));
             }
+            let paused = own.paused.iter().filter(|_| connects_to_members(spec));
+            all.probed.extend(paused.filter_map(Need::pool).map(str::to_owned));
             for group in config.traffic_groups.iter() {
                 if spec.addresses.iter().any(|it| listens_on(*it, &group.spec)) {
                     let shared = all.groups.entry(group.name.clone()).or_default();

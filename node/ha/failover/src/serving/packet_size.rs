@@ -42,6 +42,8 @@ struct Path {
     test_count: u32,
     asked_at: Option<Instant>,
     lost_count: u32,
+    /// Whether the last test got any reply.
+    has_replied: bool,
     /// Whether the loss is known not to be by design.
     is_confirmed: bool,
 }
@@ -78,12 +80,14 @@ impl Paths {
         urgent.into_iter().chain(routes).chain(pool).map(|it| it.0.clone()).collect()
     }
 
-    fn finish(&mut self, need: &Need, echoes: &[(IpAddr, Echo)], now: Instant) {
-        let Some(path) = self.0.get_mut(need) else { return };
+    /// Takes in a test. Returns whether the path has just gone silent.
+    fn finish(&mut self, need: &Need, echoes: &[(IpAddr, Echo)], now: Instant) -> bool {
+        let Some(path) = self.0.get_mut(need) else { return false };
         (path.tested_at, path.test_count) = (Some(now), path.test_count.saturating_add(1));
         let with =
             |echo| echoes.iter().filter(|it| it.1 == echo).map(|it| it.0).collect::<Vec<_>>();
         let (full, small) = (with(Echo::Full), with(Echo::Small));
+        let has_replied = !full.is_empty() || !small.is_empty();
         if full.is_empty() && !small.is_empty() {
             path.lost_count = path.lost_count.saturating_add(1);
             path.is_confirmed |= path
@@ -94,6 +98,7 @@ impl Paths {
             (path.lost_count, path.is_confirmed) = (0, false);
             path.passed = (!full.is_empty()).then_some((full, now)).or(path.passed.take());
         }
+        std::mem::replace(&mut path.has_replied, has_replied) && !has_replied
     }
 
     /// The paths that lose full-size packets, either for certain or possibly by design.
@@ -139,7 +144,13 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             let pings =
                 pings.map(async |it| (it.ip(), echo(it, REPLY_LIMIT).await.unwrap_or(Echo::None)));
             let echoes = join_all(pings).await;
-            inner.serving().paths.finish(need, &echoes, Instant::now());
+            let mut serving = inner.serving();
+            // A standby has no other sign that it has lost a pool without monitors.
+            if let (true, Need::Pool(pool)) =
+                (serving.paths.finish(need, &echoes, Instant::now()), need)
+            {
+                serving.probes.doubt(pool);
+            }
         });
         inner.stop.run_until_cancelled(join_all(tests)).await;
     }

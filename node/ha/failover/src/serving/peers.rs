@@ -138,10 +138,13 @@ pub(crate) async fn respond(
             && !group.layout.is_impaired()
             && judgements.groups.get(&group.name).is_some_and(|it| it.is_otherwise_fit)
     });
-    let (in_maintenance, mut groups): (_, BTreeSet<_>) =
-        able.map(|it| it.name.clone()).partition(|_| is_in_maintenance);
+    let unreachable = serving.inbound.hindrances(&inner);
+    let (in_maintenance, mut groups): (_, BTreeSet<_>) = able
+        .map(|it| it.name.clone())
+        .partition(|it| is_in_maintenance || unreachable.contains_key(it));
     groups.extend(serving.announced.iter().cloned());
     Json(Report {
+        uses_main_table: [false, true].map(|it| inner.uses_main_table(it)),
         in_maintenance,
         served,
         failing: serving.failing.iter().take(NEED_MAX_COUNT).cloned().collect(),

@@ -4,11 +4,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
+use ballast_model::Config;
 use ballast_model::diagnostic::Hindrance;
 use ballast_model::ha::TrackedKind;
-use ballast_netlink::Netlink;
+use ballast_netlink::{Netlink, Route};
 use tokio::time::sleep;
 
+use super::needs::Need;
+use super::{GRACE, Serving};
 use crate::Inner;
 use crate::tracking::{Seen, Sighting, Target};
 
@@ -30,6 +33,10 @@ pub(crate) struct DefaultRoute {
     has_worked: bool,
     /// Whether it is in a table that a rule selects for replies from a floating address.
     is_by_source: bool,
+    /// The interface and gateway of the last route that was found.
+    way_out: Option<(u32, Option<IpAddr>)>,
+    /// Since when that rule has been missing, so that replies leave another way.
+    rule_lost_at: Option<Instant>,
 }
 
 /// Looks the routes up for the address families that traffic groups use, until the node stops.
@@ -61,9 +68,18 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 seen.routes[family] = DefaultRoute::default();
                 continue;
             }
+            let (before, main) = (&seen.routes[family], main.ok());
+            let way_out_of =
+                |route: &Option<Route>| route.as_ref().map(|it| (it.interface, it.gateway));
+            let has_lost_rule =
+                by_source.is_none() && before.is_by_source && way_out_of(&main) != before.way_out;
+            let rule_lost_at =
+                has_lost_rule.then(|| before.rule_lost_at.unwrap_or_else(Instant::now));
             // A table that has never had a default route leaves that to the main table.
-            let by_source = by_source.filter(|it| it.is_some() || seen.routes[family].is_by_source);
-            let (route, is_by_source) = (by_source.unwrap_or(main.ok()), by_source.is_some());
+            let by_source = by_source.filter(|it| it.is_some() || before.is_by_source);
+            let by_source = by_source.or(has_lost_rule.then_some(None));
+            let (is_by_source, route) = (by_source.is_some(), by_source.unwrap_or(main));
+            let way_out = way_out_of(&route).or(before.way_out);
             let gateway = route.as_ref().and_then(|route| {
                 let device =
                     devices.iter().find(|it| it.index == route.interface && it.mac != [0; 6])?;
@@ -77,8 +93,14 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 (None, _) => false,
             };
             let has_worked = seen.routes[family].has_worked || works;
-            seen.routes[family] =
-                DefaultRoute { exists: Some(route.is_some()), gateway, has_worked, is_by_source };
+            seen.routes[family] = DefaultRoute {
+                exists: Some(route.is_some()),
+                gateway,
+                has_worked,
+                is_by_source,
+                way_out,
+                rule_lost_at,
+            };
         }
     }
 }
@@ -97,7 +119,42 @@ fn fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
     })
 }
 
+impl Serving {
+    /// Accepts that a routing rule was removed on purpose: another node does without one, or no node is better and clients
+    /// still connect here.
+    pub(super) fn review_lost_rules(&mut self, inner: &Inner, config: &Config, now: Instant) {
+        let seen = || inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost_at = seen().routes.each_ref().map(|it| it.rule_lost_at);
+        if lost_at == [None; 2] {
+            self.accepted_total = None;
+            return;
+        }
+        let total = inner.view.accepted_totals().values().sum();
+        // The kernel modes count no connections here, and do not use the rule.
+        let has_clients = self.accepted_total.replace(total).is_some_and(|before| total > before)
+            || config.virtual_servers.iter().all(|it| it.spec.mode.forwards_packets());
+        for (is_ipv6, lost_at) in [false, true].into_iter().zip(lost_at) {
+            let Some(lost_at) = lost_at else { continue };
+            let others = || self.peers.values().map(|it| &it.report);
+            let is_best = || !others().any(|it| it.served.contains(&Need::Route { is_ipv6 }));
+            if others().any(|it| it.uses_main_table[usize::from(is_ipv6)])
+                || has_clients && now.duration_since(lost_at) >= GRACE && is_best()
+            {
+                seen().routes[usize::from(is_ipv6)].is_by_source = false;
+            }
+        }
+    }
+}
+
 impl Inner {
+    /// Whether replies take a default route of the main table that is known to work.
+    pub(super) fn uses_main_table(&self, is_ipv6: bool) -> bool {
+        self.has_route(is_ipv6) && {
+            let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+            !seen.routes[usize::from(is_ipv6)].is_by_source
+        }
+    }
+
     /// What is wrong with a default route, whether or not the node ever had it.
     pub(super) fn route_fault(&self, is_ipv6: bool) -> Option<Hindrance> {
         fault(&self.seen.lock().unwrap_or_else(PoisonError::into_inner), is_ipv6)

@@ -1,0 +1,82 @@
+//! A firewall rule that blocks a listener on one node is reported, and no group stays with that node by Ballast's choice.
+
+use anyhow::{Result, ensure};
+use ballast_client::WriteOptions;
+use ballast_model::Availability;
+use ballast_test_support::{Host, process, wait_for};
+use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, World};
+
+use crate::serving::{expect_problem, float};
+
+const CHAIN: &str = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+
+/// Runs an nftables script, and returns its output.
+pub(crate) async fn nft(host: &Host, script: &str) -> Result<String> {
+    let mut command = host.command("nft");
+    command.arg(script);
+    Ok(String::from_utf8_lossy(&process::run(command, LIMIT).await?.stdout).into_owned())
+}
+
+/// Waits until the second node has tested the first one's listener.
+async fn wait_for_test(world: &World) -> Result<()> {
+    let [owner, standby] = [0, 1].map(|index| world.cluster.nodes[index].host());
+    // The standby resets each connection that succeeded.
+    let rule = format!("ip saddr {} tcp dport {PORT} tcp flags rst counter", standby.ip());
+    nft(owner, &format!("{CHAIN}; add rule inet t c {rule}")).await?;
+    let has_passed =
+        async || nft(owner, "list table inet t").await.is_ok_and(|it| !it.contains("packets 0 "));
+    wait_for("a test by the standby", RETURN_LIMIT, has_passed).await
+}
+
+async fn block(world: &World, index: usize) -> Result<()> {
+    let script = format!("{CHAIN}; add rule inet t c tcp dport {PORT} drop");
+    nft(world.cluster.nodes[index].host(), &script).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_blocked_listener_is_reported_and_prevents_a_failback() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    wait_for_test(&world).await?;
+    block(&world, 0).await?;
+    let text = format!(
+        "clients of virtual server web fail: node-1: node-2 can no longer connect to {vip}:{PORT};"
+    );
+    expect_problem(&world, "group_clients_failing", &text).await?;
+    world.expect_sole_holder(&[vip.into()], 0).await?;
+    let overview = world.cluster.client().ha().await?;
+    ensure!(overview.problems.iter().any(|it| it.contains(&text)), "{:?}", overview.problems);
+    world.cluster.nodes[0].upgrade(RETURN_LIMIT).await?;
+    expect_problem(&world, "group_clients_failing", &text).await?;
+
+    let (client, wait) = (world.cluster.client(), WriteOptions::new().wait_applied());
+    client.set_availability("node-1", Availability::Maintenance, &wait).await?;
+    world.wait_for_holder(vip, 1).await?;
+    client.set_availability("node-1", Availability::Available, &wait).await?;
+    let advice = "`ballastctl ha failover floating --to node-1`";
+    expect_problem(&world, "node_degraded", advice).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    let refused = client.fail_over("floating", None).await.err();
+    ensure!(refused.as_ref().is_some_and(|it| it.to_string().contains(advice)), "{refused:?}");
+    world.expect_sole_holder(&[vip.into()], 1).await?;
+
+    nft(world.cluster.nodes[0].host(), "delete table inet t").await?;
+    client.fail_over("floating", Some("node-1")).await?;
+    wait_for_test(&world).await?;
+    for code in ["node_degraded", "group_clients_failing"] {
+        world.wait_for_problem(code, false).await?;
+    }
+    world.expect_sole_holder(&[vip.into()], 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_returns_from_a_new_owner_whose_listener_is_blocked() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = float(&world, |group| group.failback.enabled = false).await?;
+    wait_for_test(&world).await?;
+    block(&world, 1).await?;
+    world.cluster.client().fail_over("floating", None).await?;
+    expect_problem(&world, "node_degraded", "--to node-2").await?;
+    world.wait_for_holder(vip, 0).await?;
+    probe.wait_for_answers(100, LIMIT).await
+}

@@ -21,7 +21,9 @@ options:
     type: bool
     default: true
   wait_timeout:
-    description: Seconds to wait for the nodes to apply the change, up to 60.
+    description: >-
+      Seconds to wait for the nodes to apply the change, up to 60. On a small machine, the first virtual server in a
+      kernel mode can take longer than the default.
     type: int
     default: 10
 attributes:

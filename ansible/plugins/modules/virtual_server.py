@@ -2357,6 +2357,8 @@ EXAMPLES = r"""
     pool: dns
     packets:
       deny_regions: [bots]
+    # For the first virtual server in a kernel mode, each node loads the XDP program.
+    wait_timeout: 60
 """
 
 RETURN = r"""

@@ -19,3 +19,5 @@
     pool: dns
     packets:
       deny_regions: [bots]
+    # For the first virtual server in a kernel mode, each node loads the XDP program.
+    wait_timeout: 60

@@ -3,8 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 use anyhow::{Context, Result, ensure};
+use ballast_client::WriteOptions;
 use ballast_model::status::KernelDriver;
-use ballast_model::{NodeRole, TrafficGroupSpec};
+use ballast_model::{NodeRole, PlanOptions, TrafficGroupSpec};
 use ballast_test_support::http3::{Connector, DATA, Http3Load, frame, read_response};
 use ballast_test_support::{Cluster, Host, Lab, NodeOptions, TestCa, process, programs, wait_for};
 use ballast_tests_failover::{LIMIT, VRID, World};
@@ -137,9 +138,10 @@ async fn a_tier_in_mode_dr_keeps_migrating_clients_at_their_node() -> Result<()>
     let server = json!({"protocol": "udp", "mode": "dr", "addresses": [address.ip()], "ports": [PORT],
         "translate_port": false, "pool": "nodes", "udp": {"quic_lb": true}});
     let pools = json!([{"name": "nodes", "spec": {"members": members}}]);
-    front
-        .apply(&json!({"pools": pools, "virtual_servers": [{"name": "front", "spec": server}]}))
-        .await?;
+    let declaration =
+        json!({"pools": pools, "virtual_servers": [{"name": "front", "spec": server}]});
+    // The write does not wait, because loading the XDP program can take longer than its timeout.
+    front.client().apply(&declaration, &PlanOptions::default(), &WriteOptions::new()).await?;
     let is_forwarding = async || {
         let status = front.client().node_status().await.ok();
         let servers =

@@ -75,16 +75,23 @@ async fn the_last_member_is_reset_too_and_no_node_keeps_its_connections() -> Res
     let clients = format!("dst {} or dst {}", world.world.client.ip(), world.world.observer.ip());
     let mut query = ConnectionQuery::default();
     (query.state, query.synced) = (Some(ConnectionState::Established), true);
-    let have = async |socket_count: usize| {
-        let mut ss = member.command("ss");
-        ss.args(["--tcp", "--numeric", "--no-header", "state", "established", &clients]);
-        let sockets = process::run(ss, LIMIT).await;
-        let listed = cluster.client().connections(&query).await;
-        sockets.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).lines().count() == socket_count)
-            && listed
-                .is_ok_and(|it| it.errors.is_empty() && it.matched_count == 2 * socket_count as u64)
+    let expect = async |what: &str, socket_count: usize| {
+        let mut last = String::new();
+        let waited = wait_for(what, LIMIT, async || {
+            let mut ss = member.command("ss");
+            ss.args(["--tcp", "--numeric", "--no-header", "state", "established", &clients]);
+            let sockets = process::run(ss, LIMIT).await;
+            let sockets = sockets.map(|it| String::from_utf8_lossy(&it.stdout).into_owned());
+            let listed = cluster.client().connections(&query).await;
+            last = format!("the member has {sockets:?}, and the nodes list {listed:?}");
+            sockets.is_ok_and(|it| it.lines().count() == socket_count)
+                && listed.is_ok_and(|it| {
+                    it.errors.is_empty() && it.matched_count == 2 * socket_count as u64
+                })
+        });
+        waited.await.with_context(|| last)
     };
-    wait_for("both nodes to know the connections", LIMIT, async || have(2).await).await?;
+    expect("both nodes to know the connections", 2).await?;
     // The member lives on, and only fails its monitors.
     for node in &cluster.nodes {
         member
@@ -92,7 +99,7 @@ async fn the_last_member_is_reset_too_and_no_node_keeps_its_connections() -> Res
             .await?;
     }
     listeners.join_all().await.into_iter().collect::<Result<()>>()?;
-    wait_for("the member and the nodes to drop them", LIMIT, async || have(0).await).await
+    expect("the member and the nodes to drop them", 0).await
 }
 
 /// Connects, and only listens until the connection is reset.

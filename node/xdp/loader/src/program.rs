@@ -178,7 +178,8 @@ impl Parts {
     /// Loads the programs one at a time, because verification is slow and the workers need the CPU too.
     fn load(&self) -> Result<(), String> {
         signals::block_all();
-        let is_for_cookies = |index: u32| COOKIE_TAILS.contains(&index);
+        // `SPLICED` cannot wait: it also resets connections, and forwards those that began with a cookie on another node.
+        let is_for_cookies = |index: u32| COOKIE_TAILS.contains(&index) && index != tail::SPLICED;
         for (index, name) in TAIL_PROGRAMS.iter().filter(|(index, _)| !is_for_cookies(*index)) {
             self.enter(*index, name)?;
         }

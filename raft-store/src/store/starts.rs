@@ -10,6 +10,9 @@
 //!                                                                   └─ nobody ──► b is the node once a is silent
 //! ```
 //!
+//! A request can outlive its process: a node that was frozen or cut off reads it after the sender has restarted. Such a
+//! request is refused too, but the status reports a copy only if it connected after the node's process was known.
+//!
 //! Invariant: a process that was told to be a copy writes nothing and leads nobody from then on.
 
 use std::collections::BTreeMap;
@@ -67,6 +70,8 @@ pub(crate) struct Speaker {
     pub(crate) start: Start,
     /// From where.
     pub(crate) address: IpAddr,
+    /// The process was still running after this time.
+    pub(crate) connected_at: Instant,
 }
 
 /// Which process is which node.
@@ -80,14 +85,30 @@ pub(crate) struct Starts {
 /// What is known of the processes of one node.
 #[derive(Default)]
 struct Known {
-    /// The one that is the node.
-    accepted: Option<Start>,
+    /// The process that is the node, and a time at which it had already started.
+    accepted: Option<(Start, Instant)>,
     /// The last one that was not let in, why, and when.
     refused: Option<(Start, Admission, Instant)>,
     /// The copy that was heard last.
     copy: Option<(IpAddr, Instant)>,
     /// Held by whoever asks at the node's address.
     asking: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Known {
+    fn is_accepted(&self, start: &Start) -> bool {
+        self.accepted.as_ref().is_some_and(|(accepted, _)| accepted == start)
+    }
+
+    /// Records a refused process as a copy if it ran at the same time as the node, and returns whether it did.
+    fn note_copy(&mut self, speaker: &Speaker) -> bool {
+        let is_copy =
+            self.accepted.as_ref().is_some_and(|(_, since)| *since < speaker.connected_at);
+        if is_copy {
+            self.copy = Some((speaker.address, Instant::now()));
+        }
+        is_copy
+    }
 }
 
 impl Default for Starts {
@@ -110,7 +131,7 @@ impl Starts {
     fn known(&self, speaker: &Speaker) -> Option<Admission> {
         let mut nodes = self.nodes();
         let known = nodes.get_mut(&speaker.node_id)?;
-        if known.accepted.as_ref() == Some(&speaker.start) {
+        if known.is_accepted(&speaker.start) {
             return Some(Admission::Admitted);
         }
         let (refused, admission, at) = known.refused.as_ref()?;
@@ -120,21 +141,26 @@ impl Starts {
             return None;
         }
         if admission == Admission::Copy {
-            known.copy = Some((speaker.address, Instant::now()));
+            known.note_copy(speaker);
         }
         Some(admission)
     }
 
-    fn note(&self, speaker: &Speaker, admission: Admission) {
+    /// Records which process is a node.
+    fn accept(&self, node_id: u64, start: &Start) {
+        let mut nodes = self.nodes();
+        let known = nodes.entry(node_id).or_default();
+        if !known.is_accepted(start) {
+            known.accepted = Some((start.clone(), Instant::now()));
+        }
+    }
+
+    /// Records that a process is not admitted, and returns whether it is known to be a running copy.
+    fn refuse(&self, speaker: &Speaker, admission: Admission) -> bool {
         let mut nodes = self.nodes();
         let known = nodes.entry(speaker.node_id).or_default();
-        match admission {
-            Admission::Admitted => known.accepted = Some(speaker.start.clone()),
-            other => known.refused = Some((speaker.start.clone(), other, Instant::now())),
-        }
-        if admission == Admission::Copy {
-            known.copy = Some((speaker.address, Instant::now()));
-        }
+        known.refused = Some((speaker.start.clone(), admission, Instant::now()));
+        admission == Admission::Copy && known.note_copy(speaker)
     }
 
     fn asking(&self, node_id: u64) -> Arc<tokio::sync::Mutex<()>> {
@@ -199,23 +225,28 @@ impl Store {
         if let Some(known) = starts.known(speaker) {
             return known;
         }
-        let admission = match self.ask_who_is_at(speaker.node_id).await {
-            Some(there) if there == speaker.start => Admission::Admitted,
-            Some(_) => Admission::Copy,
+        let (node_id, address) = (speaker.node_id, speaker.address);
+        let running = match self.ask_who_is_at(node_id).await {
+            Some(there) => there,
             // It moved, or is restored elsewhere; or it is just not reached from here.
-            None if self.0.contact.silence(speaker.node_id).is_some() => Admission::Admitted,
-            None => Admission::Unsure,
+            None if self.0.contact.silence(node_id).is_some() => speaker.start.clone(),
+            None => {
+                starts.refuse(speaker, Admission::Unsure);
+                return Admission::Unsure;
+            }
         };
-        if admission == Admission::Copy {
-            let (node_id, address) = (speaker.node_id, speaker.address);
+        starts.accept(node_id, &running);
+        if running == speaker.start {
+            return Admission::Admitted;
+        }
+        if starts.refuse(speaker, Admission::Copy) {
             tracing::warn!(
                 node_id,
                 %address,
                 "rejecting a copy of a node: another process is running at the node's address"
             );
         }
-        starts.note(speaker, admission);
-        admission
+        Admission::Copy
     }
 
     /// The process that answers at a node's address; none where nobody does.
@@ -237,7 +268,9 @@ impl Store {
         if speaker.node_id == self.node_id() && speaker.start != *starts.own() {
             let address = speaker.address;
             tracing::warn!(%address, "detected a running copy of this node; telling it to stop");
-            starts.note(speaker, Admission::Copy);
+            // The copy has reached this process, so both are running.
+            starts.nodes().entry(speaker.node_id).or_default().copy =
+                Some((address, Instant::now()));
         }
     }
 
@@ -268,5 +301,28 @@ impl Store {
         if self.0.stop.run_until_cancelled(watching).await.is_some() {
             self.0.raft.runtime_config().elect(false);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[test]
+    fn a_late_request_of_a_process_that_has_restarted_is_refused_but_not_reported() {
+        let starts = Starts::default();
+        let (start, address) = (Start::from("old"), Ipv4Addr::LOCALHOST.into());
+        starts.accept(1, &start);
+        let old = Speaker { node_id: 1, start, address, connected_at: Instant::now() };
+        starts.accept(1, &Start::from("new"));
+        assert!(!starts.refuse(&old, Admission::Copy));
+        assert_eq!(starts.known(&old), Some(Admission::Copy));
+        assert!(starts.copies().is_empty());
+
+        let reconnected = Speaker { connected_at: Instant::now() + LOOK_INTERVAL, ..old };
+        assert_eq!(starts.known(&reconnected), Some(Admission::Copy));
+        assert_eq!(starts.copies().len(), 1);
     }
 }

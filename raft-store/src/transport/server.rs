@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use ballast_net::{Limits, Listener, Permit};
@@ -22,6 +22,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -52,6 +53,8 @@ const STRANGER_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Caller {
     pub(crate) node_id: Option<u64>,
     pub(crate) address: IpAddr,
+    /// When the TLS handshake began. The caller completed it, so it was still running after that.
+    pub(crate) connected_at: Instant,
 }
 
 impl Caller {
@@ -64,7 +67,8 @@ impl Caller {
     pub(crate) fn speaker(self, headers: &HeaderMap) -> Option<Speaker> {
         let start = headers.get(START_HEADER).and_then(|start| start.to_str().ok());
         let start = start.map(Start::from).unwrap_or_default();
-        Some(Speaker { node_id: self.node_id?, start, address: self.address })
+        let Self { address, connected_at, .. } = self;
+        Some(Speaker { node_id: self.node_id?, start, address, connected_at })
     }
 }
 
@@ -139,6 +143,7 @@ impl Connection {
         if stream.set_nodelay(true).is_err() {
             return;
         }
+        let connected_at = Instant::now();
         let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(stream)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
@@ -152,8 +157,11 @@ impl Connection {
             .and_then(<[_]>::first)
             .and_then(|certificate| node_id_of(certificate, &self.cluster_uid));
         drop(handshake);
-        let serving =
-            serve_requests(stream, Caller { node_id: caller, address }, self.router.clone());
+        let serving = serve_requests(
+            stream,
+            Caller { node_id: caller, address, connected_at },
+            self.router.clone(),
+        );
         if caller.is_some() {
             // The semaphore is never closed.
             let _permit = self.nodes.acquire().await;
@@ -212,7 +220,9 @@ pub(crate) async fn demand_node(
             response
         }
         Admission::Copy => {
-            refuse_for_good("another process is running at this node's address", REFUSAL_COPY)
+            let why = "another process is running at this node's address";
+            // Only a new connection shows that the copy is still running.
+            ([(header::CONNECTION, "close")], refuse_for_good(why, REFUSAL_COPY)).into_response()
         }
         Admission::Unsure => {
             let why = "the identity of the calling process has not been verified yet";

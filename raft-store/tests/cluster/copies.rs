@@ -50,9 +50,18 @@ async fn copy_in_place_of_its_original_stops_when_that_comes_back() {
     // The others hear the node, and refuse its copy.
     applied(nodes[away].store(), "by-the-node").await;
     assert_eq!(echo(&nodes[away], other.node_id()).await, "hello");
-    let called = copy.peers().call::<_, String>(other.node_id(), "echo", &"hello", PATIENCE).await;
-    assert!(matches!(called, Err(PeerError::Refused { status: 403, .. })), "{called:?}");
-    assert_eq!(other.status().copies.len(), 1);
+    // The copy is reported once it has used up the connections that it opened before the node came back.
+    let reported = async {
+        loop {
+            let call = copy.peers().call::<_, String>(other.node_id(), "echo", &"hello", PATIENCE);
+            let called = call.await;
+            assert!(matches!(called, Err(PeerError::Refused { status: 403, .. })), "{called:?}");
+            if other.status().copies.len() == 1 {
+                break;
+            }
+        }
+    };
+    timeout(PATIENCE, reported).await.unwrap();
     copy.shutdown().await;
     stop_all(nodes).await;
 }

@@ -35,6 +35,9 @@ pub mod pass_program;
 mod sweep;
 mod wire;
 
+/// The ports that [`Host::free_port`] has returned for hosts on the loopback network.
+static LOOPBACK_PORTS: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+
 /// What hosts are made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -429,9 +432,11 @@ impl Host {
             taken.insert(port);
             return Ok(port);
         }
+        // A test may use one port on all of its hosts, so no two loopback hosts get the same one.
+        let mut handed_out = LOOPBACK_PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         for _ in 0..100 {
             let port = TcpListener::bind((self.ip(), 0))?.local_addr()?.port();
-            if taken.insert(port) {
+            if handed_out.insert(port) && taken.insert(port) {
                 return Ok(port);
             }
         }

@@ -340,21 +340,39 @@ async fn with_source_based_routing_the_table_of_the_floating_address_counts() ->
     world.wait_for_problem("group_clients_failing", false).await.map(drop)
 }
 
+/// Pings still get through, so the node has no reason for doubt. Returns the node's host.
+async fn drop_connections_to_member(world: &World, index: usize) -> Result<&Host> {
+    let (host, member) = (world.cluster.nodes[index].host(), world.origins[0].http());
+    let chain = "add table inet t; add chain inet t c { type filter hook output priority 0; }";
+    let rule =
+        format!("add rule inet t c ip daddr {} tcp dport {} drop", member.ip(), member.port());
+    nft(host, &format!("{chain}; {rule}")).await?;
+    Ok(host)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failback_waits_for_a_test_of_the_pools_that_have_no_monitor() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, _probe) = float(&world, |group| group.failback.delay_s = 10).await?;
+    world.cluster.nodes[0].sigkill()?;
+    world.wait_for_holder(vip, 1).await?;
+    let host = drop_connections_to_member(&world, 0).await?.clone();
+    world.bring_back(0).await?;
+    expect_problem(&world, "pool_fails_on_node", "pool web: node-1").await?;
+    let status = world.cluster.client_of(0).node_status().await?;
+    let count = status.virtual_servers.iter().map(|it| it.connections_total).sum::<u64>();
+    ensure!(count == 0, "the node found the fault by failing {count} clients");
+    world.expect_sole_holder(&[vip.into()], 1).await?;
+    nft(&host, "delete table inet t").await?;
+    world.wait_for_problem("node_degraded", false).await?;
+    world.wait_for_holder(vip, 0).await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_planned_failover_tests_the_pools_that_have_no_monitor() -> Result<()> {
     let world = World::start(1).await?;
     let (vip, _probe) = float(&world, |group| group.failback.enabled = false).await?;
-    // Pings still get through, so the standby has no reason for doubt.
-    let (standby, port) = (world.cluster.nodes[1].host(), world.origins[0].http().port());
-    let chain = "add table inet t; add chain inet t c { type filter hook output priority 0; }";
-    nft(
-        standby,
-        &format!(
-            "{chain}; add rule inet t c ip daddr {} tcp dport {port} drop",
-            world.origins[0].host().ip()
-        ),
-    )
-    .await?;
+    let standby = drop_connections_to_member(&world, 1).await?;
     let refused = world.cluster.client().fail_over("floating", None).await.err();
     ensure!(
         refused.as_ref().is_some_and(|it| it.to_string().contains("(pools affected: 1)")),

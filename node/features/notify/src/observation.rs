@@ -263,3 +263,37 @@ pub(crate) fn key_of(problem: &Diagnostic) -> String {
     }
     key
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_cached_response_does_not_show_that_a_virtual_server_works() {
+        let stored = |spec: Value| json!({"name": "web", "spec": spec, "uid": "u", "revision": 1, "created_at_ms": 1, "updated_at_ms": 1});
+        let server =
+            json!({"protocol": "http", "addresses": ["192.0.2.1"], "ports": [80], "pool": "web"});
+        let pool = json!({"members": [{"address": "192.0.2.2", "port": 80}]});
+        let config = json!({"virtual_servers": [stored(server)], "pools": [stored(pool)]});
+        let config = serde_json::from_value(config).unwrap();
+        for (pool_failed_count, is_idle) in [(1, true), (0, false)] {
+            let mut server = json!(ballast_model::status::VirtualServerStatus::default());
+            server["name"] = json!("web");
+            server["recent"] = json!({"count": 2, "failed_count": pool_failed_count});
+            let node = json!({
+                "name": "lb1", "node_id": 1, "role": "traffic", "version": "", "started_at_ms": 0,
+                "raft": {"state": "leader", "term": 1, "last_log_index": 1, "applied_index": 1, "voters": [1], "has_quorum": true},
+                "planes": [], "listeners": [], "members": [], "virtual_servers": [server],
+                "pools": [{"name": "web", "recent": {"count": 1, "failed_count": pool_failed_count}}],
+            });
+            let status = json!({
+                "cluster_name": "c", "index": 1, "writable": true, "problems": [],
+                "nodes": [{"name": "lb1", "role": "traffic", "status": node}],
+            });
+            let idle = idle(&serde_json::from_value(status).unwrap(), &config);
+            assert_eq!(idle.contains(&(Kind::VirtualServer, "web".to_owned())), is_idle);
+        }
+    }
+}

@@ -36,3 +36,22 @@ fn owners_see_outages_that_a_node_or_a_hidden_group_causes() {
     assert_eq!(seen, [("packets_not_forwarded", "own"), ("group_unowned", "own")]);
     assert!(!format!("{all:?}").contains("secret"), "{all:?}");
 }
+
+#[test]
+fn only_the_owner_of_a_group_is_advised_to_move_it() {
+    use ballast_model::diagnostic::HaProblem;
+    use serde_json::json;
+
+    let stored = |name: &str, spec: Value| json!({"name": name, "labels": {"team": name}, "spec": spec, "uid": name, "revision": 1, "created_at_ms": 1, "updated_at_ms": 1});
+    let server =
+        json!({"protocol": "tcp", "addresses": ["192.0.2.1"], "ports": [1], "pool": "web"});
+    let group = json!({"virtual_router_id": 1, "addresses": [{"address": "192.0.2.1"}]});
+    let config = json!({"virtual_servers": [stored("shop", server)], "traffic_groups": [stored("net", group)]});
+    let config = serde_json::from_value(config).unwrap();
+    for (scope, expected_count) in [("team=net", 1), ("team=shop", 0)] {
+        let [group, node, other] = ["net", "lb1", "lb2"].map(str::to_owned);
+        let mut all = vec![HaProblem::FailoverAdvised { group, node, other }.into()];
+        limit_diagnostics(&serde_json::from_value(json!([scope])).unwrap(), &config, &mut all);
+        assert_eq!(all.len(), expected_count, "{scope}: {all:?}");
+    }
+}

@@ -220,34 +220,34 @@ groups:
       # This follows the status problem `virtual_server_failing`.
       - alert: BallastVirtualServerFailing
         expr: |-
-          max by (job, cluster, virtual_server) (ballast_virtual_server_failure_ratio) >= 0.9
+          max by (job, cluster, virtual_server) (ballast_virtual_server_failure_ratio) >= 0.75
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Nearly all clients of virtual server {{ $labels.virtual_server }} are failing"
+          summary: "Most clients of virtual server {{ $labels.virtual_server }} are failing"
           description: "Run `ballastctl tail --virtual-server NAME`. 5xx errors without a reason come from the members, even if their health checks pass. In that case, roll back the last release."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastvirtualserverfailing"
       # One site can fail entirely while its virtual server stays below the thresholds of the other alerts.
       - alert: BallastSiteFailing
         expr: |-
-          max by (job, cluster, site) (ballast_site_failure_ratio) >= 0.9
+          max by (job, cluster, site) (ballast_site_failure_ratio) >= 0.75
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Nearly all requests to site {{ $labels.site }} are failing"
+          summary: "Most requests to site {{ $labels.site }} are failing"
           description: "Run `ballastctl tail --site NAME`."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastsitefailing"
       # A canary can fail entirely while most clients of its site are served.
       - alert: BallastPoolFailing
         expr: |-
-          max by (job, cluster, pool) (ballast_pool_failure_ratio) >= 0.9
+          max by (job, cluster, pool) (ballast_pool_failure_ratio) >= 0.75
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Nearly everything that is sent to pool {{ $labels.pool }} is failing"
+          summary: "Most of what is sent to pool {{ $labels.pool }} is failing"
           description: "Run `ballastctl tail --pool NAME`. If the pool is a canary, set its share to 0."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastpoolfailing"
       # A 5% error rate is more than a deployment normally causes. Below six errors a minute, the percentage is not meaningful.

@@ -197,6 +197,7 @@ fn all_problems(
     problems.extend(site_outages);
     problems.extend(file_roots::problems(config, nodes));
     problems.extend(of_features.iter().flat_map(|it| it.outages.clone()));
+    problems.extend(blocks_of_everyone(config));
     problems.extend(memory::problems(nodes));
     problems.extend(outcomes::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
@@ -219,6 +220,17 @@ fn all_problems(
     problems.extend(ending_lists.into_iter().map(Diagnostic::from));
     problems.extend(site_faults);
     problems
+}
+
+/// Refusals by rules are no failures, so nothing else would show such a block.
+fn blocks_of_everyone(config: &Config) -> impl Iterator<Item = Diagnostic> {
+    config.actions_in_effect(now_ms()).into_iter().filter_map(|action| {
+        let network = action.network.filter(|it| it.prefix_length() == 0)?;
+        let (region, is_ipv6) = (action.resource.name, network.address().is_ipv6());
+        config
+            .only_denies(&region)
+            .then(|| ServingProblem::AllClientsBlocked { region, is_ipv6 }.into())
+    })
 }
 
 /// Replaces the least grave problems by their number, if there are too many to list.

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ballast_model::format::OPERATIONS;
+use ballast_model::incident::ActionChange;
 use ballast_model::state::{DownMembers, PendingChange, PendingVerdict};
 use ballast_model::status::PendingMember;
 use ballast_model::{
@@ -183,11 +184,23 @@ impl Store {
         members
     }
 
-    /// The resources that have a pending incident action.
+    /// The resources that have a pending incident action that has not expired.
     pub(super) fn pending_actions(&self) -> Vec<ResourceRef> {
         let changes = self.0.published.overlay.pending();
-        let valid = changes.iter().filter(|it| it.voided.is_none() && it.action.is_some());
-        valid.map(PendingChange::resource).collect::<BTreeSet<_>>().into_iter().collect()
+        let valid = changes.iter().rev().filter(|it| it.voided.is_none());
+        let (mut seen, now_ms) = (BTreeSet::new(), ballast_clock::now_ms());
+        let matters = |pending: &&PendingChange| match pending.action.as_ref().map(|it| &it.change)
+        {
+            Some(ActionChange::Start(action)) => !action.is_over(now_ms),
+            other => other.is_some(),
+        };
+        let newest = valid.filter(|it| seen.insert((&it.uid, &it.member)));
+        newest
+            .filter(matters)
+            .map(PendingChange::resource)
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect()
     }
 
     /// Merges pending changes whenever there is a quorum, until the store stops.

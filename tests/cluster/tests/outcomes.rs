@@ -187,6 +187,22 @@ async fn a_tcp_virtual_server_is_judged_by_its_connections() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tcp_member_that_accepts_connections_and_hangs_is_reported() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let hung = TcpListener::bind(lab.host("hung", 21)?.socket(0)).await?;
+    let pools = json!([{"name": "web", "spec": {"members": [member("a", hung.local_addr()?)]}}]);
+    let address = serve(&cluster, json!({"pools": pools}), json!({"protocol": "tcp"})).await?;
+    for _ in 0..12 {
+        drop(send(address, "/").await?);
+    }
+    let is_failing = async || {
+        codes(&cluster).await.is_ok_and(|it| it == ["pool_failing", "virtual_server_failing"])
+    };
+    wait_for("the problems", LIMIT, is_failing).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_reject_the_certificate_are_reported_and_scanners_are_not() -> Result<()> {
     let lab = Lab::loopback()?;
     let (cluster, origin) =

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use ballast_client::WriteOptions;
 use ballast_model::Availability;
-use ballast_test_support::{Host, process, wait_for};
+use ballast_test_support::{Host, Segment, process, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, World};
 
 use crate::serving::{expect_problem, float};
@@ -36,7 +36,8 @@ async fn block(world: &World, index: usize) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blocked_listener_is_reported_and_prevents_a_failback() -> Result<()> {
     let mut world = World::start(1).await?;
-    let (vip, probe) = float(&world, |_| ()).await?;
+    // Without clients, nothing shows that the rule shuts out more than the standby.
+    let (vip, _) = float(&world, |_| ()).await?;
     wait_for_test(&world).await?;
     block(&world, 0).await?;
     let text = format!(
@@ -55,7 +56,7 @@ async fn a_blocked_listener_is_reported_and_prevents_a_failback() -> Result<()> 
     client.set_availability("node-1", Availability::Available, &wait).await?;
     let advice = "`ballastctl ha failover floating --to node-1`";
     expect_problem(&world, "node_degraded", advice).await?;
-    probe.wait_for_answers(100, LIMIT).await?;
+    world.probe(vip).await?.wait_for_answers(100, LIMIT).await?;
     let refused = client.fail_over("floating", None).await.err();
     ensure!(refused.as_ref().is_some_and(|it| it.to_string().contains(advice)), "{refused:?}");
     world.expect_sole_holder(&[vip.into()], 1).await?;
@@ -78,5 +79,31 @@ async fn a_group_returns_from_a_new_owner_whose_listener_is_blocked() -> Result<
     world.cluster.client().fail_over("floating", None).await?;
     expect_problem(&world, "node_degraded", "--to node-2").await?;
     world.wait_for_holder(vip, 0).await?;
-    probe.wait_for_answers(100, LIMIT).await
+    probe.wait_for_answers(100, LIMIT).await?;
+
+    // The operator believes that the firewall is fixed.
+    world.cluster.client().fail_over("floating", Some("node-2")).await?;
+    world.wait_for_holder(vip, 0).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+
+    // It is, and the node's next fault still moves the group.
+    let node = world.cluster.nodes[1].host();
+    nft(node, "delete table inet t").await?;
+    world.cluster.client().fail_over("floating", Some("node-2")).await?;
+    world.wait_for_problem("node_degraded", false).await?;
+    world.wait_for_holder(vip, 1).await?;
+    world.lab.partition(Segment::Clients, &[node], &[world.origins[0].host()])?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_leaves_an_owner_whose_firewall_rejects_its_clients() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    wait_for_test(&world).await?;
+    let rule = format!("add rule inet t c tcp dport {PORT} reject with tcp reset");
+    nft(world.cluster.nodes[0].host(), &rule).await?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    expect_problem(&world, "node_degraded", "--to node-1").await
 }

@@ -31,6 +31,7 @@ mod packet_takeover;
 mod pair;
 mod serving;
 mod serving_listeners;
+mod serving_replies;
 mod starved;
 mod strangers;
 mod takeover;

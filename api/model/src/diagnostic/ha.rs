@@ -67,7 +67,7 @@ diagnoses! {
         about Subject::new(Kind::TrafficGroup, group);
         says "traffic group {group} has no standby{why}",
             why = match excluded_nodes.is_empty() {
-                true => phrase!(" left: if {owner} fails, its floating addresses become unreachable", owner),
+                true => phrase!(" left: if {owner} fails, no other node is known to be able to take over", owner),
                 false => phrase!(
                     ": only {owner} may own it; add {others} to the group's `nodes`",
                     owner,
@@ -106,11 +106,22 @@ diagnoses! {
             causes = clauses(causes.iter().map(Phrase::cause))
                 .in_english(short(&clauses(causes.iter().map(|cause| &cause.message)).english()));
         /// A standby could serve clients that fail on the owner. The group stays, because `tracking.automatic` is false,
-        /// because only one of several teams is affected, or because it has moved too often.
-        FailoverAdvised(Warning, "failover_advised") { group: String, node: String, other: String }
+        /// because only one of several teams is affected, or for `held_s` more seconds because the fault follows the group.
+        FailoverAdvised(Warning, "failover_advised") {
+            group: String,
+            node: String,
+            other: String,
+            is_one_team: bool,
+            held_s: u64,
+        }
         about Subject::new(Kind::TrafficGroup, group).on(node);
-        says "traffic group {group}: {other} could serve clients that fail on {node}; to move the group, run \
-            `ballastctl ha failover {group} --to {other}`";
+        says "traffic group {group}: {other} could serve clients that fail on {node}, but {why}; to move the group, run \
+            `ballastctl ha failover {group} --to {other}`",
+            why = match (is_one_team, held_s) {
+                (true, _) => phrase!("only one of the teams that use it is affected"),
+                (false, 0) => phrase!("automatic failover is off"),
+                (false, _) => phrase!("the fault seems to follow the group, so it stays for {held_s} s more", held_s),
+            };
         /// A node cannot serve a pool that another node can serve. The cause is usually that node's network.
         PoolFailsOnNode(Warning, "pool_fails_on_node") { pool: String, node: String, other: String }
         about Subject::new(Kind::Pool, pool).on(node);
@@ -224,6 +235,16 @@ diagnoses! {
         says "the node has no {family} default route for replies to clients on other networks; check `ip route` and \
             `ip rule`",
             family = if *is_ipv6 { "IPv6" } else { "IPv4" };
+        /// Clients that were served before got no reply from this node, and another node has a different route to them. This
+        /// lasts until the route changes, one of them connects, or the node is reloaded.
+        RepliesMisrouted(Warning, "replies_misrouted") { other: String }
+        says "clients got no reply from this node, and {other} has a different route to them; compare `ip route` on both \
+            nodes, and reload this one if its routes are correct";
+        /// Clients that were served before keep repeating their connection attempts, and hardly anyone else connects.
+        ClientsUnanswered(Warning, "clients_unanswered") { addresses: Vec<String> }
+        says "clients that were served before get no reply from {addresses}; check the node's firewall and routes, and \
+            the routers on the way back",
+            addresses = some_of(addresses);
         /// Small pings are answered and full-size ones are not, although they were before or are on another node.
         LargePacketsLost(Warning, "large_packets_lost") { to_members: bool }
         says "full-size packets to {target} are lost, although small ones arrive; check the MTU of the switch ports \

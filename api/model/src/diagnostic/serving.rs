@@ -33,7 +33,7 @@ diagnoses! {
             virtual_servers = some_of(virtual_servers),
             nodes = on(nodes),
             cause = Phrase::cause(cause).in_english(cause.message.clone());
-        /// At least 90% of a virtual server's recent requests or connections have failed.
+        /// At least 75% of a virtual server's recent requests or connections have failed.
         ServerErrors(Critical, "virtual_server_failing") {
             virtual_server: String,
             error_count: u64,
@@ -55,7 +55,7 @@ diagnoses! {
         says "virtual server {virtual_server} is degraded: {error_count} of the last {response_count} requests or \
             connections{nodes} failed; `ballastctl tail --virtual-server {virtual_server}` shows why",
             nodes = on(nodes);
-        /// At least 90% of what was recently sent to a pool has failed, whatever its monitors say.
+        /// At least 75% of what was recently sent to a pool has failed, whatever its monitors say.
         PoolFailing(Critical, "pool_failing") {
             pool: String,
             error_count: u64,
@@ -94,6 +94,13 @@ diagnoses! {
         about Subject::new(Kind::VirtualServer, virtual_server);
         says "virtual server {virtual_server}: the WAF, bans or server name lists are refusing {percent}% of \
             requests; check the security report for false positives";
+        /// A temporary block covers every address of a family, in a region that is used to deny clients.
+        AllClientsBlocked(Warning, "all_clients_blocked") { region: String, is_ipv6: bool }
+        about Subject::new(Kind::Region, region);
+        says "region {region} temporarily blocks every {family} client; if that is a mistake, run \
+            `ballastctl region remove {region} {network}`",
+            family = if *is_ipv6 { "IPv6" } else { "IPv4" },
+            network = if *is_ipv6 { "::/0" } else { "0.0.0.0/0" };
         /// Overload has turned on a virtual server's browser challenge. Clients that are not browsers get 403, unless
         /// they are exempt.
         ChallengeActive(Warning, "challenge_active") {

@@ -26,7 +26,7 @@ diagnoses! {
             nodes = on(nodes),
             cause = Phrase::cause(cause).in_english(cause.message.clone());
 
-        /// At least 90% of a site's recent requests have failed.
+        /// At least 75% of a site's recent requests have failed.
         ServerErrors(Critical, "site_failing") {
             site: String,
             error_count: u64,

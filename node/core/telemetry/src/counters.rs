@@ -239,6 +239,11 @@ impl VirtualServerCounters {
         self.sum(|shard| &shard.connections_opened)
     }
 
+    /// Bytes that came from clients.
+    pub fn received_bytes_total(&self) -> u64 {
+        self.sum(|shard| &shard.received_bytes)
+    }
+
     /// Everything that was counted, of all workers.
     pub fn totals(&self) -> VirtualServerTotals {
         let mut totals = self.totals_without_phases();
@@ -271,7 +276,7 @@ impl VirtualServerCounters {
             http3_requests_total: self.sum(|shard| &shard.http3_requests),
             http3_early_requests_total: self.sum(|shard| &shard.http3_early_requests),
             failures: array::from_fn(|reason| self.sum(|shard| &shard.failures[reason])),
-            received_bytes_total: self.sum(|shard| &shard.received_bytes),
+            received_bytes_total: self.received_bytes_total(),
             sent_bytes_total: self.sum(|shard| &shard.sent_bytes),
             latency,
             phases: Default::default(),

@@ -9,6 +9,7 @@
 
 pub mod access_log;
 pub mod address;
+pub mod clients;
 pub mod counters;
 pub mod histogram;
 pub mod memory;
@@ -29,6 +30,7 @@ pub mod trace;
 pub use access_log::{
     AccessLog, AccessLogOptions, AccessLogSink, AccessLogWriter, AccessRecord, HeaderValues,
 };
+pub use clients::ClientSample;
 pub use counters::{CounterShard, VirtualServerCounters, VirtualServerTotals};
 pub use histogram::Histogram;
 pub use outcome::Outcome;

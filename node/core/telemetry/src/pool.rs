@@ -200,7 +200,8 @@ impl PoolCounters {
         self.recent.sample(self.outcomes());
     }
 
-    fn outcomes(&self) -> Outcomes {
+    /// What all of its clients have got.
+    pub fn outcomes(&self) -> Outcomes {
         OutcomeCounters::sum(self.shards.iter().map(|shard| &shard.outcomes))
     }
 

@@ -56,20 +56,29 @@ impl ResponseWindow {
 
     /// The responses in the window that ends at `now` with these `totals`.
     fn recent(&self, now: Instant, totals: Outcomes) -> Outcomes {
-        let mut recent = Outcomes::default();
+        let (mut recent, mut latest, mut failing) = (Outcomes::default(), None, None);
         for (at, past) in self.0.iter().rev() {
             let count = totals.count.saturating_sub(past.count);
             let failed_count = totals.failed_count.saturating_sub(past.failed_count).min(count);
             recent = Outcomes::new(count, failed_count);
-            if count >= WANTED_COUNT && now.duration_since(*at) >= WINDOW_MIN {
-                break;
+            let length = now.duration_since(*at);
+            latest = latest.or((length >= SAMPLE_INTERVAL).then_some(recent));
+            if length >= WINDOW_MIN {
+                failing = recent.is_failing().then_some(recent).or(failing);
+                if count >= WANTED_COUNT {
+                    break;
+                }
             }
         }
+        // Successes from before an outage must not dilute it.
+        recent = failing.unwrap_or(recent);
         // The last outcome came within a sample interval after the newest sample that lacks it.
         let is_sampled = self.0.back().is_some_and(|(_, past)| *past == totals);
         let before = self.0.iter().rev().find(|(_, past)| *past != totals);
         recent.is_stale =
             is_sampled && before.is_some_and(|(at, _)| now.duration_since(*at) >= WINDOW_MIN);
+        let latest = if recent.is_stale { Outcomes::default() } else { latest.unwrap_or(recent) };
+        (recent.latest_count, recent.latest_failed_count) = (latest.count, latest.failed_count);
         recent
     }
 }

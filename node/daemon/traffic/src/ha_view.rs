@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use ballast_ha::{Forwarding, PoolSight, Quiet, TrafficView};
+use ballast_model::status::Outcomes;
 use futures_util::future::BoxFuture;
 
 use crate::Traffic;
@@ -126,6 +127,19 @@ impl TrafficView for View {
         // During a takeover, the previous process still has some listeners.
         let is_taking_over = self.traffic.inherited_status.load().is_some();
         failed.filter(|_| !is_taking_over).map(|it| it.virtual_server.clone()).collect()
+    }
+
+    fn take_clients(&self) -> Vec<IpAddr> {
+        self.traffic.plane.take_clients()
+    }
+
+    fn received_bytes_total(&self) -> u64 {
+        self.traffic.records.counters.all().iter().map(|it| it.received_bytes_total()).sum()
+    }
+
+    fn pool_outcomes(&self) -> BTreeMap<String, Outcomes> {
+        let all = self.traffic.records.counters.pools();
+        all.into_iter().map(|(name, it)| (name, it.outcomes())).collect()
     }
 
     fn accepted_totals(&self) -> BTreeMap<String, u64> {

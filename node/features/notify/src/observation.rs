@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use ballast_api::scope::{limit_diagnostics, sees};
-use ballast_model::diagnostic::{Clients, Subject};
+use ballast_model::diagnostic::{Clients, Severity, Subject};
 use ballast_model::ha::GroupState;
 use ballast_model::plan::needs;
-use ballast_model::status::ClusterStatus;
+use ballast_model::spec::notifier::NotifierEvent;
+use ballast_model::status::{ClusterStatus, Outcomes};
 use ballast_model::{Config, Diagnostic, Kind, NodeRole, NotifierSpec, Resource};
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +57,10 @@ pub(crate) struct Observation {
     pub(crate) silent_nodes: BTreeSet<String>,
     /// The sites, virtual servers and pools that exist, but have served nobody recently.
     pub(crate) idle: BTreeSet<(Kind, String)>,
+    /// The sites, virtual servers and pools that had clients in the last few seconds, and what those got.
+    pub(crate) latest: BTreeMap<(Kind, String), Outcomes>,
+    /// The sites and virtual servers whose failures are explained by a failing pool or an expired certificate.
+    pub(crate) explained: BTreeSet<(Kind, String)>,
     /// The sites in maintenance, and what they need.
     pub(crate) paused: BTreeSet<(Kind, String)>,
     /// Whether no traffic node reported, so that nothing is known about traffic.
@@ -85,6 +90,8 @@ impl Observation {
         // By the time that a notifier could report its own failure, the failure is over.
         let own = Some(Subject::new(Kind::Notifier, &notifier.name));
         problems.retain(|it| it.resource != own);
+        // A team can do nothing about the quorum, and its clients are not affected.
+        problems.retain(|it| scope.is_unlimited() || it.resource.is_some());
 
         let groups = config.vrrp_groups().filter(|it| it.spec.enabled).map(|it| &it.name);
         let groups = groups.filter(|name| sees(scope, config, Kind::TrafficGroup, name));
@@ -106,8 +113,10 @@ impl Observation {
         Self {
             at_ms,
             teams: problems.iter().map(|it| team_of(config, it)).collect(),
+            explained: explained(&problems, config, &notifier.spec),
             problems,
             owners,
+            latest: latest(status),
             idle: idle(status, config),
             paused: paused(config),
             silent_nodes: silent.map(|it| it.name.clone()).collect(),
@@ -121,6 +130,9 @@ impl Observation {
         else {
             return false;
         };
+        if identify(resource).is_some_and(|it| self.explained.contains(&it)) {
+            return true;
+        }
         // An outage on some nodes does not explain the failures on the others.
         let is_everywhere =
             |it: &&Diagnostic| it.parameters.get("nodes").is_none_or(|it| it[0].is_null());
@@ -151,10 +163,24 @@ impl Observation {
                 .any(|it| count(it, "error_count").saturating_mul(2) > count(it, "response_count"))
     }
 
+    /// Whether a quarter of the latest requests of `resource` have failed. They may be too few for a problem yet.
+    pub(crate) fn fails_again(&self, code: &str, resource: Option<&Subject>) -> bool {
+        let latest = identify(resource).and_then(|it| self.latest.get(&it));
+        (OF_OUTCOMES.contains(&code) || OUTAGES.contains(&code))
+            && latest.is_some_and(|it| it.failed_count.saturating_mul(4) >= it.count)
+    }
+
+    /// Whether a warning counts only failures that have ended: the latest requests have all succeeded.
+    pub(crate) fn is_past(&self, problem: &Diagnostic) -> bool {
+        let latest = identify(problem.resource.as_ref()).and_then(|it| self.latest.get(&it));
+        OF_OUTCOMES.contains(&problem.code.as_str())
+            && problem.severity != Severity::Critical
+            && latest.is_some_and(|it| it.failed_count == 0)
+    }
+
     /// Whether a problem with this code may have ended without a recovery: no requests reach its cause, or it got worse.
     pub(crate) fn is_untested(&self, code: &str, resource: Option<&Subject>) -> bool {
-        let key = resource.and_then(|it| Some((Kind::from_noun(&it.kind)?, it.name.clone())));
-        key.is_some_and(|key| match code {
+        identify(resource).is_some_and(|key| match code {
             "certificate_expiring" => self
                 .problems
                 .iter()
@@ -178,18 +204,69 @@ impl Observation {
     }
 }
 
-fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
-    let mut served = BTreeSet::new();
-    for node in status.nodes.iter().flat_map(|it| &it.status) {
+fn identify(resource: Option<&Subject>) -> Option<(Kind, String)> {
+    resource.and_then(|it| Some((Kind::from_noun(&it.kind)?, it.name.clone())))
+}
+
+/// The recent outcomes of each virtual server, site and pool on each node.
+fn outcomes(status: &ClusterStatus) -> impl Iterator<Item = (Kind, &String, Outcomes)> {
+    status.nodes.iter().flat_map(|it| &it.status).flat_map(|node| {
         let servers = node
             .virtual_servers
             .iter()
             .map(|it| (Kind::VirtualServer, &it.name, it.recent.unwrap_or_default()));
         let sites = node.sites.iter().map(|it| (Kind::Site, &it.name, it.recent));
         let pools = node.pools.iter().map(|it| (Kind::Pool, &it.name, it.recent));
-        let all = servers.chain(sites).chain(pools);
-        served.extend(all.filter(|it| it.2.count > it.2.failed_count).map(|it| (it.0, it.1)));
+        servers.chain(sites).chain(pools)
+    })
+}
+
+fn latest(status: &ClusterStatus) -> BTreeMap<(Kind, String), Outcomes> {
+    let mut all = BTreeMap::<_, Outcomes>::new();
+    for (kind, name, recent) in outcomes(status).filter(|it| it.2.latest_count > 0) {
+        let sum = all.entry((kind, name.clone())).or_default();
+        sum.count = sum.count.saturating_add(recent.latest_count);
+        sum.failed_count = sum.failed_count.saturating_add(recent.latest_failed_count);
     }
+    all
+}
+
+/// The sites and virtual servers with failing requests, if the notifier sends their cause: the pool that gets all of their
+/// requests fails, or their certificate has expired.
+fn explained(
+    problems: &[Diagnostic],
+    config: &Config,
+    spec: &NotifierSpec,
+) -> BTreeSet<(Kind, String)> {
+    let with = |codes: &[&str]| -> BTreeSet<_> {
+        let found = problems.iter().filter(|it| codes.contains(&it.code.as_str()));
+        found.filter_map(|it| identify(it.resource.as_ref())).collect()
+    };
+    let causes = with(&["pool_failing", "certificate_expired"]);
+    let is_cause = |kind: Kind, name: &str| {
+        (kind == Kind::Pool || spec.sends(NotifierEvent::Certificates))
+            && causes.contains(&(kind, name.to_owned()))
+    };
+    let mut failing = with(&OF_OUTCOMES);
+    failing.retain(|(kind, name)| match kind {
+        Kind::Site => config.sites.get(name).is_some_and(|site| {
+            let mut needs = needs::of_site(config, &site.spec).into_iter();
+            needs.any(|((kind, name), is_total)| is_total && is_cause(kind, &name))
+                || site.certificate_names().any(|it| is_cause(Kind::Certificate, &it))
+        }),
+        Kind::VirtualServer => config.virtual_servers.get(name).is_some_and(|server| {
+            let mut needs = needs::of_server(config, server).into_iter();
+            needs.any(|((kind, name), (who, _))| who == Clients::All && is_cause(kind, name))
+                || server.spec.certificates.iter().any(|it| is_cause(Kind::Certificate, it))
+        }),
+        _ => false,
+    });
+    failing
+}
+
+fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
+    let served = outcomes(status).filter(|it| it.2.count > it.2.failed_count);
+    let served: BTreeSet<_> = served.map(|it| (it.0, it.1)).collect();
     // A redirect or a cached response does not show that the pool behind it works again.
     let is_unproven = |kind: Kind, name: &str| {
         kind == Kind::Pool && !served.contains(&(Kind::Pool, &name.to_owned()))
@@ -266,6 +343,7 @@ pub(crate) fn key_of(problem: &Diagnostic) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ballast_model::diagnostic::ServingProblem;
     use serde_json::{Value, json};
 
     use super::*;
@@ -295,5 +373,34 @@ mod tests {
             let idle = idle(&serde_json::from_value(status).unwrap(), &config);
             assert_eq!(idle.contains(&(Kind::VirtualServer, "web".to_owned())), is_idle);
         }
+    }
+
+    #[test]
+    fn a_failing_pool_explains_only_what_sends_it_all_requests() {
+        let stored = |name: &str, spec: Value| json!({"name": name, "spec": spec, "uid": name, "revision": 1, "created_at_ms": 1, "updated_at_ms": 1});
+        let server = |name: &str| {
+            stored(
+                name,
+                json!({"protocol": "http", "addresses": ["192.0.2.1"], "ports": [80], "pool": name}),
+            )
+        };
+        let config = json!({"virtual_servers": [server("api"), server("web")]});
+        let (error_count, response_count) = (10, 10);
+        let failing = |name: &str| {
+            let virtual_server = name.to_owned();
+            ServingProblem::ServerErrors {
+                virtual_server,
+                error_count,
+                response_count,
+                nodes: Vec::new(),
+            }
+        };
+        let pool = "web".to_owned();
+        let cause =
+            ServingProblem::PoolFailing { pool, error_count, response_count, nodes: Vec::new() };
+        let problems = [cause, failing("api"), failing("web")].map(Diagnostic::from);
+        let spec = serde_json::from_value(json!({"webhook": {}})).unwrap();
+        let found = explained(&problems, &serde_json::from_value(config).unwrap(), &spec);
+        assert_eq!(found, [(Kind::VirtualServer, "web".to_owned())].into());
     }
 }

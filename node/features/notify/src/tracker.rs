@@ -234,6 +234,7 @@ impl Tracker {
             let is_covered = || {
                 seen.has_outage_behind(&problem.code, problem.resource.as_ref())
                     || self.is_fading(problem)
+                    || seen.is_past(problem)
             };
             if !is_sent && is_covered() || !present.insert(key.clone()) {
                 continue;
@@ -280,6 +281,11 @@ impl Tracker {
                 return alert.lasted_ms > 0;
             }
             let resource = alert.event.resource.as_ref();
+            if seen.fails_again(&alert.event.code, resource) {
+                has_changed |= alert.gone_at_ms.take().is_some();
+                alert.is_untested = seen.is_untested(&alert.event.code, resource);
+                return true;
+            }
             alert.is_untested = alert.gone_at_ms.is_none()
                 && seen.is_untested(&alert.event.code, resource)
                 && !seen.fails_mostly(&alert.event.code, resource);

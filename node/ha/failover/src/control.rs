@@ -164,7 +164,7 @@ pub(crate) fn judge_all(inner: &Inner) {
     let published = inner.published.load();
     // Before the eyes take their lock, which the comparison takes while it holds its own.
     let (unserved, needed) = (inner.serving_hindrances(), inner.needed_groups());
-    let abandoned = inner.abandoned_groups();
+    let (abandoned, failback_extras) = (inner.abandoned_groups(), inner.failback_extras());
     let eyes = Eyes::open(inner, config, &published);
     let now_ms = now_ms();
     next.hold_down(snapshot.index, || inner.view.ready().and_then(|()| eyes.first_look(config)));
@@ -185,6 +185,7 @@ pub(crate) fn judge_all(inner: &Inner) {
         unserved,
         needed,
         abandoned,
+        failback_extras,
     };
     next.behind_at = observed.is_behind.then(Instant::now).or(before.behind_at);
     observed.has_just_caught_up =

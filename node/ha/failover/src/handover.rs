@@ -72,6 +72,10 @@ impl Ha {
             .route(&format!("/{HEARTBEAT}"), post(heartbeat::report))
             .route(&format!("/{SERVES}"), post(serving::respond))
             .route(&format!("/{}", serving::inbound::CONNECTS), post(serving::inbound::respond))
+            .route(
+                &format!("/{}", serving::handshakes::CLIENTS),
+                post(serving::handshakes::respond),
+            )
             .route(&format!("/{}", serving::target::REACHES), post(serving::target::respond))
             .with_state(Arc::clone(&self.0))
     }

@@ -22,6 +22,7 @@ mod raw;
 mod relay;
 mod settings;
 mod socket;
+mod syn_tap;
 
 pub use arp_suppressor::ArpSuppressor;
 pub use ballast_netlink::{Device, DeviceAddress, Macvlan, Monitor, Netlink};
@@ -33,6 +34,7 @@ pub use probe::multicast_passes;
 pub use relay::{Ends, Relay};
 pub use settings::Setting;
 pub use socket::{Datagram, FrameSocket, VrrpSocket};
+pub use syn_tap::{Syn, SynTap};
 
 /// Time since some moment before the process started, which goes on while the machine's clock is set.
 pub fn monotonic() -> Time {

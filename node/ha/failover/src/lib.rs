@@ -50,7 +50,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_model::Snapshot;
 use ballast_model::event::EventBody;
 use ballast_model::ha::HaTransition;
-use ballast_model::status::PlaneStatus;
+use ballast_model::status::{Outcomes, PlaneStatus};
 use ballast_raft_store::Store;
 use ballast_vrrp::wire::{Signer, SigningKey, Verifier};
 use futures_util::future::BoxFuture;
@@ -130,6 +130,22 @@ pub trait TrafficView: Send + Sync + 'static {
     fn not_listening(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
+
+    /// A sample of the clients that have completed a TCP handshake since the last call.
+    fn take_clients(&self) -> Vec<IpAddr> {
+        Vec::new()
+    }
+
+    /// The bytes that the proxies have received from clients.
+    fn received_bytes_total(&self) -> u64 {
+        0
+    }
+
+    /// What all clients of each pool have got.
+    fn pool_outcomes(&self) -> BTreeMap<String, Outcomes> {
+        BTreeMap::new()
+    }
+
     /// The number of client connections that each virtual server has accepted.
     fn accepted_totals(&self) -> BTreeMap<String, u64> {
         BTreeMap::new()
@@ -308,6 +324,7 @@ impl Ha {
         inner.tasks.spawn(serving::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::routes::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::inbound::run(Arc::clone(&inner)));
+        inner.tasks.spawn(serving::handshakes::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::packet_size::run(Arc::clone(&inner)));
         Ok(Self(inner))
     }

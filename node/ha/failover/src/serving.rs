@@ -15,7 +15,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
-use ballast_model::{Config, Diagnostic, VirtualServerSpec};
+use ballast_model::{Availability, Config, Diagnostic, VirtualServerSpec};
 use ballast_vrrp::State;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -25,6 +25,7 @@ use crate::{Ha, Inner};
 
 mod compare;
 mod damping;
+pub(crate) mod handshakes;
 pub(crate) mod inbound;
 mod needs;
 pub(crate) mod packet_size;
@@ -32,15 +33,18 @@ mod peers;
 mod probes;
 pub(crate) mod routes;
 pub(crate) mod target;
+mod tenants;
 
 use compare::{Advantage, Peer};
 use damping::Damping;
+use handshakes::Attempts;
 use inbound::Inbound;
 use needs::{AllNeeds, Need};
 use packet_size::Paths;
 pub(crate) use peers::{SERVES, respond};
 pub use probes::PoolSight;
 use probes::Probes;
+use tenants::Bystanders;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// How long another node must have been better before this one yields. That is longer than two nodes can be apart in
@@ -59,6 +63,9 @@ pub(crate) struct Serving {
     probes: Probes,
     paths: Paths,
     inbound: Inbound,
+    attempts: Attempts,
+    /// The problems of clients whose handshakes do not complete.
+    unanswered: Vec<Diagnostic>,
     /// What fails on this node.
     failing: BTreeSet<Need>,
     /// Whether something has recovered since the addresses were last announced for that reason, and when that was.
@@ -78,6 +85,10 @@ pub(crate) struct Serving {
     yielded_to: BTreeMap<String, String>,
     /// The groups that it serves nobody of, while the other nodes cannot be asked.
     abandoned: BTreeSet<String>,
+    /// The groups that it leaves to a node in maintenance.
+    relieved: BTreeSet<String>,
+    /// By group: how the other teams fare while one team's pools fail here.
+    bystanders: BTreeMap<String, Bystanders>,
     /// By VRRP group.
     damping: BTreeMap<String, Damping>,
     /// The BGP groups among them whose routes stay, as least preferred.
@@ -108,7 +119,9 @@ impl Ha {
         let serving = self.0.serving();
         Some(match serving.hindrances.get(group)?.first()? {
             _ if serving.last_resort.contains(group) => Unfit::LastResort,
-            Hindrance::NoDefaultRoute { .. } | Hindrance::TrackedLost { .. } => Unfit::NoRoute,
+            Hindrance::NoDefaultRoute { .. }
+            | Hindrance::RepliesMisrouted { .. }
+            | Hindrance::TrackedLost { .. } => Unfit::NoRoute,
             _ => Unfit::VirtualServers,
         })
     }
@@ -184,7 +197,16 @@ impl Inner {
     /// The problems that the comparison has found, apart from those that a group's status shows.
     pub(crate) fn serving_problems(&self) -> Vec<Diagnostic> {
         let serving = self.serving();
-        [serving.problems.clone(), serving.inbound.problems(self)].concat()
+        let unreachable = serving.inbound.problems(self);
+        // The listener test names the cause more precisely.
+        let of_clients = if unreachable.is_empty() { &serving.unanswered } else { &unreachable };
+        [&serving.problems[..], of_clients].concat()
+    }
+
+    /// By group: how much longer this node waits before a failback, because it has failed soon after earlier ones.
+    pub(crate) fn failback_extras(&self) -> BTreeMap<String, Duration> {
+        let (serving, now) = (self.serving(), Instant::now());
+        serving.damping.iter().map(|(group, it)| (group.clone(), it.failback_extra(now))).collect()
     }
 }
 
@@ -246,7 +268,11 @@ impl Serving {
         self.damping.retain(|name, _| published.groups.iter().any(|it| it.name == *name));
         for group in &published.groups {
             let owns = group.view.state == State::Active;
-            self.damping.entry(group.name.clone()).or_default().note_ownership(owns, now);
+            let is_needed = self.needed_at.contains_key(&group.name);
+            self.damping
+                .entry(group.name.clone())
+                .or_default()
+                .note_ownership(owns, is_needed, now);
         }
         let owned = published.groups.iter().filter(|it| it.view.state == State::Active);
         self.attracted_at.retain(|_, at| now.duration_since(*at) < ATTRACTS_AFTER);
@@ -280,6 +306,8 @@ impl Serving {
     fn compare(&mut self, inner: &Inner, (index, config): (u64, &Config), now: Instant) {
         let (worse_since, before) =
             (std::mem::take(&mut self.worse_since), std::mem::take(&mut self.hindrances));
+        let (relieved, mut bystanders) =
+            (std::mem::take(&mut self.relieved), std::mem::take(&mut self.bystanders));
         self.problems.clear();
         self.last_resort.clear();
         self.yielded_to.clear();
@@ -298,7 +326,8 @@ impl Serving {
             let Some(needs) = needs.groups.get(&group.name) else { continue };
             let is_bgp = group.spec.bgp.is_some();
             let attracts = is_bgp || inner.state_of(&group.name) == Some(State::Active);
-            let own = compare::Own { group: &group.name, needs, failing: &self.failing, attracts };
+            let (failing, is_relieved) = (&self.failing, relieved.contains(&group.name));
+            let own = compare::Own { group: &group.name, needs, failing, attracts, is_relieved };
             if attracts && (!is_bgp || self.announced.contains(&group.name)) {
                 self.problems.extend(cut_off(&own, node, &lost_routes));
             }
@@ -318,15 +347,26 @@ impl Serving {
                 continue;
             }
             let wait = self.damping.get(&group.name).map(|it| it.wait(since)).unwrap_or_default();
-            let is_damped = now - since < wait && !before.contains_key(&group.name);
+            // No route fault follows a group.
+            let is_damped = now - since < wait
+                && !before.contains_key(&group.name)
+                && advantage.routes().next().is_none();
             // A standby that steps back moves nothing, so it does that for one team too.
-            let harms_others = attracts && needs.would_harm_others(&advantage.gain);
+            let harms_others = attracts && needs.would_harm_others(&advantage.gain) && {
+                let others = bystanders.remove(&group.name).unwrap_or_default();
+                let others = self.bystanders.entry(group.name.clone()).or_insert(others);
+                !others.fail_too(needs, &advantage.gain, &inner.view.pool_outcomes())
+            };
             if group.spec.tracking.automatic && !is_damped && !harms_others {
                 // A standby steps back at once, so that it never takes a group that it cannot serve.
                 if has_lasted || !attracts || before.contains_key(&group.name) {
                     shown.extend(hindrances.iter().filter(|_| !is_bgp).cloned());
                     self.hindrances.insert(group.name.clone(), hindrances);
                     self.yielded_to.insert(group.name.clone(), other());
+                    let to = config.nodes.get(advantage.node).map(|it| it.spec.availability);
+                    let is_relief =
+                        advantage.is_last_resort && to == Some(Availability::Maintenance);
+                    self.relieved.extend(is_relief.then(|| group.name.clone()));
                     let is_abandoned = !advantage.is_confirmed && own.should_withdraw(&advantage);
                     self.abandoned.extend(is_abandoned.then(|| group.name.clone()));
                     self.damping
@@ -337,9 +377,15 @@ impl Serving {
                         .extend((!own.should_withdraw(&advantage)).then(|| group.name.clone()));
                 }
             } else if has_lasted && advantage.is_confirmed && attracts && !is_bgp {
-                let (group, node) = (group.name.clone(), node.clone());
-                self.problems
-                    .push(HaProblem::FailoverAdvised { group, node, other: other() }.into());
+                let is_held = is_damped && group.spec.tracking.automatic;
+                let advice = HaProblem::FailoverAdvised {
+                    group: group.name.clone(),
+                    node: node.clone(),
+                    other: other(),
+                    is_one_team: harms_others,
+                    held_s: if is_held { (since + wait - now).as_secs() + 1 } else { 0 },
+                };
+                self.problems.push(advice.into());
             }
         }
         for fault in routes {

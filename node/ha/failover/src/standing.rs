@@ -51,6 +51,8 @@ pub(crate) struct Observed {
     pub(crate) needed: BTreeSet<String>,
     /// The groups that it serves nobody of, while the other nodes cannot be asked. They may all be degraded by presumption.
     pub(crate) abandoned: BTreeSet<String>,
+    /// By group: how much longer than configured it waits before a failback.
+    pub(crate) failback_extras: BTreeMap<String, Duration>,
 }
 
 /// What the node sees of what is tracked.
@@ -178,6 +180,10 @@ pub(crate) fn judge(
         may_volunteer: !observed.has_just_caught_up,
         contact: observed.contact,
         begin_after_ms: begin_after_ms(&fitness, load.saturating_mul(100) / own.capacity.max(1)),
+        failback_extra_ms: observed
+            .failback_extras
+            .get(group)
+            .map_or(0, |it| it.as_millis() as u32),
     };
     let is_otherwise_fit = is_otherwise_fit && why.is_none();
     Some(Judgement { standing, unable: why, degraded, is_otherwise_fit, tracked })

@@ -65,6 +65,8 @@ pub(crate) struct Seen {
     pools: BTreeMap<(String, u8), Pool>,
     /// For IPv4, and for IPv6.
     pub(crate) routes: [DefaultRoute; 2],
+    /// For IPv4 and IPv6, that clients got no reply over a route that another node does not share.
+    pub(crate) misrouted: [Option<ballast_model::diagnostic::Hindrance>; 2],
 }
 
 #[derive(Debug)]

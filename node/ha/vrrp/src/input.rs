@@ -83,6 +83,9 @@ pub struct Standing {
     /// the others may not have been told of it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub begin_after_ms: u32,
+    /// How much longer than configured this node waits before a failback, in ms.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub failback_extra_ms: u32,
 }
 
 impl Default for Standing {
@@ -94,6 +97,7 @@ impl Default for Standing {
             may_volunteer: false,
             contact: Contact::Unknown,
             begin_after_ms: 0,
+            failback_extra_ms: 0,
         }
     }
 }

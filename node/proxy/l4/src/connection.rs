@@ -35,6 +35,8 @@ use crate::worker::TcpWorker;
 
 /// Probes of the kernel that stay unanswered before it gives a silent connection up.
 const KEEP_ALIVE_PROBE_COUNT: u32 = 4;
+/// A member that has sent nothing hangs if it has not closed this long after its client did.
+const HUNG_AFTER_US: u64 = 4_000_000;
 
 /// Serves a connection to its end.
 pub(crate) async fn serve(worker: Rc<TcpWorker>, connection: Connection) {
@@ -74,6 +76,10 @@ struct Record {
     awaited: Option<(Basis, u64)>,
     received_bytes: u64,
     sent_bytes: u64,
+    /// When the client closed its side, if it had got nothing by then.
+    left_us: Option<u64>,
+    /// Whether it has already been counted as failed.
+    is_abandoned: bool,
     /// The pool's place, once it is known.
     slot: Option<Arc<PoolSlot>>,
     /// The server that a client of TLS asks for.
@@ -450,9 +456,26 @@ impl Session {
             // server is gone.
             watch.look(self.worker.context.clock.coarse_unix_ms())?;
         }
-        watch.attend(relay.waits_for_member());
+        let may_hang = record.sent_bytes == 0 && relay.has_asked() && self.count_if_hung(record);
+        watch.attend(relay.waits_for_member() || may_hang);
         watch.check(cx)?;
         Poll::Pending
+    }
+
+    /// Counts a failure once the member has ignored the client's close for too long. The connection stays open, because a
+    /// half-closed client may still be waiting. Returns whether that is still undecided.
+    #[cold]
+    fn count_if_hung(&self, record: &mut Record) -> bool {
+        let context = &self.worker.context;
+        let now_us = context.clock.coarse_us();
+        let waited_us = now_us.saturating_sub(*record.left_us.get_or_insert(now_us));
+        if waited_us >= HUNG_AFTER_US && !std::mem::replace(&mut record.is_abandoned, true) {
+            self.counters.outcomes.count(Outcome::Failed);
+            if let Some(slot) = &record.slot {
+                slot.counters.shard(context.index).outcomes.count(Outcome::Failed);
+            }
+        }
+        !record.is_abandoned
     }
 
     /// Ends the wait for the member's first response, if its pool learns from that.
@@ -474,7 +497,10 @@ impl Session {
         let clock = &self.worker.context.clock;
         let total_us = clock.now_us().saturating_sub(self.start_us);
         self.counters.request_unanswered(total_us);
-        let outcome = Outcome::of_connection(record.sent_bytes, record.reason);
+        let outcome = match record.is_abandoned && record.sent_bytes == 0 {
+            true => Outcome::Neutral,
+            false => Outcome::of_connection(record.sent_bytes, record.reason),
+        };
         self.counters.outcomes.count(outcome);
         if let Some(reason) = record.reason {
             self.counters.failure(reason);

@@ -101,7 +101,7 @@ impl Relay {
     }
 
     /// Whether all that the client sent has gone to the member, its FIN included.
-    fn has_asked(&self) -> bool {
+    pub(crate) fn has_asked(&self) -> bool {
         self.up.state == State::Done
     }
 

@@ -338,6 +338,11 @@ impl DataPlane {
         self.shared.rtt_samples.collect(wants_more)
     }
 
+    /// A sample of the clients that have completed a TCP handshake since the last call.
+    pub fn take_clients(&self) -> Vec<IpAddr> {
+        self.shared.clients.take()
+    }
+
     /// How short the node ran when that was last measured.
     pub fn pressure(&self) -> Pressure {
         *self.pressure.borrow()

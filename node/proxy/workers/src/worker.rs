@@ -130,6 +130,7 @@ pub(crate) struct Shared {
     pub(crate) events: WorkerEvents,
     pub(crate) heartbeats: Heartbeats,
     pub(crate) rtt_samples: crate::rtt::RttSamples,
+    pub(crate) clients: ballast_telemetry::ClientSample,
 }
 
 impl Shared {
@@ -143,6 +144,7 @@ impl Shared {
             pressure: Arc::default(),
             sources: Arc::default(),
             rtt_samples: Default::default(),
+            clients: Default::default(),
             loads: Loads::new(worker_count),
             events: WorkerEvents::default(),
             heartbeats: Heartbeats::new(worker_count),
@@ -341,6 +343,7 @@ impl Worker {
         match accepted {
             Ok((stream, peer)) => {
                 self.shared.rtt_samples.offer(&stream, peer.ip());
+                self.shared.clients.offer(peer.ip());
                 let slot = binding.slot_of(&stream);
                 self.admit(stream, peer, local, &slot);
                 true

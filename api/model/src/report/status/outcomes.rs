@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// With this many outcomes in its window, a node has steady traffic.
 const BUSY_MIN_COUNT: u64 = 20;
+/// For each kind of trouble, the share of failures in percent, and the number from which they are significant.
+const LEVELS: [(Trouble, u64, u64); 2] = [(Trouble::Failing, 75, 10), (Trouble::Degraded, 5, 5)];
 
 /// The outcomes of the last 10 to 60 s, depending on traffic. Refusals that the configuration intends, quick cancellations
 /// and 503s for lack of a member are not failures.
@@ -17,6 +19,12 @@ pub struct Outcomes {
     /// Whether the node has had no traffic for at least 5 s, so that all of these are older.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stale: bool,
+    /// The part of `count` from the last 5 to 10 s.
+    #[serde(default)]
+    pub latest_count: u64,
+    /// The part of `failed_count` from the last 5 to 10 s.
+    #[serde(default)]
+    pub latest_failed_count: u64,
 }
 
 /// How badly something fails.
@@ -24,7 +32,7 @@ pub struct Outcomes {
 pub enum Trouble {
     /// At least 5% of the outcomes are failures.
     Degraded,
-    /// At least 90% are.
+    /// At least 75% are.
     Failing,
 }
 
@@ -52,7 +60,12 @@ pub struct PoolStatus {
 impl Outcomes {
     /// Outcomes that are current.
     pub fn new(count: u64, failed_count: u64) -> Self {
-        Self { count, failed_count, is_stale: false }
+        Self { count, failed_count, ..Self::default() }
+    }
+
+    /// Whether these alone make the verdict [`Trouble::Failing`].
+    pub fn is_failing(&self) -> bool {
+        Self::judge(&[("", *self)]).is_some_and(|it| it.trouble == Trouble::Failing)
     }
 
     /// Whether nothing was counted.
@@ -67,9 +80,7 @@ impl Outcomes {
         let has_moved = by_node.iter().any(|(_, it)| !it.is_stale && it.count >= BUSY_MIN_COUNT);
         let active =
             || by_node.iter().filter(|(_, it)| !(it.is_empty() || has_moved && it.is_stale));
-        // Fewer failures than the minimum are not significant.
-        let levels = [(Trouble::Failing, 90, 10), (Trouble::Degraded, 5, 5)];
-        levels.into_iter().find_map(|(trouble, min_percent, min_count)| {
+        LEVELS.into_iter().find_map(|(trouble, min_percent, min_count)| {
             let (mut outcomes, mut nodes) = (Self::default(), Vec::new());
             for (node, own) in active() {
                 if own.failed_count.saturating_mul(100) >= own.count.saturating_mul(min_percent) {

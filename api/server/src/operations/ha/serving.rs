@@ -99,6 +99,7 @@ fn serves_worse(group: &TrafficGroupSpec, cause: &Diagnostic) -> bool {
                     | Hindrance::ListenersFailing {}
                     | Hindrance::NoDefaultRoute { .. }
                     | Hindrance::PoolsFailing { .. }
+                    | Hindrance::RepliesMisrouted { .. }
             )
         ),
     }

@@ -50,7 +50,9 @@ fn only_the_owner_of_a_group_is_advised_to_move_it() {
     let config = serde_json::from_value(config).unwrap();
     for (scope, expected_count) in [("team=net", 1), ("team=shop", 0)] {
         let [group, node, other] = ["net", "lb1", "lb2"].map(str::to_owned);
-        let mut all = vec![HaProblem::FailoverAdvised { group, node, other }.into()];
+        let mut all = vec![
+            HaProblem::FailoverAdvised { group, node, other, is_one_team: true, held_s: 0 }.into(),
+        ];
         limit_diagnostics(&serde_json::from_value(json!([scope])).unwrap(), &config, &mut all);
         assert_eq!(all.len(), expected_count, "{scope}: {all:?}");
     }

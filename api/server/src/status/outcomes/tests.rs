@@ -25,9 +25,9 @@ fn problem([a, b]: [(u64, u64); 2]) -> Option<String> {
 fn a_virtual_server_is_judged_by_the_nodes_where_it_fails() {
     for (counts, expected) in [
         ([(5, 5), (5, 5)], Some("virtual_server_failing 10/10 []")),
-        ([(90, 100), (0, 0)], Some("virtual_server_failing 90/100 []")),
+        ([(75, 100), (0, 0)], Some("virtual_server_failing 75/100 []")),
         ([(50, 50), (0, 900)], Some(r#"virtual_server_failing 50/50 ["a"]"#)),
-        ([(89, 100), (89, 100)], Some("virtual_server_degraded 178/200 []")),
+        ([(74, 100), (74, 100)], Some("virtual_server_degraded 148/200 []")),
         ([(4, 4), (5, 5)], Some("virtual_server_degraded 9/9 []")),
         ([(0, 9_000), (5, 100)], Some(r#"virtual_server_degraded 5/100 ["b"]"#)),
         ([(49, 1_000), (4, 4)], None),

@@ -43,3 +43,18 @@ fn outcomes_are_stale_after_an_interval_without_any() {
     assert!(window.recent(start + 2 * SAMPLE_INTERVAL, totals).is_stale);
     assert!(!window.recent(start + 2 * SAMPLE_INTERVAL, Outcomes::new(51, 50)).is_stale);
 }
+
+#[test]
+fn successes_from_before_an_outage_do_not_dilute_it() {
+    assert_eq!(after(&[(9, 0), (9, 0), (0, 4), (0, 4), (0, 4)]), (12, 12));
+    assert_eq!(after(&[(9, 0), (9, 0), (0, 4), (0, 4)]), (26, 8));
+}
+
+#[test]
+fn the_latest_outcomes_are_those_of_the_last_interval() {
+    let start = Instant::now();
+    let mut window = ResponseWindow::new(start);
+    window.sample(start + SAMPLE_INTERVAL, Outcomes::new(5, 5));
+    let recent = window.recent(start + 2 * SAMPLE_INTERVAL, Outcomes::new(9, 6));
+    assert_eq!((recent.count, recent.latest_count, recent.latest_failed_count), (9, 4, 1));
+}

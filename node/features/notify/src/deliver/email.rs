@@ -55,14 +55,17 @@ pub(super) async fn send(
     backlog: &Backlog,
 ) -> Result<(), Message> {
     backlog.flush().await;
+    let mut rejected = Vec::new();
     let sending = async {
         let letter = prepare(settings, secrets, notification).await?;
         let to: Vec<Address> = settings.to.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
         let result = letter.send(to.clone()).await;
         let mut is_delivered = result.is_ok();
         if to.len() > 1 && response(&result).is_some() {
-            let to_retry;
-            (is_delivered, to_retry) = letter.send_to_each(to).await;
+            let failed = letter.send_to_each(&to).await;
+            is_delivered = failed.len() < to.len();
+            rejected.extend(failed.iter().filter(|_| is_delivered).map(|it| it.0.to_string()));
+            let to_retry = temporary(failed);
             if is_delivered && !to_retry.is_empty() {
                 backlog.push(Deferred { letter, to: to_retry, since: Instant::now() }).await;
             }
@@ -70,10 +73,22 @@ pub(super) async fn send(
         *delivered_count = if is_delivered { notification.events.len() } else { 0 };
         result
     };
-    sending.await.map_err(|error| {
-        let error = quote(&error.to_string(), secrets);
-        message!("notifier.smtp_failed", "SMTP: {error}", error)
+    let Err(error) = sending.await else { return Ok(()) };
+    let error = quote(&error.to_string(), secrets);
+    Err(match rejected.is_empty() {
+        true => message!("notifier.smtp_failed", "SMTP: {error}", error),
+        false => message!(
+            "notifier.smtp_recipients_rejected",
+            "SMTP: the other recipients got it, but the server rejected {addresses}: {error}",
+            addresses = rejected.join(", "),
+            error
+        ),
     })
+}
+
+/// The recipients for whom another attempt may succeed.
+fn temporary(failed: Vec<(Address, bool)>) -> Vec<Address> {
+    failed.into_iter().filter(|(_, is_permanent)| !is_permanent).map(|it| it.0).collect()
 }
 
 /// The error, if it is the server's response.
@@ -88,17 +103,15 @@ impl Letter {
         Ok(())
     }
 
-    /// Returns whether any recipient got it, and those for whom another attempt may succeed.
-    async fn send_to_each(&self, to: Vec<Address>) -> (bool, Vec<Address>) {
-        let (mut is_delivered, mut to_retry) = (false, Vec::new());
+    /// Returns the recipients that did not get it, each with whether that is permanent.
+    async fn send_to_each(&self, to: &[Address]) -> Vec<(Address, bool)> {
+        let mut failed = Vec::new();
         for address in to {
             let result = self.send(vec![address.clone()]).await;
-            is_delivered |= result.is_ok();
-            if result.is_err() && !response(&result).is_some_and(smtp::Error::is_permanent) {
-                to_retry.push(address);
-            }
+            let is_permanent = response(&result).is_some_and(smtp::Error::is_permanent);
+            failed.extend(result.is_err().then(|| (address.clone(), is_permanent)));
         }
-        (is_delivered, to_retry)
+        failed
     }
 }
 
@@ -134,7 +147,7 @@ impl Backlog {
                 tracing::warn!(email_count = count - waiting.len(), "stopped retrying emails");
             }
             for it in waiting.iter_mut() {
-                it.to = it.letter.send_to_each(it.to.clone()).await.1;
+                it.to = temporary(it.letter.send_to_each(&it.to).await);
             }
             waiting.retain(|it| !it.to.is_empty());
         };

@@ -153,7 +153,12 @@ async fn quoted_text_adds_no_header_and_does_not_end_the_email() {
 async fn an_unknown_recipient_is_an_error_but_does_not_block_the_others() {
     let changes = json!({ "to": ["gone@example.com", "ops@example.com"] });
     let (result, heard) = send_to("starttls", changes, problem()).await;
-    assert!(result.as_ref().is_err_and(|it| it.contains("no such mailbox")), "{result:?}");
+    assert!(
+        result.as_ref().is_err_and(
+            |it| it.contains("rejected gone@example.com: ") && it.contains("no such mailbox")
+        ),
+        "{result:?}"
+    );
     assert!(heard.encrypted.contains("[CRITICAL]"), "{heard:?}");
 }
 

@@ -472,3 +472,34 @@ fn a_certificate_that_expires_has_not_recovered() {
     it.seen.problems.clear();
     assert_eq!(it.run(60), ["Recovery shop-tls, Recovery shop-tls"]);
 }
+
+fn set_latest(it: &mut Harness, failed_count: u64) {
+    let latest = ballast_model::status::Outcomes::new(5, failed_count);
+    it.seen.latest.insert((Kind::Site, "shop".to_owned()), latest);
+}
+
+#[test]
+fn no_recovery_is_sent_while_the_latest_requests_fail_again() {
+    let mut it = Harness::new(json!({}));
+    it.seen.problems = vec![critical("shop", 1_000)];
+    assert_eq!(it.run(60), ["Problem shop"]);
+    it.seen.problems.clear();
+    assert_eq!(it.run(25), NOTHING);
+    set_latest(&mut it, 3);
+    assert_eq!(it.run(10), NOTHING);
+    set_latest(&mut it, 0);
+    assert_eq!(it.run(25), NOTHING);
+    assert_eq!(it.run(15), ["Recovery shop"]);
+}
+
+#[test]
+fn failures_that_have_ended_raise_no_new_warning() {
+    let mut it = Harness::new(json!({}));
+    let (site, nodes) = ("shop".to_owned(), Vec::new());
+    it.seen.problems =
+        vec![SiteProblem::Degraded { site, error_count: 5, response_count: 22, nodes }.into()];
+    set_latest(&mut it, 0);
+    assert_eq!(it.run(60), NOTHING);
+    set_latest(&mut it, 1);
+    assert_eq!(it.run(60), ["Problem shop"]);
+}

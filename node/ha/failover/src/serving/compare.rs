@@ -45,6 +45,8 @@ pub(super) struct Own<'a> {
     pub(super) failing: &'a BTreeSet<Need>,
     /// Whether it owns the group, or the group is announced by BGP.
     pub(super) attracts: bool,
+    /// Whether it has left the group to a node in maintenance. It takes it back only when it has fully recovered.
+    pub(super) is_relieved: bool,
 }
 
 /// How another node is better.
@@ -58,7 +60,7 @@ pub(super) struct Advantage<'a> {
     /// False if something else keeps that node from the group.
     pub(super) can_take: bool,
     /// Whether that node is in maintenance, and takes the group only because this one serves nobody.
-    is_last_resort: bool,
+    pub(super) is_last_resort: bool,
 }
 
 impl Own<'_> {
@@ -116,7 +118,9 @@ fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
     let can_take = peer.report.groups.contains(own.group);
     let mut advantage =
         Advantage { node: &peer.name, gain, is_confirmed: true, can_take, is_last_resort: false };
-    if peer.report.in_maintenance.contains(own.group) && own.serves_nobody(&advantage) {
+    if peer.report.in_maintenance.contains(own.group)
+        && (own.is_relieved || own.serves_nobody(&advantage))
+    {
         (advantage.can_take, advantage.is_last_resort) = (true, true);
     }
     // Without a route a node serves nobody, so that outweighs any pool.
@@ -174,7 +178,9 @@ mod tests {
             ..Report::default()
         };
         let peer = Peer { is_heard, report, unserved: there, ..Peer::default() };
-        let own = Own { group: "g", needs: &needs, failing: &failing, attracts: role != "standby" };
+        let attracts = role != "standby";
+        let own =
+            Own { group: "g", needs: &needs, failing: &failing, attracts, is_relieved: false };
         best(&own, [&peer].into_iter(), |_| true)
             .is_some_and(|it| role != "bgp" || own.should_withdraw(&it))
     }
@@ -210,6 +216,23 @@ mod tests {
         ] {
             let found = ["owner", "bgp"].map(|role| yields(role, here, there, false));
             assert_eq!(found, expected, "{here} here, {there} there");
+        }
+    }
+
+    #[test]
+    fn a_node_in_maintenance_keeps_the_group_until_the_other_has_fully_recovered() {
+        let all = set("ab").into_iter().map(|it| (it, None)).collect();
+        let (needs, failing) = (Needs { all, ..Needs::default() }, set("a"));
+        let report = Report {
+            served: set("a"),
+            in_maintenance: ["g".to_owned()].into(),
+            ..Report::default()
+        };
+        let peer = Peer { is_heard: true, report, ..Peer::default() };
+        for is_relieved in [false, true] {
+            let own =
+                Own { group: "g", needs: &needs, failing: &failing, attracts: false, is_relieved };
+            assert_eq!(best(&own, [&peer].into_iter(), |_| true).unwrap().can_take, is_relieved);
         }
     }
 

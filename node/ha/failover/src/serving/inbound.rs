@@ -48,6 +48,8 @@ pub(super) struct Inbound {
     /// The index of the configuration that `servers` is for.
     index: Option<u64>,
     servers: BTreeMap<Key, Server>,
+    /// Whether traffic has collapsed, and clients that were served before fail to connect.
+    pub(super) has_lost_clients: bool,
 }
 
 #[derive(Debug, Default)]
@@ -83,11 +85,14 @@ impl Server {
         if !is_ongoing {
             self.clients.mark(accepted_total, now, self.is_current && !passed.is_empty());
         }
+        // A fault from an earlier time as the owner must be confirmed twice. The node is healthy in between, so a planned
+        // failover to it does not count as an operator's choice of a degraded node.
+        let max_count = if self.is_current { u32::MAX } else { FALL_COUNT - 1 };
         self.is_current = true;
         for (listener, failures) in &mut self.failures {
             *failures = match passed.contains(listener) {
                 true => Some(0),
-                false => failures.map(|it| it.saturating_add(1)),
+                false => failures.map(|it| it.saturating_add(1).min(max_count)),
             };
         }
         self.is_unproven &= self.is_suspect();
@@ -191,10 +196,11 @@ impl Inbound {
     }
 
     /// The groups that another node should own. Either this node had unreachable listeners when it last owned the group,
-    /// or it has had them since it took the group from a node where they worked.
+    /// or it has had them since it took the group from a node where they worked, or it serves hardly anyone.
     pub(super) fn hindrances(&self, inner: &Inner) -> BTreeMap<String, Hindrance> {
-        let faults =
-            self.faults(|group, it| !owns(inner, group) || it.is_current && it.is_unproven);
+        let faults = self.faults(|group, it| {
+            !owns(inner, group) || it.is_current && (it.is_unproven || self.has_lost_clients)
+        });
         let hindrances = faults.into_iter().map(|(group, Fault { addresses, tested_by, .. })| {
             let (name, node) = (group.clone(), inner.node_name.clone());
             let hindrance = match owns(inner, group) {

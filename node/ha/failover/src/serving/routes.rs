@@ -106,6 +106,10 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 }
 
 fn fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
+    default_route_fault(seen, is_ipv6).or_else(|| seen.misrouted[usize::from(is_ipv6)].clone())
+}
+
+fn default_route_fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
     let route = &seen.routes[usize::from(is_ipv6)];
     if !route.exists? {
         return Some(Hindrance::NoDefaultRoute { is_ipv6 });
@@ -177,6 +181,13 @@ impl Inner {
             );
         }
         Some(address)
+    }
+
+    /// The gateway of the default route, if a rule selects that route for replies from the floating addresses.
+    pub(super) fn gateway_by_source(&self, is_ipv6: bool) -> Option<IpAddr> {
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let route = &seen.routes[usize::from(is_ipv6)];
+        route.way_out.filter(|_| route.is_by_source)?.1
     }
 
     /// Whether a default route is known to work.

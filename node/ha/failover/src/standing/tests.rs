@@ -31,6 +31,7 @@ fn well() -> Observed {
         unserved: BTreeMap::new(),
         needed: BTreeSet::new(),
         abandoned: BTreeSet::new(),
+        failback_extras: BTreeMap::new(),
     }
 }
 

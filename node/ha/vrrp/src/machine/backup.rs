@@ -90,10 +90,17 @@ impl GroupMachine {
         if self.is_fitter_than(heard) {
             return Some(Reason::PeerDegraded);
         }
-        let Preempt::After { delay_ms } = self.config.preempt else { return None };
-        let delay = Duration::from_millis(u64::from(delay_ms));
+        let delay = self.failback_delay()?;
         let is_due = self.better_since.is_some_and(|since| self.now - since >= delay);
         is_due.then_some(Reason::Failback)
+    }
+
+    /// How long this node must have been preferred before it takes the group back. None without failback.
+    pub(super) fn failback_delay(&self) -> Option<Duration> {
+        let Preempt::After { delay_ms } = self.config.preempt else { return None };
+        Some(Duration::from_millis(
+            u64::from(delay_ms) + u64::from(self.standing.failback_extra_ms),
+        ))
     }
 
     /// Whether that Active gives the group away and this node would keep it.

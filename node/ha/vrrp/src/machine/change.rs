@@ -42,6 +42,8 @@ impl GroupMachine {
         let (before, contact_before) = (self.priority(), self.standing.contact);
         // RFC 9568 §5.2.4: 0 is a release and 255 the owner's; 254 is kept for manual moves.
         self.standing = Standing { priority: standing.priority.clamp(1, 253), ..standing };
+        // A manual owner that has recovered must not insist through its next fault.
+        self.manual_from = self.manual_from.map(|from| from.max(self.standing.priority));
         self.reconsider(effects);
         self.note_contact(contact_before);
         let own = self.priority();

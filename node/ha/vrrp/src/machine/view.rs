@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use super::{BrokenInvariant, GroupMachine, GroupView, Instance, InstanceView, State};
-use crate::config::Preempt;
 use crate::effect::{HeardFacts, Reason, Transition, TransitionFacts};
 use crate::time::Time;
 
@@ -87,8 +86,7 @@ impl GroupMachine {
     }
 
     fn failback_in_us(&self, now: Time) -> Option<u64> {
-        let Preempt::After { delay_ms } = self.config.preempt else { return None };
-        let due_at = self.better_since? + Duration::from_millis(u64::from(delay_ms));
+        let due_at = self.better_since? + self.failback_delay()?;
         Some(micros(due_at - now))
     }
 }

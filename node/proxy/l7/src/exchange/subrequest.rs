@@ -19,7 +19,7 @@ use ballast_http::{
 use ballast_model::Persistence;
 use ballast_policy::limiter::{Admission, Rate};
 use ballast_policy::target;
-use ballast_telemetry::FailureReason;
+use ballast_telemetry::{FailureReason, Outcome};
 use ballast_virtual_servers::CompiledFilters;
 use futures_util::future::LocalBoxFuture;
 
@@ -192,6 +192,8 @@ async fn run(
     let mut record = Record::new(now_us, now_us);
     // The limit also covers queuing, connecting and retries. The client lifts it when the head arrives.
     session.guard.set_limit_ms(Some(timeout_ms));
+    let mut waiting =
+        Waiting { session: &session, pool: Some(Rc::clone(&request.pool)), since_us: now_us };
     let result = {
         let slot = Rc::clone(&client.slot);
         let mut exchange = Exchange::new(&session, &mut client, &mut record);
@@ -200,6 +202,9 @@ async fn run(
             let polled = forwarded.as_mut().poll(cx);
             if slot.borrow().is_some() {
                 session.guard.set_limit_ms(None);
+            }
+            if polled.is_ready() || slot.borrow().is_some() {
+                waiting.pool = None;
             }
             polled
         })
@@ -219,6 +224,24 @@ async fn run(
     request.pool.count(record.chosen.as_ref(), (status, reason), record.outcome(status, reason));
     request.release(&session.worker);
     result
+}
+
+/// Counts a failure for the pool if a subrequest is canceled after a long wait, because its client has given up.
+struct Waiting<'a> {
+    session: &'a Session,
+    /// None once the wait has ended.
+    pool: Option<Rc<WorkerPool>>,
+    since_us: u64,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let Some(pool) = &self.pool else { return };
+        let waited_us = self.session.worker.context.clock.now_us().saturating_sub(self.since_us);
+        if waited_us >= Outcome::CANCELED_MAX_US {
+            pool.count(None, (0, Some(FailureReason::ClientClosed)), Outcome::Failed);
+        }
+    }
 }
 
 /// A response body that polls the exchange that fills it.

@@ -60,6 +60,7 @@ pub(crate) async fn accept(
     if !is_silent {
         Record::handshake_failed(session, start_us, &server_name, (failed.0, &failed.1));
     }
+    session.leave_site();
     None
 }
 

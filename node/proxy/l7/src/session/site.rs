@@ -29,12 +29,12 @@ impl Session {
 
     /// Counts a failed TLS handshake for the site that the client named or, on a port without sites, for the virtual
     /// server. Anyone can point a name at a shared port, so other names do not count.
+    /// The session stays with that site, so that the access record names it.
     pub(crate) fn count_handshake(&mut self, server_name: &str, outcome: Outcome) {
         self.select_site(|| Some(server_name.as_bytes()));
         if self.server.site.is_some() || self.listener().sites.is_none() {
             self.outcomes().count(outcome);
         }
-        self.leave_site();
     }
 
     /// Switches to the site that a request's host selects, or back to the virtual server.
@@ -62,7 +62,7 @@ impl Session {
         }
     }
 
-    pub(super) fn leave_site(&mut self) {
+    pub(crate) fn leave_site(&mut self) {
         if let Some(host) = self.host.take() {
             self.pool = self.worker.pools.of(&host.pool);
             self.server = host;

@@ -212,6 +212,15 @@ fn an_operator_may_choose_a_degraded_node() {
 }
 
 #[test]
+fn a_manual_owner_that_has_recovered_can_be_relieved_at_its_next_fault() {
+    let mut rig = Rig::backup(v4_only());
+    rig.give(standing(DEGRADED));
+    rig.give(Input::TakeOver);
+    rig.pass(50_000).give(standing(OWN));
+    assert_eq!(sent_priorities(&rig.pass(50_000).give(standing(DEGRADED))), [DEGRADED]);
+}
+
+#[test]
 fn who_hands_over_stops_insisting_and_goes_when_the_other_is_heard() {
     let mut rig = Rig::backup(v4_only());
     rig.give(Input::TakeOver);

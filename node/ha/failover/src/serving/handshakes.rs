@@ -1,0 +1,317 @@
+//! Finds clients whose TCP handshakes do not complete, whatever the cause. No listener sees them, so no outcome counts them.
+//!
+//! ```text
+//! traffic collapses,  ──► watch the SYNs ──► known clients get no reply ──► reported
+//! or a route changes                                  └─► another node has another route to them ──► a route fault
+//! ```
+//!
+//! Invariant: while traffic flows as usual, no packet is looked at.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use axum::extract::State as Extract;
+use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
+use ballast_model::{Config, Diagnostic, Transport};
+use ballast_netlink::Netlink;
+use ballast_telemetry::ClientSample;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::Inner;
+use crate::kernel::{Syn, SynTap};
+
+mod attempts;
+
+pub(super) use attempts::Attempts;
+
+/// Path below `/peer/v1/`.
+pub(crate) const CLIENTS: &str = "ha/clients";
+const INTERVAL: Duration = Duration::from_millis(500);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Most clients whose routes are compared.
+const CLIENT_MAX_COUNT: usize = 16;
+/// Traffic has collapsed at this share of the usual rate.
+const QUIET_SHARE: f64 = 0.25;
+/// The weight of one turn in the current rate and in the usual rate.
+const SMOOTHING: [f64; 2] = [0.3, 0.01];
+/// How long the SYNs are watched after a turn with little traffic.
+const WATCH_TIME: Duration = Duration::from_secs(10);
+/// How long the SYNs are watched, whatever the traffic, after the node has got a group or its route to a client has changed.
+const CHANGE_TIME: Duration = Duration::from_secs(30);
+
+/// Where a node sends its replies to a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum NextHop {
+    None,
+    Client,
+    Gateway(IpAddr),
+}
+
+/// What a node knows of a client.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Acquaintance {
+    is_known: bool,
+    next_hop: NextHop,
+}
+
+/// What the task keeps between its turns.
+#[derive(Default)]
+struct Watcher {
+    received_total: Option<u64>,
+    /// The current and the usual number of bytes that clients send in one turn.
+    rates: [f64; 2],
+    quiet_at: Option<Instant>,
+    /// The groups whose traffic comes here.
+    groups: BTreeSet<String>,
+    /// Some recent clients, oldest first, and their next hops at the last turn.
+    routes: Vec<(IpAddr, NextHop)>,
+    changed_at: Option<Instant>,
+    tap: Option<SynTap>,
+    /// The clients that got no reply over a route that another node does not share, and that route.
+    misrouted: Vec<(IpAddr, NextHop)>,
+}
+
+/// Runs until the node stops.
+pub(crate) async fn run(inner: Arc<Inner>) {
+    let (mut ticks, mut watcher) = (interval(INTERVAL), Watcher::default());
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        inner.stop.run_until_cancelled(watcher.turn(&inner)).await;
+    }
+}
+
+impl Watcher {
+    async fn turn(&mut self, inner: &Inner) {
+        let (snapshot, now) = (inner.snapshot.load_full(), Instant::now());
+        let config = &snapshot.state.config;
+        if config.traffic_groups.iter().next().is_none() && self.groups.is_empty() {
+            return;
+        }
+        let is_quiet = self.follow_traffic(inner, now).await;
+        // In this order, so that no attempt is seen without the connection that it has led to.
+        let syns = self.tap.as_ref().map(SynTap::read).unwrap_or_default();
+        let accepted = inner.view.take_clients();
+        let own = if syns.is_empty() { Listeners::default() } else { Listeners::of(config) };
+        let syns: Vec<_> = syns.into_iter().filter(|it| own.has(it.listener)).collect();
+        let waiting = {
+            let attempts = &mut inner.serving().attempts;
+            attempts.observe(&syns, &accepted, now);
+            attempts.keep(|it| self.tap.is_some() && self.group_of(config, it).is_some());
+            attempts.waiting(if is_quiet { CLIENT_MAX_COUNT } else { 0 })
+        };
+        self.follow_routes(inner, &accepted, now).await;
+        if self.misrouted.is_empty() {
+            self.compare_routes(inner, &waiting).await;
+        } else if self.has_recovered(inner, &accepted).await {
+            self.misrouted.clear();
+            inner.seen.lock().unwrap_or_else(PoisonError::into_inner).misrouted = [None, None];
+        }
+        let mut serving = inner.serving();
+        let unanswered = Some(serving.attempts.unanswered());
+        let unanswered =
+            unanswered.filter(|it| is_quiet && serving.attempts.are_most(it)).unwrap_or_default();
+        serving.inbound.has_lost_clients = is_quiet && serving.attempts.are_lost(now);
+        serving.unanswered = self.problems(inner, config, &unanswered);
+    }
+
+    /// Opens or closes the tap. Returns whether traffic has collapsed, or something has just changed.
+    async fn follow_traffic(&mut self, inner: &Inner, now: Instant) -> bool {
+        let (groups, knows_any) = {
+            let serving = inner.serving();
+            (
+                serving.attracted_at.keys().cloned().collect::<BTreeSet<_>>(),
+                serving.attempts.knows_any(),
+            )
+        };
+        if !groups.is_subset(&self.groups) {
+            self.changed_at = Some(now);
+        }
+        self.groups = groups;
+        let total = inner.view.received_bytes_total();
+        let bytes =
+            total.saturating_sub(self.received_total.replace(total).unwrap_or(total)) as f64;
+        for (rate, weight) in self.rates.iter_mut().zip(SMOOTHING) {
+            *rate += (bytes - *rate) * weight;
+        }
+        let ([current, usual], is_new) =
+            (self.rates, self.changed_at.is_some_and(|at| now - at < CHANGE_TIME));
+        if is_new || knows_any && bytes <= usual * QUIET_SHARE {
+            self.quiet_at = Some(now);
+        }
+        let watches =
+            !self.groups.is_empty() && self.quiet_at.is_some_and(|at| now - at < WATCH_TIME);
+        if watches != self.tap.is_some() {
+            let old = self.tap.take();
+            let change = move || old.is_none().then(SynTap::open)?.ok();
+            self.tap = spawn_blocking(change).await.ok().flatten();
+        }
+        is_new || current <= usual * QUIET_SHARE
+    }
+
+    /// Notices when the route to a recent client changes. The clients on other routes may keep the traffic up.
+    async fn follow_routes(&mut self, inner: &Inner, accepted: &[IpAddr], now: Instant) {
+        let mut clients: Vec<_> = self.routes.iter().map(|it| it.0).collect();
+        let is_new = |client: &&IpAddr| self.routes.iter().all(|it| it.0 != **client);
+        clients.extend(accepted.iter().filter(is_new).take(CLIENT_MAX_COUNT / 4));
+        if clients.is_empty() || self.groups.is_empty() {
+            return;
+        }
+        let hops = next_hops(inner, clients.clone()).await;
+        if self.routes.iter().zip(&hops).any(|(before, hop)| before.1 != *hop) {
+            self.changed_at = Some(now);
+        }
+        let excess_count = clients.len().saturating_sub(CLIENT_MAX_COUNT);
+        self.routes = clients.into_iter().zip(hops).skip(excess_count).collect();
+    }
+
+    /// The group that has this address, if its traffic comes here.
+    fn group_of(&self, config: &Config, listener: SocketAddr) -> Option<&String> {
+        self.groups.iter().find(|name| {
+            let group = config.traffic_groups.get(name);
+            group.is_some_and(|it| it.spec.addresses.iter().any(|it| it.address == listener.ip()))
+        })
+    }
+
+    /// Asks the other nodes about the clients that wait, and records a route fault if one would reply to them another way.
+    async fn compare_routes(&mut self, inner: &Inner, clients: &[IpAddr]) {
+        if clients.is_empty() {
+            return;
+        }
+        let (own, others) = tokio::join!(next_hops(inner, clients.to_vec()), ask(inner, clients));
+        let (unanswered, are_most) = {
+            let attempts = &mut inner.serving().attempts;
+            for (_, theirs) in &others {
+                let known = clients.iter().zip(theirs).filter(|it| it.1.is_known);
+                attempts.vouch(&known.map(|it| *it.0).collect());
+            }
+            (attempts.unanswered(), attempts.are_most(&attempts.unanswered()))
+        };
+        for (node, theirs) in others {
+            let routes = clients.iter().copied().zip(own.iter().copied()).zip(theirs);
+            let (differing, same): (Vec<_>, Vec<_>) = routes
+                .filter(|((client, _), _)| unanswered.iter().any(|it| it.client.ip() == *client))
+                .partition(|((_, own), theirs)| theirs.is_alternative_to(*own));
+            // A blackhole route for a few clients is probably meant to block them.
+            let is_meant = !are_most && differing.iter().all(|((_, own), _)| *own == NextHop::None);
+            if differing.len() > same.len() && !is_meant {
+                self.misrouted = differing.into_iter().map(|it| it.0).collect();
+                let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
+                for (client, _) in &self.misrouted {
+                    let fault = Hindrance::RepliesMisrouted { other: inner.named(node) };
+                    seen.misrouted[usize::from(client.is_ipv6())] = Some(fault);
+                }
+                return;
+            }
+        }
+    }
+
+    /// Whether one of those clients has connected, the route has changed, or the other nodes now have the same one.
+    async fn has_recovered(&self, inner: &Inner, accepted: &[IpAddr]) -> bool {
+        let (clients, before): (Vec<_>, Vec<_>) = self.misrouted.iter().copied().unzip();
+        let (own, others) = tokio::join!(next_hops(inner, clients.clone()), ask(inner, &clients));
+        let differs = |theirs: &[Acquaintance]| {
+            theirs.iter().zip(&before).any(|(theirs, own)| theirs.next_hop != *own)
+        };
+        clients.iter().any(|it| accepted.contains(&ClientSample::identify(*it)))
+            || !own.is_empty() && own != before
+            || !others.is_empty() && !others.iter().any(|it| differs(&it.1))
+    }
+
+    /// One problem for each group, unless a route fault explains it.
+    fn problems(&self, inner: &Inner, config: &Config, unanswered: &[Syn]) -> Vec<Diagnostic> {
+        let mut groups = BTreeMap::<_, BTreeSet<_>>::new();
+        let listeners: BTreeSet<_> = unanswered.iter().map(|it| it.listener).collect();
+        for listener in listeners.into_iter().filter(|it| inner.lost_route(it.is_ipv6()).is_none())
+        {
+            if let Some(group) = self.group_of(config, listener) {
+                groups.entry(group.clone()).or_default().insert(listener.to_string());
+            }
+        }
+        let problems = groups.into_iter().map(|(group, addresses)| {
+            let cause = Hindrance::ClientsUnanswered { addresses: addresses.into_iter().collect() };
+            let causes = vec![NodeHindrance { node: inner.node_name.clone(), cause: cause.into() }];
+            let (virtual_servers, sites, pools) = Default::default();
+            HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
+        });
+        problems.collect()
+    }
+}
+
+/// Addresses, which may be wildcards, and ports.
+#[derive(Default)]
+struct Listeners(BTreeSet<(IpAddr, u16)>);
+
+impl Listeners {
+    /// The TCP listeners in proxy mode.
+    fn of(config: &Config) -> Self {
+        let specs = config.virtual_servers.iter().map(|it| &it.spec).filter(|it| {
+            it.enabled && !it.mode.forwards_packets() && it.protocol.transport() == Transport::Tcp
+        });
+        let all = specs.flat_map(|spec| {
+            spec.addresses.iter().flat_map(|ip| spec.ports.iter().map(|port| (*ip, *port)))
+        });
+        Self(all.collect())
+    }
+
+    fn has(&self, listener: SocketAddr) -> bool {
+        let any =
+            if listener.is_ipv4() { IpAddr::from([0_u8; 4]) } else { IpAddr::from([0_u8; 16]) };
+        [listener.ip(), any].iter().any(|it| self.0.contains(&(*it, listener.port())))
+    }
+}
+
+impl Acquaintance {
+    fn is_alternative_to(self, own: NextHop) -> bool {
+        self.next_hop != NextHop::None && self.next_hop != own
+    }
+}
+
+/// The next hop for each client. Empty if the kernel does not respond.
+async fn next_hops(inner: &Inner, clients: Vec<IpAddr>) -> Vec<NextHop> {
+    let by_source = [false, true].map(|it| inner.gateway_by_source(it));
+    let look_up = move || {
+        let routes = Netlink::open().ok()?.routes_to(&clients).ok()?;
+        let hops = clients.iter().zip(routes).map(|(client, route)| {
+            match by_source[usize::from(client.is_ipv6())]
+                .map(Some)
+                .or(route.ok().map(|it| it.gateway))
+            {
+                None => NextHop::None,
+                Some(gateway) => gateway.map_or(NextHop::Client, NextHop::Gateway),
+            }
+        });
+        Some(hops.collect())
+    };
+    spawn_blocking(look_up).await.ok().flatten().unwrap_or_default()
+}
+
+/// What the nodes that respond know of these clients, by node ID.
+async fn ask(inner: &Inner, clients: &[IpAddr]) -> Vec<(u64, Vec<Acquaintance>)> {
+    let Some(attached) = inner.attached.load_full() else { return Vec::new() };
+    let (peers, clients) = (attached.store.peers(), clients.to_vec());
+    let calls = inner.peer_ids().into_iter().filter(|id| inner.hears(*id)).map(async |id| {
+        let call = peers.call::<_, Vec<Acquaintance>>(id, CLIENTS, &clients, ASK_TIMEOUT);
+        let theirs = attached.stop.run_until_cancelled(call).await?.ok()?;
+        (theirs.len() == clients.len()).then_some((id, theirs))
+    });
+    join_all(calls).await.into_iter().flatten().collect()
+}
+
+/// Tells another node whether this one has served these clients, and how it would reply to them.
+pub(crate) async fn respond(
+    Extract(inner): Extract<Arc<Inner>>,
+    Json(mut clients): Json<Vec<IpAddr>>,
+) -> Json<Vec<Acquaintance>> {
+    clients.truncate(CLIENT_MAX_COUNT);
+    let hops = next_hops(&inner, clients.clone()).await;
+    let attempts = &inner.serving().attempts;
+    let of = |(client, next_hop)| Acquaintance { is_known: attempts.knows(client), next_hop };
+    Json(clients.into_iter().zip(hops).map(of).collect())
+}

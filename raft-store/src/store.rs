@@ -310,6 +310,7 @@ struct Inner {
     state_dir: PathBuf,
     /// Why the disk took no writes when the store was opened. Raft is stopped then, and the state is read-only.
     unwritable: Option<String>,
+    flushes: crate::storage::flushes::Flushes,
     /// Free and total bytes of the state directory's file system.
     disk_space: Mutex<Option<(u64, u64)>>,
     reports: Mutex<progress::Reports>,

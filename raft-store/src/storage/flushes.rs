@@ -61,6 +61,17 @@ impl Flushes {
         self.0.borrow().bytes
     }
 
+    /// Whether a flush has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.0.borrow().has_failed
+    }
+
+    /// Waits until a flush fails. openraft does not learn of that on a leader, because it has already counted the entry.
+    pub(crate) async fn failed(&self) {
+        // `self` holds the sender, so the channel cannot be closed.
+        drop(self.0.subscribe().wait_for(|awaited| awaited.has_failed).await);
+    }
+
     /// Waits until all previously appended entries up to `index` are on disk.
     ///
     /// # Errors
@@ -118,5 +129,17 @@ mod tests {
         flushes.begin(1, 0);
         flushes.end(false);
         assert_eq!(reached(&flushes, 1).await, Some(false));
+    }
+
+    #[tokio::test]
+    async fn only_a_failed_flush_ends_the_wait_for_a_failure() {
+        let flushes = Flushes::default();
+        let mut failed = pin!(flushes.failed());
+        for is_flushed in [true, false] {
+            flushes.begin(1, 1);
+            flushes.end(is_flushed);
+            let has_ended = poll_fn(|cx| Poll::Ready(failed.as_mut().poll(cx).is_ready())).await;
+            assert_eq!([has_ended, flushes.has_failed()], [!is_flushed; 2]);
+        }
     }
 }

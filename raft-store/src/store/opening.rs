@@ -70,11 +70,12 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
         applied.map_err(OpenError::Storage)?;
     }
     let sizes = opened.log.sizes();
+    let flushes = opened.log.flushes();
     let storage = unwritable.is_none().then(|| (opened.log.clone(), opened.machine.clone()));
     let raft = Raft::new(
         identity.node_id(),
         raft_config(&identity, snapshots)?,
-        Network { peers: peers.clone(), flushes: opened.log.flushes() },
+        Network { peers: peers.clone(), flushes: flushes.clone() },
         opened.log,
         opened.machine,
     )
@@ -101,6 +102,7 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
         forwarding,
         state_dir,
         unwritable: unwritable.map(|(why, _copy)| why),
+        flushes,
         disk_space: Mutex::default(),
         reports: Mutex::default(),
         pending: Pending::default(),

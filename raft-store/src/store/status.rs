@@ -39,7 +39,7 @@ impl Store {
 
     /// Whether the replication has stopped on this node, as it does when the disk takes no writes.
     pub fn has_failed(&self) -> bool {
-        self.0.raft.metrics().borrow().running_state.is_err()
+        self.0.raft.metrics().borrow().running_state.is_err() || self.0.flushes.has_failed()
     }
 
     /// The error for a request that found the store stopped.
@@ -203,7 +203,12 @@ impl Store {
             if let Some(why) = &self.0.unwritable {
                 return why.clone();
             }
-            let fatal = metrics.wait_for(|metrics| metrics.running_state.is_err()).await;
+            // Cancel-safe: both branches only wait.
+            let fatal = tokio::select! {
+                biased;
+                fatal = metrics.wait_for(|metrics| metrics.running_state.is_err()) => fatal,
+                () = self.0.flushes.failed() => return "the store has failed: cannot flush the log".to_owned(),
+            };
             match fatal {
                 Ok(metrics) => match &metrics.running_state {
                     Err(fatal) => format!("the store has failed: {fatal}"),

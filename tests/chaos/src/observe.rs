@@ -253,15 +253,20 @@ async fn poll_load(recorder: Recorder, site: usize, mut load: Load) {
 }
 
 async fn poll_liveness(recorder: Recorder, node: usize, client: Client) {
-    let mut ticks = every(PATH_INTERVAL_MS);
+    /// The longest hold-down after a start. A node that is still not ready then is expected to serve anyway.
+    const START_LIMIT_MS: u64 = 30_000;
+    let (mut ticks, mut unready_since_ms) = (every(PATH_INTERVAL_MS), None);
     loop {
         ticks.tick().await;
         let at_ms = recorder.now_ms();
-        // Any response counts. Whether the node considers itself ready is not evidence.
         let response = timeout(Duration::from_secs(2), client.ready()).await;
-        let responds =
-            response.is_ok_and(|it| it.err().is_none_or(|error| error.status().is_some()));
-        let failure = (!responds).then(|| "no response".to_owned());
+        let is_unready = matches!(&response, Ok(Err(error)) if error.status().is_some());
+        unready_since_ms = is_unready.then(|| unready_since_ms.unwrap_or(at_ms));
+        let failure = match unready_since_ms {
+            Some(since_ms) => (at_ms - since_ms < START_LIMIT_MS).then_some("starting or stopping"),
+            None => (!matches!(response, Ok(Ok(_)))).then_some("no response"),
+        };
+        let failure = failure.map(str::to_owned);
         recorder.history().nodes[node].liveness.push(Attempt { at_ms, failure });
     }
 }

@@ -1,6 +1,6 @@
 //! If some node could serve, clients are served again in time.
 //!
-//! A node could serve if its process responds, clients reach its machine, and its machine reaches members. If it reaches all
+//! A node could serve if its process responds and has had time to start, clients reach its machine, and its machine reaches members. If it reaches all
 //! members of a pool, no request needs to fail. If it reaches only some, at least some requests must succeed.
 
 use super::{Property, Rules, Violation, join, slices};

@@ -333,7 +333,7 @@ macro_rules! config {
             }
 
             /// Calls `visit` with every resource and each of its references.
-            fn visit_references(&self, mut visit: impl FnMut(Kind, &str, Reference)) {
+            pub fn visit_references(&self, mut visit: impl FnMut(Kind, &str, Reference)) {
                 $( for resource in self.$field.iter() {
                     for reference in resource.spec.references() {
                         visit(Kind::$Variant, &resource.name, reference);

@@ -105,5 +105,13 @@ async fn a_group_leaves_an_owner_whose_firewall_rejects_its_clients() -> Result<
     nft(world.cluster.nodes[0].host(), &rule).await?;
     world.wait_for_holder(vip, 1).await?;
     probe.wait_for_answers(100, LIMIT).await?;
-    expect_problem(&world, "node_degraded", "--to node-1").await
+    expect_problem(&world, "node_degraded", "--to node-1").await?;
+
+    // Maintenance does not hand the group to that node.
+    let (client, wait) = (world.cluster.client(), WriteOptions::new().wait_applied());
+    client.set_availability("node-2", Availability::Maintenance, &wait).await?;
+    expect_problem(&world, "node_degraded", "node-2 is degraded: the node is in maintenance")
+        .await?;
+    probe.wait_for_answers(500, LIMIT).await?;
+    world.expect_sole_holder(&[vip.into()], 1).await
 }

@@ -32,6 +32,7 @@ mod pair;
 mod serving;
 mod serving_listeners;
 mod serving_replies;
+mod serving_shortage;
 mod starved;
 mod strangers;
 mod takeover;

@@ -242,8 +242,13 @@ diagnoses! {
             nodes, and reload this one if its routes are correct";
         /// Clients that were served before keep repeating their connection attempts, and hardly anyone else connects.
         ClientsUnanswered(Warning, "clients_unanswered") { addresses: Vec<String> }
-        says "clients that were served before get no reply from {addresses}; check the node's firewall and routes, and \
-            the routers on the way back",
+        says "clients that were served before get no reply from {addresses}; check the node's firewall and routes and \
+            the routers on the return path, or move the group with `ballastctl ha failover`",
+            addresses = some_of(addresses);
+        /// Clients keep sending their connection attempts to a node that has given up the group.
+        ClientsAtFormerOwner(Warning, "clients_at_former_owner") { addresses: Vec<String> }
+        says "it no longer owns the group, but still receives the packets for {addresses}; clear the router's ARP or \
+            neighbor cache, or set `virtual_mac`",
             addresses = some_of(addresses);
         /// Small pings are answered and full-size ones are not, although they were before or are on another node.
         LargePacketsLost(Warning, "large_packets_lost") { to_members: bool }
@@ -264,8 +269,8 @@ diagnoses! {
         /// These listeners were unreachable when the node last owned the group. Only an owner can be tested, so the node
         /// stays degraded until it owns the group again.
         ListenersWereUnreachable(Warning, "listeners_were_unreachable") { group: String, node: String, addresses: Vec<String> }
-        says "{addresses} could not be reached when the node last owned the group; check its firewall, then run \
-            `ballastctl ha failover {group} --to {node}`",
+        says "{addresses} could not be reached when the node last owned the group; check its firewall and that no \
+            other host uses the address, then run `ballastctl ha failover {group} --to {node}`",
             addresses = some_of(addresses);
         /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}

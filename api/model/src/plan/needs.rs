@@ -167,6 +167,8 @@ pub fn of_site(config: &Config, site: &SiteSpec) -> BTreeMap<(Kind, String), boo
     let own = site.rules().policy.rules;
     // Whether no rule has taken requests away yet, and whether any are left for the site's pool.
     let (mut is_whole, mut has_rest) = (true, !serves_only_files(&site.filters));
+    // Whether every rule that has taken requests has sent them to the site's pool too.
+    let mut has_one_pool = true;
     for (rule, is_own) in shared.map(|it| (it, false)).chain(own.iter().map(|it| (it, true))) {
         let PolicyRule { when, filters, require_jwt, action, .. } = rule;
         let is_total = is_whole && when.is_none();
@@ -192,13 +194,16 @@ pub fn of_site(config: &Config, site: &SiteSpec) -> BTreeMap<(Kind, String), boo
             Action::Close | Action::Redirect(_) | Action::Respond(_) => {}
         }
         is_whole = false;
+        has_one_pool &= !serves_only_files(filters)
+            && (matches!(action, Action::Stop)
+                || matches!(action, Action::Pool(it) if *it == site.pool));
         if when.is_none() && is_own {
             has_rest = false;
             break;
         }
     }
     if has_rest {
-        note(Kind::Pool, &site.pool, is_whole);
+        note(Kind::Pool, &site.pool, has_one_pool);
     }
     needs
 }

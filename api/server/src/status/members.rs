@@ -49,24 +49,29 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
             None => Diagnostic::text_only(&member.reason),
         },
     });
-    down.chain(failing(&observers))
+    down.chain(failing(&observers, |pool| used.contains(pool) || config.pools.get(pool).is_none()))
         .chain(active_standbys(&observers))
         .map(Diagnostic::from)
         .collect()
 }
 
 /// Members that fail whatever is sent to them while no monitor says that they are down.
-fn failing(observers: &[(&str, &NodeStatus)]) -> impl Iterator<Item = ServingProblem> {
+fn failing(
+    observers: &[(&str, &NodeStatus)],
+    is_used: impl Fn(&str) -> bool,
+) -> impl Iterator<Item = ServingProblem> {
     let mut found = BTreeMap::<(&str, &str), (u64, Health, Vec<String>)>::new();
     let has_traffic = |status: &NodeStatus, pool: &str| {
         status.pools.iter().any(|it| it.name == pool && !it.recent.is_stale)
     };
     for (node, status) in observers {
-        // After a failover, no request ends the old owner's row of failures. Older nodes do not report a pool's traffic.
+        // After a failover or a change of the pool, no request ends the row of failures. Older nodes do not report a pool's traffic.
         let has_moved = |pool: &str| {
             status.virtual_servers.iter().any(|it| it.recent.is_some())
                 && !has_traffic(status, pool)
-                && observers.iter().any(|(_, other)| has_traffic(other, pool))
+                && (!is_used(pool)
+                    || has_left_groups(status)
+                    || observers.iter().any(|(_, other)| has_traffic(other, pool)))
         };
         for member in
             status.members.iter().filter(|it| it.failures_in_row > 0 && !has_moved(&it.pool))
@@ -92,6 +97,11 @@ fn failing(observers: &[(&str, &NodeStatus)]) -> impl Iterator<Item = ServingPro
             nodes: if nodes.len() == observer_count { Vec::new() } else { nodes },
         }
     })
+}
+
+/// Whether a node has owned traffic groups, and now has none.
+fn has_left_groups(status: &NodeStatus) -> bool {
+    super::outcomes::left_last_group_at_ms(status).is_some()
 }
 
 /// Pools without failback in which a recovered member waits, each once.

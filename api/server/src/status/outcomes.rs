@@ -18,7 +18,9 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
     for (node, status) in observers(nodes) {
         let servers = status.virtual_servers.iter().map(|it| {
             let of_older_node = Outcomes::new(it.recent_response_count, it.recent_5xx_count);
-            (Kind::VirtualServer, &it.name, it.recent.unwrap_or(of_older_node))
+            let recent =
+                with_its_sites(config, status, &it.name, it.recent.unwrap_or(of_older_node));
+            (Kind::VirtualServer, &it.name, recent)
         });
         let sites = status.sites.iter().map(|it| (Kind::Site, &it.name, it.recent));
         let pools = status.pools.iter().map(|it| (Kind::Pool, &it.name, it.recent));
@@ -33,6 +35,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
         if by_node.iter().any(|(node, it)| is_served(it) && !former_owners.contains(node)) {
             by_node.retain(|(node, _)| !former_owners.contains(node));
         }
+        by_node.retain(|(node, it)| !(it.is_stale && former_owners.contains(node)));
         Some((kind, problem(config, (kind, name), Outcomes::judge(&by_node)?)?))
     });
     let mut problems: Vec<_> = problems.collect();
@@ -42,12 +45,38 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
 
 /// Whether a node has just given up its last traffic group.
 fn has_handed_over(status: &NodeStatus) -> bool {
+    left_last_group_at_ms(status)
+        .is_some_and(|it| it.abs_diff(ballast_clock::now_ms()) < HANDED_OVER_MS)
+}
+
+/// When a node gave up its last traffic group. None if it owns one, or never has.
+pub(super) fn left_last_group_at_ms(status: &NodeStatus) -> Option<u64> {
     let groups = || status.ha.iter().flat_map(|it| &it.groups);
     // A node that has only started has had one transition.
-    let has_left = |it: &GroupStatus| {
-        it.transitions_total > 2 && it.since_ms.abs_diff(ballast_clock::now_ms()) < HANDED_OVER_MS
+    let left =
+        groups().filter(|it: &&GroupStatus| it.transitions_total > 2).map(|it| it.since_ms).max();
+    left.filter(|_| groups().all(|it| it.state != GroupState::Active))
+}
+
+/// A virtual server that only has sites counts only the connections that fail before they reach one. The requests that
+/// its sites serve belong in the same ratio.
+fn with_its_sites(config: &Config, status: &NodeStatus, server: &str, own: Outcomes) -> Outcomes {
+    let is_for_sites = || config.virtual_servers.get(server).is_some_and(|it| it.spec.sites_only);
+    if own.failed_count == 0 || !is_for_sites() {
+        return own;
+    }
+    let is_on_it = |site: &str| {
+        config
+            .sites
+            .get(site)
+            .is_some_and(|it| config.servers_of(&it.spec).any(|it| it.name == server))
     };
-    groups().all(|it| it.state != GroupState::Active) && groups().any(has_left)
+    let sites = status.sites.iter().filter(|it| !it.recent.is_stale && is_on_it(&it.name));
+    match sites.map(|it| it.recent.count.saturating_sub(it.recent.failed_count)).sum() {
+        0 => own,
+        _ if own.is_stale => Outcomes::default(),
+        served_count => Outcomes { count: own.count.saturating_add(served_count), ..own },
+    }
 }
 
 fn problem(

@@ -38,12 +38,17 @@ pub(crate) const CUT_LIMIT: Duration = Duration::from_millis(100);
 pub struct View {
     traffic: Arc<Traffic>,
     watch: Mutex<Watch>,
+    accept_errors: Mutex<AcceptErrors>,
 }
 
 impl View {
     /// A view of this data plane.
     pub fn new(traffic: Arc<Traffic>) -> Self {
-        Self { traffic, watch: Mutex::new(Watch::new(Instant::now())) }
+        Self {
+            traffic,
+            watch: Mutex::new(Watch::new(Instant::now())),
+            accept_errors: Mutex::default(),
+        }
     }
 }
 
@@ -69,6 +74,25 @@ impl Watch {
     }
 }
 
+/// Follows the count of failed accepts. A worker that cannot accept tries again many times a second.
+#[derive(Debug, Default)]
+struct AcceptErrors {
+    total: u64,
+    /// When the present run of errors began, and when it last grew.
+    run: Option<(Instant, Instant)>,
+}
+
+impl AcceptErrors {
+    /// Takes in the count. Returns whether accepts have kept failing for [`WAIT_LIMIT`].
+    fn persist(&mut self, total: u64, now: Instant) -> bool {
+        self.run.take_if(|(_, last)| now - *last > WAIT_LIMIT / 2);
+        if std::mem::replace(&mut self.total, total) < total {
+            self.run = Some((self.run.map_or(now, |(first, _)| first), now));
+        }
+        self.run.is_some_and(|(first, last)| last - first >= WAIT_LIMIT)
+    }
+}
+
 impl TrafficView for View {
     fn ready(&self) -> Result<(), String> {
         self.traffic.ready_for_addresses()
@@ -80,6 +104,9 @@ impl TrafficView for View {
         }
         let mut watch = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
         let watched = watch.look(Instant::now());
+        let mut errors = self.accept_errors.lock().unwrap_or_else(PoisonError::into_inner);
+        let cannot_accept =
+            errors.persist(self.traffic.plane.totals().accept_errors_total, Instant::now());
         match self.traffic.plane.stalled(STALL_LIMIT) {
             Some(stall) if !stall.is_waiting && watched > STALL_LIMIT => {
                 Forwarding::Dead(stall.to_string())
@@ -87,6 +114,10 @@ impl TrafficView for View {
             Some(stall) if stall.silence.min(watched) > WAIT_LIMIT => {
                 Forwarding::Slow(stall.to_string())
             }
+            _ if cannot_accept => Forwarding::Slow(
+                "it cannot accept connections; check its file descriptor limit and its memory"
+                    .to_owned(),
+            ),
             // Not `Dead`: without a fit standby, the node's other virtual servers should keep working.
             _ => self.traffic.kernel.fault().map_or(Forwarding::Well, Forwarding::Slow),
         }

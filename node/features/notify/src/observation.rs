@@ -292,7 +292,13 @@ fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
         .filter(|it| it.spec.enabled)
         .map(|it| (Kind::VirtualServer, &it.name));
     let sites = config.sites.iter().filter(|it| it.spec.enabled).map(|it| (Kind::Site, &it.name));
-    let pools = config.pools.iter().map(|it| (Kind::Pool, &it.name));
+    // No request can show that a pool works again once nothing uses it.
+    let mut used = BTreeSet::new();
+    config.visit_references(|_, _, reference| {
+        used.extend((reference.target.kind == Kind::Pool).then(|| reference.target.name.clone()));
+    });
+    let pools =
+        config.pools.iter().filter(|it| used.contains(&it.name)).map(|it| (Kind::Pool, &it.name));
     let idle = servers.chain(sites).chain(pools).filter(|it| !served.contains(it));
     idle.map(|(kind, name)| (kind, name.clone())).chain(unproven).collect()
 }

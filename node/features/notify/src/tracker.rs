@@ -68,8 +68,8 @@ struct Alert {
     /// The text that was first sent, which the recovery repeats. The last text often describes a half-recovered state.
     sent_message: Option<String>,
     team: Option<String>,
-    /// The time for which it was present, minus the time for which it was absent. A problem that flaps is therefore
-    /// sent if it is present most of the time.
+    /// The time for which it was present, minus half the time for which it was absent. A problem that flaps is therefore
+    /// sent if it is present more than a third of the time.
     lasted_ms: u64,
     gone_at_ms: Option<u64>,
     /// Whether the status no longer lists it, but no request has shown that it is over. It gets no reminders then.
@@ -276,7 +276,7 @@ impl Tracker {
                 return true;
             }
             if !alert.is_attempted {
-                alert.lasted_ms = alert.lasted_ms.saturating_sub(elapsed_ms);
+                alert.lasted_ms = alert.lasted_ms.saturating_sub(elapsed_ms / 2);
                 alert.gone_at_ms = Some(now_ms);
                 return alert.lasted_ms > 0;
             }

@@ -1,4 +1,4 @@
-//! Aborts a TCP connection of any process, as `ss --kill` does (sock_diag(7)).
+//! Looks up or aborts a TCP connection of any process, as `ss --kill` does (sock_diag(7)).
 //!
 //! Invariant: only the socket with the given inode is aborted. The kernel's lookup by addresses falls back to the
 //! listener once the connection is gone, so the socket is identified first and then named by its cookie.
@@ -41,6 +41,35 @@ pub fn abort_connection(local: SocketAddr, remote: SocketAddr, inode: u64) -> io
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => Ok(()),
         other => other,
     }
+}
+
+/// How far a client's connection has got on this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Handshake {
+    /// The kernel knows nothing of it. If its SYN has arrived, it was dropped or reset.
+    Unknown,
+    /// The SYN has been answered, and the client's ACK has not arrived.
+    HalfOpen,
+    /// The handshake is complete.
+    Complete,
+}
+
+/// Looks up the connection with these addresses.
+///
+/// # Errors
+/// The kernel lacks `CONFIG_INET_DIAG`, or nothing listens on `local`.
+pub fn handshake(local: SocketAddr, remote: SocketAddr) -> io::Result<Handshake> {
+    // States in the second byte of `inet_diag_msg` (net/tcp_states.h).
+    const SYN_RECV: u8 = 3;
+    const LISTEN: u8 = 10;
+    let socket = Socket::new(NETLINK_SOCK_DIAG)?;
+    set_socket_timeout(&socket, Timeout::Recv, Some(ANSWER_LIMIT))?;
+    let found = ask(&socket, SOCK_DIAG_BY_FAMILY, local, remote, ANY_COOKIE)?;
+    Ok(match found.list.first().and_then(|answer| answer.body.get(1).copied()) {
+        None | Some(LISTEN) => Handshake::Unknown,
+        Some(SYN_RECV) => Handshake::HalfOpen,
+        Some(_) => Handshake::Complete,
+    })
 }
 
 fn ask(

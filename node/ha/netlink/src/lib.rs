@@ -33,7 +33,7 @@ mod neighbour;
 mod policy;
 mod route;
 
-pub use abort::abort_connection;
+pub use abort::{Handshake, abort_connection, handshake};
 pub use link::Link;
 pub use monitor::Monitor;
 pub use neighbour::Neighbour;

@@ -350,6 +350,11 @@ impl Worker {
             }
             Err(error) if is_the_clients(&error) => true,
             Err(error) => {
+                let slot = binding.slot.load();
+                slot.counters
+                    .shard(self.context.index)
+                    .outcomes
+                    .count(ballast_telemetry::Outcome::Failed);
                 if self.shared.events.accept_errors.fetch_add(1, Ordering::Relaxed) == 0 {
                     tracing::warn!(%error, "cannot accept connections; further failures are counted but not logged");
                 }

@@ -21,7 +21,7 @@ pub(super) fn degraded_successors(
         let next = group.parts.iter().find(|it| group.next.as_ref() == Some(&it.node))?;
         let cause = safe(next.status.degraded.first()?);
         Some(format!(
-            "warning: the next owner of traffic group {}, {}, is degraded: {cause}; the group may stay on {}, so check \
+            "warning: the next owner of traffic group {}, {}, is degraded: {cause}; clients may fail, or the group may stay on {}, so check \
              `ballastctl ha status` before you stop that node",
             group.group, next.node, group.owners[0]
         ))

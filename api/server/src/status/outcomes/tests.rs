@@ -68,9 +68,9 @@ fn old_failures_count_only_until_another_node_has_steady_traffic() {
 
 #[test]
 fn a_node_that_has_just_handed_over_is_not_judged_while_the_new_owner_serves() {
-    let count = |left_ago_ms: u64, of_owner: Outcomes| {
+    let count_with = |of_former: Outcomes, left_ago_ms: u64, of_owner: Outcomes| {
         let mut nodes = [report("a", 1), report("b", 2)];
-        for (node, recent) in nodes.iter_mut().zip([Outcomes::new(10, 10), of_owner]) {
+        for (node, recent) in nodes.iter_mut().zip([of_former, of_owner]) {
             node.status.as_mut().unwrap().pools =
                 vec![PoolStatus { name: "web".to_owned(), recent }];
         }
@@ -83,6 +83,10 @@ fn a_node_that_has_just_handed_over_is_not_judged_while_the_new_owner_serves() {
         nodes[0].status.as_mut().unwrap().ha.get_or_insert_default().groups = vec![part];
         problems(&Config::default(), &nodes).len()
     };
+    let old = Outcomes::new(10, 10);
+    // Its failures do not return when the new owner loses its clients.
+    assert_eq!(count_with(Outcomes { is_stale: true, ..old }, 0, Outcomes::default()), 0);
+    let count = |left_ago_ms, of_owner| count_with(old, left_ago_ms, of_owner);
     assert_eq!(count(0, Outcomes::new(3, 0)), 0);
     assert_eq!(count(0, Outcomes::new(3, 1)), 1);
     assert_eq!(count(0, Outcomes::default()), 1);

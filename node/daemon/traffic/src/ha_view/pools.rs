@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use ballast_balance::{NoMember, Pool};
 use ballast_ha::PoolSight;
-use ballast_telemetry::is_shortage;
 use ballast_workers::source::connect_tcp;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -45,7 +44,7 @@ pub(super) fn some_members(pool: &Pool) -> Vec<SocketAddr> {
     with(true).chain(with(false)).take(2).map(|it| it.address).collect()
 }
 
-/// Whether a member accepts a TCP connection. None if there is none to try, or the node lacks the means.
+/// Whether a member accepts a TCP connection. None if there is none to try. A node that has no free port does not reach it.
 pub(super) async fn reaches(pool: &Pool) -> Option<bool> {
     let now_ms = ballast_clock::now_ms();
     let mut members: Vec<_> =
@@ -62,11 +61,7 @@ pub(super) async fn reaches(pool: &Pool) -> Option<bool> {
     let mut attempts: FuturesUnordered<_> = tried
         .into_iter()
         .map(|address| async move {
-            match timeout(CONNECT_TIMEOUT, connect_tcp(address, sources)).await {
-                Ok(Ok(_)) => Some(true),
-                Ok(Err(error)) if is_shortage(&error, address) => None,
-                _ => Some(false),
-            }
+            Some(matches!(timeout(CONNECT_TIMEOUT, connect_tcp(address, sources)).await, Ok(Ok(_))))
         })
         .collect();
     let mut result = None;

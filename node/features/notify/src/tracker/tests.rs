@@ -503,3 +503,15 @@ fn failures_that_have_ended_raise_no_new_warning() {
     set_latest(&mut it, 1);
     assert_eq!(it.run(60), ["Problem shop"]);
 }
+
+#[test]
+fn a_crash_loop_is_sent_although_no_single_outage_lasts_long_enough() {
+    let (mut it, mut messages) = (Harness::new(json!({})), Vec::new());
+    for _ in 0..4 {
+        it.seen.problems = vec![critical("shop", 1_000)];
+        messages.extend(it.run(20));
+        it.seen.problems.clear();
+        messages.extend(it.run(25));
+    }
+    assert_eq!(messages, ["Problem shop"]);
+}

@@ -17,6 +17,7 @@ const RECEIVE_BUFFER_BYTES: usize = 128 * 1024;
 const READ_MAX_COUNT: usize = 256;
 // linux/bpf_common.h
 const LOAD_BYTE: u16 = 0x30;
+const LOAD_WORD: u16 = 0x20;
 const LOAD_HALF: u16 = 0x28;
 const LOAD_BYTE_AFTER_INDEX: u16 = 0x50;
 const INDEX_FROM_VALUE: u16 = 0x01;
@@ -24,6 +25,8 @@ const INDEX_FROM_IPV4_HEADER: u16 = 0xb1;
 const AND: u16 = 0x54;
 const JUMP_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
+/// `SKF_AD_OFF + SKF_AD_PKTTYPE` (linux/filter.h).
+const PACKET_TYPE: u32 = 0xffff_f004;
 
 /// A connection attempt. Its retransmissions are equal to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -68,11 +71,13 @@ impl SynTap {
     }
 }
 
-/// Accepts TCP packets with SYN and without ACK.
+/// Accepts TCP packets with SYN and without ACK, in frames that are addressed to this machine.
 fn filter(is_ipv6: bool) -> Vec<SockFilter> {
     let step = |code, value| SockFilter::new(code, 0, 0, value);
     let require = |value| [SockFilter::new(JUMP_EQUAL, 1, 0, value), step(RETURN, 0)];
-    let mut program = vec![step(LOAD_BYTE, if is_ipv6 { 6 } else { 9 })];
+    let mut program = vec![step(LOAD_WORD, PACKET_TYPE)];
+    program.extend(require(libc::PACKET_HOST.into()));
+    program.push(step(LOAD_BYTE, if is_ipv6 { 6 } else { 9 }));
     program.extend(require(libc::IPPROTO_TCP as u32));
     if is_ipv6 {
         program.push(step(INDEX_FROM_VALUE, IPV6_HEADER_BYTES));

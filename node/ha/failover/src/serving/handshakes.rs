@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! traffic collapses,  ──► watch the SYNs ──► known clients get no reply ──► reported
-//! or a route changes                                  └─► another node has another route to them ──► a route fault
+//! or a route changes                                  ├─► another node has another route to them ──► a route fault
+//!                                                     └─► this machine drops their SYNs ──► unreachable listeners
 //! ```
 //!
 //! Invariant: while traffic flows as usual, no packet is looked at.
@@ -12,14 +13,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
-use axum::Json;
-use axum::extract::State as Extract;
 use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
 use ballast_model::{Config, Diagnostic, Transport};
-use ballast_netlink::Netlink;
+use ballast_netlink::{Handshake, handshake};
 use ballast_telemetry::ClientSample;
-use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -27,13 +24,13 @@ use crate::Inner;
 use crate::kernel::{Syn, SynTap};
 
 mod attempts;
+mod replies;
 
 pub(super) use attempts::Attempts;
+use replies::{Acquaintance, NextHop, ask, next_hops};
+pub(crate) use replies::{CLIENTS, respond};
 
-/// Path below `/peer/v1/`.
-pub(crate) const CLIENTS: &str = "ha/clients";
 const INTERVAL: Duration = Duration::from_millis(500);
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Most clients whose routes are compared.
 const CLIENT_MAX_COUNT: usize = 16;
 /// Traffic has collapsed at this share of the usual rate.
@@ -42,24 +39,8 @@ const QUIET_SHARE: f64 = 0.25;
 const SMOOTHING: [f64; 2] = [0.3, 0.01];
 /// How long the SYNs are watched after a turn with little traffic.
 const WATCH_TIME: Duration = Duration::from_secs(10);
-/// How long the SYNs are watched, whatever the traffic, after the node has got a group or its route to a client has changed.
+/// How long the SYNs are watched, whatever the traffic, after the node has got or lost a group, or its route to a client has changed.
 const CHANGE_TIME: Duration = Duration::from_secs(30);
-
-/// Where a node sends its replies to a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum NextHop {
-    None,
-    Client,
-    Gateway(IpAddr),
-}
-
-/// What a node knows of a client.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Acquaintance {
-    is_known: bool,
-    next_hop: NextHop,
-}
 
 /// What the task keeps between its turns.
 #[derive(Default)]
@@ -70,6 +51,8 @@ struct Watcher {
     quiet_at: Option<Instant>,
     /// The groups whose traffic comes here.
     groups: BTreeSet<String>,
+    /// The groups that it has given up, and when it did so or last saw their clients arrive.
+    given_up: BTreeMap<String, Instant>,
     /// Some recent clients, oldest first, and their next hops at the last turn.
     routes: Vec<(IpAddr, NextHop)>,
     changed_at: Option<Instant>,
@@ -91,20 +74,29 @@ impl Watcher {
     async fn turn(&mut self, inner: &Inner) {
         let (snapshot, now) = (inner.snapshot.load_full(), Instant::now());
         let config = &snapshot.state.config;
-        if config.traffic_groups.iter().next().is_none() && self.groups.is_empty() {
+        if config.traffic_groups.iter().next().is_none() && self.tap.is_none() {
             return;
         }
         let is_quiet = self.follow_traffic(inner, now).await;
+        let max_count = if is_quiet { CLIENT_MAX_COUNT } else { 0 };
         // In this order, so that no attempt is seen without the connection that it has led to.
         let syns = self.tap.as_ref().map(SynTap::read).unwrap_or_default();
         let accepted = inner.view.take_clients();
         let own = if syns.is_empty() { Listeners::default() } else { Listeners::of(config) };
         let syns: Vec<_> = syns.into_iter().filter(|it| own.has(it.listener)).collect();
-        let waiting = {
+        let silent = {
             let attempts = &mut inner.serving().attempts;
             attempts.observe(&syns, &accepted, now);
-            attempts.keep(|it| self.tap.is_some() && self.group_of(config, it).is_some());
-            attempts.waiting(if is_quiet { CLIENT_MAX_COUNT } else { 0 })
+            let group_of = |it| self.group_of(config, it).filter(|_| self.tap.is_some());
+            attempts.sort(|it| group_of(it).map(|group| self.given_up.contains_key(group)));
+            attempts.silent(max_count, now)
+        };
+        // A client that has got the SYN-ACK repeats nothing, even if its ACK is lost.
+        let half_open = with_state(silent, Handshake::HalfOpen).await;
+        let waiting = {
+            let attempts = &mut inner.serving().attempts;
+            attempts.note_half_open(&half_open);
+            attempts.waiting(max_count)
         };
         self.follow_routes(inner, &accepted, now).await;
         if self.misrouted.is_empty() {
@@ -113,12 +105,21 @@ impl Watcher {
             self.misrouted.clear();
             inner.seen.lock().unwrap_or_else(PoisonError::into_inner).misrouted = [None, None];
         }
+        let (unanswered, are_lost) = {
+            let attempts = &inner.serving().attempts;
+            let unanswered =
+                Some(attempts.unanswered()).filter(|it| is_quiet && attempts.are_most(it));
+            (unanswered.unwrap_or_default(), is_quiet && attempts.are_lost(now))
+        };
+        let dropped = dropped_here(inner, &unanswered).await;
         let mut serving = inner.serving();
-        let unanswered = Some(serving.attempts.unanswered());
-        let unanswered =
-            unanswered.filter(|it| is_quiet && serving.attempts.are_most(it)).unwrap_or_default();
-        serving.inbound.has_lost_clients = is_quiet && serving.attempts.are_lost(now);
-        serving.unanswered = self.problems(inner, config, &unanswered);
+        serving.inbound.note_clients(inner, are_lost, &dropped);
+        let strays = serving.attempts.strays();
+        for listener in strays.iter().map(|it| it.listener).collect::<BTreeSet<_>>() {
+            let group = self.group_of(config, listener).cloned();
+            self.given_up.extend(group.map(|it| (it, now)));
+        }
+        serving.unanswered = self.problems(inner, config, &[unanswered, strays].concat());
     }
 
     /// Opens or closes the tap. Returns whether traffic has collapsed, or something has just changed.
@@ -133,6 +134,8 @@ impl Watcher {
         if !groups.is_subset(&self.groups) {
             self.changed_at = Some(now);
         }
+        self.given_up.extend(self.groups.difference(&groups).map(|it| (it.clone(), now)));
+        self.given_up.retain(|group, at| !groups.contains(group) && now - *at < CHANGE_TIME);
         self.groups = groups;
         let total = inner.view.received_bytes_total();
         let bytes =
@@ -145,8 +148,8 @@ impl Watcher {
         if is_new || knows_any && bytes <= usual * QUIET_SHARE {
             self.quiet_at = Some(now);
         }
-        let watches =
-            !self.groups.is_empty() && self.quiet_at.is_some_and(|at| now - at < WATCH_TIME);
+        let watches = !self.given_up.is_empty()
+            || !self.groups.is_empty() && self.quiet_at.is_some_and(|at| now - at < WATCH_TIME);
         if watches != self.tap.is_some() {
             let old = self.tap.take();
             let change = move || old.is_none().then(SynTap::open)?.ok();
@@ -171,9 +174,9 @@ impl Watcher {
         self.routes = clients.into_iter().zip(hops).skip(excess_count).collect();
     }
 
-    /// The group that has this address, if its traffic comes here.
+    /// The group that has this address, if its traffic comes here or did until recently.
     fn group_of(&self, config: &Config, listener: SocketAddr) -> Option<&String> {
-        self.groups.iter().find(|name| {
+        self.groups.iter().chain(self.given_up.keys()).find(|name| {
             let group = config.traffic_groups.get(name);
             group.is_some_and(|it| it.spec.addresses.iter().any(|it| it.address == listener.ip()))
         })
@@ -235,7 +238,11 @@ impl Watcher {
             }
         }
         let problems = groups.into_iter().map(|(group, addresses)| {
-            let cause = Hindrance::ClientsUnanswered { addresses: addresses.into_iter().collect() };
+            let addresses = addresses.into_iter().collect();
+            let cause = match self.given_up.contains_key(&group) {
+                true => Hindrance::ClientsAtFormerOwner { addresses },
+                false => Hindrance::ClientsUnanswered { addresses },
+            };
             let causes = vec![NodeHindrance { node: inner.node_name.clone(), cause: cause.into() }];
             let (virtual_servers, sites, pools) = Default::default();
             HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
@@ -267,51 +274,28 @@ impl Listeners {
     }
 }
 
-impl Acquaintance {
-    fn is_alternative_to(self, own: NextHop) -> bool {
-        self.next_hop != NextHop::None && self.next_hop != own
+/// The listeners whose attempts this machine itself drops, although it has a route for the replies. Empty unless that
+/// happens to several clients, because one may be blocked on purpose.
+async fn dropped_here(inner: &Inner, unanswered: &[Syn]) -> BTreeSet<SocketAddr> {
+    let by_client: BTreeMap<_, _> = unanswered.iter().map(|it| (it.client.ip(), *it)).collect();
+    let some: Vec<_> = by_client.into_values().take(CLIENT_MAX_COUNT).collect();
+    if some.len() < 2 || some.iter().any(|it| inner.lost_route(it.client.is_ipv6()).is_some()) {
+        return BTreeSet::new();
     }
+    let hops = next_hops(inner, some.iter().map(|it| it.client.ip()).collect()).await;
+    let are_dropped = !hops.contains(&NextHop::None)
+        && with_state(some.clone(), Handshake::Unknown).await.len() == some.len();
+    unanswered.iter().map(|it| it.listener).filter(|_| are_dropped).collect()
 }
 
-/// The next hop for each client. Empty if the kernel does not respond.
-async fn next_hops(inner: &Inner, clients: Vec<IpAddr>) -> Vec<NextHop> {
-    let by_source = [false, true].map(|it| inner.gateway_by_source(it));
+/// Those of the attempts that have this state in the kernel.
+async fn with_state(mut syns: Vec<Syn>, state: Handshake) -> Vec<Syn> {
+    if syns.is_empty() {
+        return syns;
+    }
     let look_up = move || {
-        let routes = Netlink::open().ok()?.routes_to(&clients).ok()?;
-        let hops = clients.iter().zip(routes).map(|(client, route)| {
-            match by_source[usize::from(client.is_ipv6())]
-                .map(Some)
-                .or(route.ok().map(|it| it.gateway))
-            {
-                None => NextHop::None,
-                Some(gateway) => gateway.map_or(NextHop::Client, NextHop::Gateway),
-            }
-        });
-        Some(hops.collect())
+        syns.retain(|it| handshake(it.listener, it.client).is_ok_and(|it| it == state));
+        syns
     };
-    spawn_blocking(look_up).await.ok().flatten().unwrap_or_default()
-}
-
-/// What the nodes that respond know of these clients, by node ID.
-async fn ask(inner: &Inner, clients: &[IpAddr]) -> Vec<(u64, Vec<Acquaintance>)> {
-    let Some(attached) = inner.attached.load_full() else { return Vec::new() };
-    let (peers, clients) = (attached.store.peers(), clients.to_vec());
-    let calls = inner.peer_ids().into_iter().filter(|id| inner.hears(*id)).map(async |id| {
-        let call = peers.call::<_, Vec<Acquaintance>>(id, CLIENTS, &clients, ASK_TIMEOUT);
-        let theirs = attached.stop.run_until_cancelled(call).await?.ok()?;
-        (theirs.len() == clients.len()).then_some((id, theirs))
-    });
-    join_all(calls).await.into_iter().flatten().collect()
-}
-
-/// Tells another node whether this one has served these clients, and how it would reply to them.
-pub(crate) async fn respond(
-    Extract(inner): Extract<Arc<Inner>>,
-    Json(mut clients): Json<Vec<IpAddr>>,
-) -> Json<Vec<Acquaintance>> {
-    clients.truncate(CLIENT_MAX_COUNT);
-    let hops = next_hops(&inner, clients.clone()).await;
-    let attempts = &inner.serving().attempts;
-    let of = |(client, next_hop)| Acquaintance { is_known: attempts.knows(client), next_hop };
-    Json(clients.into_iter().zip(hops).map(of).collect())
+    spawn_blocking(look_up).await.unwrap_or_default()
 }

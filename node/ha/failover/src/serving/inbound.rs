@@ -19,6 +19,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::needs::listens_on;
 use crate::Inner;
+use crate::engine::Command;
 use crate::kernel::accepts_syn;
 
 mod clients;
@@ -49,7 +50,7 @@ pub(super) struct Inbound {
     index: Option<u64>,
     servers: BTreeMap<Key, Server>,
     /// Whether traffic has collapsed, and clients that were served before fail to connect.
-    pub(super) has_lost_clients: bool,
+    has_lost_clients: bool,
 }
 
 #[derive(Debug, Default)]
@@ -58,6 +59,8 @@ struct Server {
     revision: u64,
     /// For each listener, the failures in a row since it last passed. None if it is not known to pass.
     failures: BTreeMap<SocketAddr, Option<u32>>,
+    /// The listeners whose clients this node has dropped, whatever the test says.
+    dropped: BTreeSet<SocketAddr>,
     tested_at: Option<Instant>,
     /// Whether `failures` is about this node's present time as the owner.
     is_current: bool,
@@ -74,7 +77,8 @@ impl Server {
     }
 
     fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
-        self.failures.iter().filter(|it| *it.1 >= Some(FALL_COUNT)).map(|it| *it.0)
+        let all = self.failures.iter();
+        all.filter(|it| *it.1 >= Some(FALL_COUNT) || self.dropped.contains(it.0)).map(|it| *it.0)
     }
 
     /// Takes in a test. Returns whether clients get through although the other node does not.
@@ -143,6 +147,22 @@ impl Inbound {
         }
     }
 
+    /// Takes in whether this node has lost its clients, and the listeners at which it drops them.
+    pub(super) fn note_clients(
+        &mut self,
+        inner: &Inner,
+        are_lost: bool,
+        dropped: &BTreeSet<SocketAddr>,
+    ) {
+        self.has_lost_clients = are_lost || !dropped.is_empty();
+        for ((group, _), server) in &mut self.servers {
+            if !(dropped.is_empty() && server.dropped.is_empty()) && owns(inner, group) {
+                server.dropped =
+                    server.failures.keys().filter(|it| dropped.contains(it)).copied().collect();
+            }
+        }
+    }
+
     /// The servers to test now, those that are failing first. The others keep only a confirmed fault.
     fn due(&mut self, owns: impl Fn(&str) -> bool, is_testable: impl Fn(&str) -> bool) -> Vec<Key> {
         let mut due = Vec::new();
@@ -176,7 +196,9 @@ impl Inbound {
                 let fault = groups.entry(group).or_default();
                 fault.virtual_servers.push(name.clone());
                 fault.addresses.extend(server.unreached().map(|it| it.to_string()));
-                fault.tested_by = &server.tested_by;
+                if server.dropped.is_empty() {
+                    fault.tested_by = Some(&server.tested_by);
+                }
             }
         }
         groups
@@ -187,7 +209,7 @@ impl Inbound {
         let faults = self.faults(|group, server| server.is_current && owns(inner, group));
         let problems = faults.into_iter().map(|(group, fault)| {
             let Fault { virtual_servers, addresses, tested_by } = fault;
-            let cause = Hindrance::ListenersUnreachable { other: tested_by.to_owned(), addresses };
+            let cause = of_owner(tested_by, addresses);
             let causes = vec![NodeHindrance { node: inner.node_name.clone(), cause: cause.into() }];
             let (group, sites, pools) = (group.clone(), Vec::new(), Vec::new());
             HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
@@ -204,7 +226,7 @@ impl Inbound {
         let hindrances = faults.into_iter().map(|(group, Fault { addresses, tested_by, .. })| {
             let (name, node) = (group.clone(), inner.node_name.clone());
             let hindrance = match owns(inner, group) {
-                true => Hindrance::ListenersUnreachable { other: tested_by.to_owned(), addresses },
+                true => of_owner(tested_by, addresses),
                 false => Hindrance::ListenersWereUnreachable { group: name, node, addresses },
             };
             (group.clone(), hindrance)
@@ -218,7 +240,15 @@ impl Inbound {
 struct Fault<'a> {
     virtual_servers: Vec<String>,
     addresses: Vec<String>,
-    tested_by: &'a str,
+    /// None if only clients have shown the fault.
+    tested_by: Option<&'a str>,
+}
+
+fn of_owner(tested_by: Option<&str>, addresses: Vec<String>) -> Hindrance {
+    match tested_by {
+        Some(other) => Hindrance::ListenersUnreachable { other: other.to_owned(), addresses },
+        None => Hindrance::ClientsUnanswered { addresses },
+    }
 }
 
 fn owns(inner: &Inner, group: &str) -> bool {
@@ -279,6 +309,10 @@ async fn test(inner: &Inner) -> Option<()> {
     // The same rule probably keeps that node from the virtual servers that have no clients just now.
     if is_shut_out {
         serving.inbound.servers.values_mut().for_each(Server::forget_failures);
+    }
+    // Another host may have claimed the address.
+    if serving.inbound.servers.values().any(|it| it.is_current && it.is_suspect()) {
+        inner.command(Command::Announce);
     }
     Some(())
 }

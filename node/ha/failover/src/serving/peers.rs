@@ -30,6 +30,9 @@ pub(crate) struct Question {
     failing: BTreeSet<Need>,
     /// The groups that it leaves to the node that it asks.
     yielded: BTreeSet<String>,
+    /// The groups whose listeners are or were unreachable on it.
+    #[serde(default)]
+    unreachable: BTreeSet<String>,
 }
 
 /// Asks the nodes whose turn it is. Returns whether one has gone silent: the same fault may have cut off the members.
@@ -39,17 +42,19 @@ pub(super) fn follow(inner: &Arc<Inner>, serving: &mut Serving, now: Instant) ->
     let suspected = serving.paths.losing(false);
     let asked: BTreeSet<_> =
         serving.failing.iter().cloned().chain(suspected).take(NEED_MAX_COUNT).collect();
+    let unreachable: BTreeSet<_> = serving.inbound.hindrances(inner).into_keys().collect();
     for id in ids {
         let (peer, is_heard) = (serving.peers.entry(id).or_default(), inner.hears(id));
         has_gone_silent |= peer.is_heard && !is_heard;
         (peer.name, peer.is_heard) = (inner.named(id), is_heard);
         peer.unserved.retain(|it| asked.contains(it));
-        if !is_heard || asked.is_empty() {
+        if !is_heard || asked.is_empty() && unreachable.is_empty() {
             peer.report = Report::default();
         } else if !peer.is_being_asked && peer.asked_at.is_none_or(|at| now - at >= ASK_INTERVAL) {
             (peer.is_being_asked, peer.asked_at) = (true, Some(now));
             let question = Question {
                 failing: asked.clone(),
+                unreachable: unreachable.clone(),
                 yielded: serving
                     .yielded_to
                     .iter()
@@ -125,7 +130,10 @@ pub(crate) async fn respond(
     let groups = &snapshot.state.config.traffic_groups;
     let yielded =
         question.yielded.into_iter().filter(|it| !served.is_empty() && groups.get(it).is_some());
-    serving.needed_at.extend(yielded.map(|group| (group, now)));
+    let unreachable = serving.inbound.hindrances(&inner);
+    let is_better_here = |it: &String| groups.get(it).is_some() && !unreachable.contains_key(it);
+    let needed = yielded.chain(question.unreachable.into_iter().filter(is_better_here));
+    serving.needed_at.extend(needed.map(|group| (group, now)));
     if is_news {
         let needs = serving.needs(snapshot.index, &snapshot.state.config);
         needs.sample().for_each(|pool| serving.probes.doubt(pool));
@@ -138,7 +146,6 @@ pub(crate) async fn respond(
             && !group.layout.is_impaired()
             && judgements.groups.get(&group.name).is_some_and(|it| it.is_otherwise_fit)
     });
-    let unreachable = serving.inbound.hindrances(&inner);
     let (in_maintenance, mut groups): (_, BTreeSet<_>) = able
         .map(|it| it.name.clone())
         .partition(|it| is_in_maintenance || unreachable.contains_key(it));

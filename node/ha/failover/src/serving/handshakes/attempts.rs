@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use ballast_telemetry::ClientSample;
@@ -15,6 +16,8 @@ const CLIENT_LIFE: Duration = Duration::from_secs(600);
 const CLIENT_MAX_COUNT: usize = 8_192;
 /// How long an attempt counts after it was last seen.
 const ATTEMPT_LIFE: Duration = Duration::from_secs(10);
+/// The age at which an attempt should have led to a connection, and is looked up in the kernel.
+const OVERDUE: Range<Duration> = Duration::from_millis(900)..Duration::from_secs(3);
 const ATTEMPT_MAX_COUNT: usize = 2_048;
 /// Retransmissions or refused attempts that make a fault.
 const FALL_COUNT: u32 = 3;
@@ -34,6 +37,8 @@ struct Attempt {
     repeat_count: u32,
     /// Whether this node or another one has served the client before.
     is_known: bool,
+    /// Whether it went to an address that this node has given up. None until that has been looked up.
+    is_stray: Option<bool>,
 }
 
 impl Attempts {
@@ -53,7 +58,13 @@ impl Attempts {
                 attempt.repeat_count += u32::from(attempt.last_at < now);
                 attempt.last_at = now;
             } else if self.open.len() < room {
-                let attempt = Attempt { first_at: now, last_at: now, repeat_count: 0, is_known };
+                let attempt = Attempt {
+                    first_at: now,
+                    last_at: now,
+                    repeat_count: 0,
+                    is_known,
+                    is_stray: None,
+                };
                 self.open.insert(*syn, attempt);
             }
         }
@@ -63,9 +74,12 @@ impl Attempts {
         });
     }
 
-    /// Forgets the attempts to other listeners than these.
-    pub(super) fn keep(&mut self, is_own: impl Fn(SocketAddr) -> bool) {
-        self.open.retain(|syn, _| is_own(syn.listener));
+    /// Sorts the attempts by whether this node has given up their listener. It forgets those for which that is unknown or
+    /// has changed.
+    pub(super) fn sort(&mut self, is_given_up: impl Fn(SocketAddr) -> Option<bool>) {
+        self.open.retain(|syn, attempt| {
+            is_given_up(syn.listener).is_some_and(|it| it == *attempt.is_stray.get_or_insert(it))
+        });
     }
 
     pub(super) fn knows(&self, client: IpAddr) -> bool {
@@ -83,9 +97,25 @@ impl Attempts {
         }
     }
 
+    /// Up to `max_count` attempts that have just become overdue without being repeated, the known clients' first.
+    pub(super) fn silent(&self, max_count: usize, now: Instant) -> Vec<Syn> {
+        let is_due = |it: &Attempt| it.repeat_count == 0 && OVERDUE.contains(&(now - it.first_at));
+        let mut all: Vec<_> = self.open.iter().filter(|it| is_due(it.1)).collect();
+        all.sort_by_key(|it| !it.1.is_known);
+        all.into_iter().map(|it| *it.0).take(max_count).collect()
+    }
+
+    /// Counts these attempts as repeated, because the node has had to repeat its reply.
+    pub(super) fn note_half_open(&mut self, syns: &[Syn]) {
+        for syn in syns {
+            self.open.get_mut(syn).into_iter().for_each(|it| it.repeat_count += 1);
+        }
+    }
+
     /// Up to `max_count` clients that have repeated an attempt, the known ones first.
     pub(super) fn waiting(&self, max_count: usize) -> Vec<IpAddr> {
-        let repeated = self.open.iter().filter(|it| it.1.repeat_count > 0);
+        let repeated =
+            self.open.iter().filter(|it| it.1.repeat_count > 0 && it.1.is_stray != Some(true));
         let clients: BTreeSet<_> =
             repeated.map(|(syn, it)| (!it.is_known, syn.client.ip())).collect();
         clients.into_iter().map(|it| it.1).take(max_count).collect()
@@ -93,7 +123,16 @@ impl Attempts {
 
     /// The attempts that known clients repeat. Empty if they are too few to show a fault.
     pub(super) fn unanswered(&self) -> Vec<Syn> {
-        let all = self.known(|it| it.repeat_count > 0);
+        self.repeated(false)
+    }
+
+    /// The same for the addresses that this node has given up.
+    pub(super) fn strays(&self) -> Vec<Syn> {
+        self.repeated(true)
+    }
+
+    fn repeated(&self, is_stray: bool) -> Vec<Syn> {
+        let all = self.known(|it| it.repeat_count > 0 && (it.is_stray == Some(true)) == is_stray);
         let repeat_count: u32 = all.iter().map(|it| self.open[it].repeat_count).sum();
         if all.len() > 1 && repeat_count >= FALL_COUNT { all } else { Vec::new() }
     }
@@ -101,7 +140,7 @@ impl Attempts {
     /// Whether more known clients fail to connect than are served. A half-open health check looks the same, so this only
     /// confirms a fault that was found in another way.
     pub(super) fn are_lost(&self, now: Instant) -> bool {
-        let all = self.known(|it| it.first_at < now);
+        let all = self.known(|it| it.first_at < now && it.is_stray != Some(true));
         all.len() >= FALL_COUNT as usize && self.are_most(&all)
     }
 

@@ -207,6 +207,7 @@ async fn the_survivor_of_a_pair_starts_actions_ends_them_on_time_and_merges_them
     })
     .await?;
     wait_for_codes(address, ["200", "200"]).await?;
+    ensure!(ops.status().await?.diagnostics.iter().all(|it| it.code != "action_pending"));
     let refused = ops.set_action(Kind::Node, "lb2", Some(ActionType::Offline), &brief).await.err();
     ensure!(refused.as_ref().and_then(|it| it.code()) == Some("no_quorum"), "{refused:?}");
 
@@ -233,4 +234,24 @@ async fn the_survivor_of_a_pair_starts_actions_ends_them_on_time_and_merges_them
         cluster.ctl().run(["history"]).await.is_ok_and(|it| it.contains("the deadline has passed"))
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_block_of_all_addresses_is_a_problem_while_it_lasts() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let host = cluster.nodes[0].host();
+    cluster.apply(&file(host.socket(host.free_port()?), "")).await?;
+    cluster.use_node(0).await?;
+    for (command, is_reported) in [
+        ("region add bots 127.0.0.0/8 --for 1h", false),
+        ("region add bots 0.0.0.0/0 --for 1h", true),
+        ("region remove bots 0.0.0.0/0", false),
+    ] {
+        cluster.ctl().run(command.split(' ')).await?;
+        let problems = cluster.client().status().await?.diagnostics;
+        let is_listed = problems.iter().any(|it| it.code == "all_clients_blocked");
+        ensure!(is_listed == is_reported, "{command}: {problems:?}");
+    }
+    Ok(())
 }

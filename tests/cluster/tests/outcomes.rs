@@ -237,3 +237,30 @@ async fn clients_that_reject_the_certificate_are_reported_and_scanners_are_not()
     })
     .await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hung_forward_auth_service_is_named_although_clients_leave_first() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (cluster, origin) =
+        (Cluster::one_node(&lab).await?, Origin::start(&lab.host("origin", 21)?).await?);
+    let hung = TcpListener::bind(lab.host("hung", 22)?.socket(0)).await?;
+    let pools = json!([
+        {"name": "web", "spec": {"members": [member("a", origin.http())]}},
+        {"name": "sso", "spec": {"members": [member("a", hung.local_addr()?)]}},
+    ]);
+    let filters = json!({"forward_auth": {"pool": "sso", "timeout_ms": 60_000}});
+    let spec = json!({"protocol": "http", "http": {"filters": filters}});
+    let address = serve(&cluster, json!({"pools": pools}), spec).await?;
+    // Over HTTP/2, a client that leaves cancels its request.
+    let give_up = async |_| {
+        let mut command = cluster.operator().command("curl");
+        command.args(["-sS", "--noproxy", "*", "--http2-prior-knowledge", "--max-time", "3"]);
+        command.arg(format!("http://{address}/"));
+        process::run(command, LIMIT).await.is_err()
+    };
+    ensure!(join_all((0..12).map(give_up)).await.into_iter().all(|has_failed| has_failed));
+    let is_named = |status: &ballast_model::status::ClusterStatus| {
+        status.diagnostics.iter().any(|it| it.code == "pool_failing" && it.message.contains("sso"))
+    };
+    cluster.wait_for_status("the problem", LIMIT, is_named).await.map(drop)
+}

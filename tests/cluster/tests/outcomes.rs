@@ -165,6 +165,39 @@ async fn a_hung_member_is_ejected_although_its_clients_leave_before_any_timeout(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_leaves_a_stalled_body_is_a_failure_unless_that_is_a_stream() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let listener = TcpListener::bind((lab.host("origin", 21)?.ip(), 0)).await?;
+    let pools =
+        json!([{"name": "web", "spec": {"members": [member("a", listener.local_addr()?)]}}]);
+    // The body's timeout must not be what reports it.
+    let spec = json!({"protocol": "http", "http": {"body_idle_timeout_ms": 600_000}});
+    let address = serve(&cluster, json!({"pools": pools}), spec).await?;
+    let mut stalled = Vec::new();
+    for (count, rest) in [
+        (3, "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n"),
+        (5, "Content-Length: 9\r\n\r\na"),
+        (5, "Content-Type: text/html\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n"),
+    ] {
+        for _ in 0..count {
+            let mut client = send(address, "/").await?;
+            let (mut member, _) = listener.accept().await?;
+            ensure!(member.read(&mut [0; 1_024]).await? > 0);
+            member.write_all(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes()).await?;
+            ensure!(client.read(&mut [0; 1_024]).await? > 0);
+            client.shutdown().await?;
+            stalled.push((client, member));
+        }
+    }
+    let is_reported = |status: &ballast_model::status::ClusterStatus| {
+        let mut found = status.diagnostics.iter().filter(|it| it.code == "virtual_server_failing");
+        found.any(|it| it.parameters["error_count"] == 10)
+    };
+    cluster.wait_for_status("ten failures", LIMIT, is_reported).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tcp_virtual_server_is_judged_by_its_connections() -> Result<()> {
     let lab = Lab::loopback()?;
     let (cluster, mut origin) =

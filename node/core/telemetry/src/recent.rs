@@ -16,6 +16,8 @@ const WINDOW_MIN: Duration = Duration::from_secs(10);
 const WINDOW_MAX: Duration = Duration::from_secs(60);
 /// The window grows until it holds this many responses.
 const WANTED_COUNT: u64 = 20;
+/// The number of failures from which [`Outcomes::judge`] takes their share seriously.
+const SIGNIFICANT_COUNT: u64 = 5;
 
 /// Past totals, the oldest first.
 #[derive(Debug)]
@@ -57,21 +59,23 @@ impl ResponseWindow {
     /// The responses in the window that ends at `now` with these `totals`.
     fn recent(&self, now: Instant, totals: Outcomes) -> Outcomes {
         let (mut recent, mut latest, mut failing) = (Outcomes::default(), None, None);
-        for (at, past) in self.0.iter().rev() {
+        let mut windows = self.0.iter().rev().map(|(at, past)| {
             let count = totals.count.saturating_sub(past.count);
             let failed_count = totals.failed_count.saturating_sub(past.failed_count).min(count);
-            recent = Outcomes::new(count, failed_count);
-            let length = now.duration_since(*at);
+            (now.duration_since(*at), Outcomes::new(count, failed_count))
+        });
+        for (length, outcomes) in windows.by_ref() {
+            recent = outcomes;
             latest = latest.or((length >= SAMPLE_INTERVAL).then_some(recent));
             if length >= WINDOW_MIN {
                 failing = recent.is_failing().then_some(recent).or(failing);
-                if count >= WANTED_COUNT {
+                if recent.count >= WANTED_COUNT {
                     break;
                 }
             }
         }
         // Successes from before an outage must not dilute it.
-        recent = failing.unwrap_or(recent);
+        recent = failing.or_else(|| widened(recent, windows.map(|it| it.1))).unwrap_or(recent);
         // The last outcome came within a sample interval after the newest sample that lacks it.
         let is_sampled = self.0.back().is_some_and(|(_, past)| *past == totals);
         let before = self.0.iter().rev().find(|(_, past)| *past != totals);
@@ -81,6 +85,24 @@ impl ResponseWindow {
         (recent.latest_count, recent.latest_failed_count) = (latest.count, latest.failed_count);
         recent
     }
+}
+
+/// With light traffic, `recent` is too short for a failure rate of 10% to be significant. Returns the shortest of the
+/// `longer` windows that shows such a trickle. An earlier burst of failures is not part of it.
+fn widened(mut recent: Outcomes, longer: impl Iterator<Item = Outcomes>) -> Option<Outcomes> {
+    if !(1..SIGNIFICANT_COUNT).contains(&recent.failed_count) {
+        return None;
+    }
+    for window in longer {
+        if window.failed_count.saturating_sub(recent.failed_count) >= SIGNIFICANT_COUNT {
+            return None;
+        }
+        if window.failed_count >= SIGNIFICANT_COUNT {
+            return Outcomes::judge(&[("", window)]).map(|_| window);
+        }
+        recent = window;
+    }
+    None
 }
 
 #[cfg(test)]

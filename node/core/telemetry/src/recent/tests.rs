@@ -58,3 +58,12 @@ fn the_latest_outcomes_are_those_of_the_last_interval() {
     let recent = window.recent(start + 2 * SAMPLE_INTERVAL, Outcomes::new(9, 6));
     assert_eq!((recent.count, recent.latest_count, recent.latest_failed_count), (9, 4, 1));
 }
+
+#[test]
+fn a_trickle_of_failures_widens_the_window_and_an_old_burst_does_not() {
+    assert_eq!(after(&[(9, 1); 100]), (50, 5));
+    // Too small a share, and no current failure.
+    assert_eq!(after(&[(99, 1); 100]), (200, 2));
+    assert_eq!(after(&[vec![(9, 1); 9], vec![(10, 0); 2]].concat()), (20, 0));
+    assert_eq!(after(&[(0, 10), (10, 0), (10, 0), (9, 1)]), (20, 1));
+}

@@ -3,10 +3,16 @@
 //! Invariant: it counts against the member only if the member has responded to nothing meanwhile, so that slow requests
 //! cannot eject a member that works.
 
+use std::task::Poll;
+
 use ballast_balance::InFlight;
+use ballast_http::HeadersRef;
 use ballast_telemetry::{FailureReason, Outcome};
 
+use super::download::Download;
+use super::relay::Relay;
 use crate::session::Session;
+use crate::session::failure::Failure;
 use crate::session::record::Record;
 use crate::upstream::Chosen;
 
@@ -62,8 +68,44 @@ pub(super) fn count_if_too_late(
     }
 }
 
-/// Returns false if the request has already been counted.
-fn count_outcome(session: &Session, record: &mut Record, chosen: &Chosen) -> bool {
+/// Whether a response is an HTML page. Those are often chunked, and are not meant to pause.
+pub(super) fn is_page(headers: HeadersRef<'_>) -> bool {
+    headers.get("content-type").is_some_and(|it| it.starts_with(b"text/html"))
+}
+
+/// Follows a response body, to find a client that leaves while the member pauses.
+#[derive(Default)]
+pub(super) struct Pause {
+    /// Whether the last poll ended in a wait for the member.
+    is_members: bool,
+}
+
+impl Pause {
+    /// Takes in the result of a poll of the body.
+    #[inline]
+    pub(super) fn has_lost_client(
+        &mut self,
+        relay: &mut Relay<'_>,
+        download: &Download,
+        polled: &Poll<Result<(), Failure>>,
+    ) -> bool {
+        match polled {
+            Poll::Ready(Ok(())) => false,
+            Poll::Ready(Err(failure)) => {
+                self.is_members && is_abandoned(failure.reason, relay.waited_ms() * 1_000)
+            }
+            Poll::Pending => {
+                self.is_members = relay.waits_for_body(download);
+                self.is_members
+                    && relay.waited_ms() * 1_000 >= HALF_CLOSED_MIN_US
+                    && relay.has_client_left()
+            }
+        }
+    }
+}
+
+/// Counts the request as failed, but not against its member. Returns false if it has already been counted.
+pub(super) fn count_outcome(session: &Session, record: &mut Record, chosen: &Chosen) -> bool {
     let is_first = !std::mem::replace(&mut record.is_abandoned, true);
     if is_first {
         session.outcomes().count(Outcome::Failed);

@@ -227,10 +227,13 @@ impl Exchange<'_> {
         {
             download.backlog = Some(Box::new(Backlog::new(session, max_bytes)));
         }
-        let mut has_waited = false;
+        let (mut has_waited, mut pause) = (false, abandoned::Pause::default());
         let relayed = poll_fn(|cx| {
             let polled = relay.poll_body(cx, &mut download, owes_rest);
             has_waited |= polled.is_pending();
+            if !asked.is_subrequest && pause.has_lost_client(&mut relay, &download, &polled) {
+                abandoned::count_outcome(session, self.record, chosen);
+            }
             polled
         });
         let relayed = relayed.await;
@@ -303,6 +306,8 @@ impl Asked<'_> {
                 // A call without messages has its status here ("Trailers-Only").
                 record.grpc_status = trailer::grpc_status(HeadersRef { bytes: raw, fields });
             }
+            relay.may_pause = response.body.is_streamed()
+                && !abandoned::is_page(HeadersRef { bytes: raw, fields });
             if let Some(chosen) = record.chosen.as_ref().filter(|it| it.pool.learns()) {
                 timings::take_load_report(&session.worker.context, chosen, raw, fields);
             }

@@ -88,6 +88,8 @@ pub(super) struct Relay<'a> {
     is_response_sent: bool,
     /// Whether the response has no declared length, and so may never end.
     is_streaming: bool,
+    /// Whether it may be a stream that pauses by design.
+    pub(super) may_pause: bool,
 }
 
 impl<'a> Relay<'a> {
@@ -125,6 +127,7 @@ impl<'a> Relay<'a> {
             is_answered: false,
             is_response_sent: false,
             is_streaming: false,
+            may_pause: false,
         };
         relay.wait_for(relay.upload_idle_ms());
         relay
@@ -410,6 +413,11 @@ impl<'a> Relay<'a> {
         self.state == UploadState::Sent && self.client.link().has_left()
     }
 
+    /// Whether the member is what holds up a body that should not pause.
+    pub(super) fn waits_for_body(&self, download: &Download) -> bool {
+        !self.may_pause && self.is_sent() && !download.transfer.waits_for_writer()
+    }
+
     /// How long ago the client closed its side, in ms.
     pub(super) fn client_left_ago_ms(&mut self) -> Option<u32> {
         self.client.link().left_ago_ms().filter(|_| self.state == UploadState::Sent)
@@ -503,7 +511,8 @@ impl<'a> Relay<'a> {
         }
     }
 
-    fn waited_ms(&self) -> u64 {
+    /// The time since bytes last moved.
+    pub(super) fn waited_ms(&self) -> u64 {
         self.guard.coarse_ms().saturating_sub(self.since_ms)
     }
 

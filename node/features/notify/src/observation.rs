@@ -42,6 +42,14 @@ const OF_OUTCOMES: [&str; 5] = [
 /// The problems that name a cause, and those who fail because of it.
 const OUTAGES: [&str; 3] = ["group_clients_failing", "site_unserved", "virtual_server_unserved"];
 
+/// The problems that explain the failing requests of whatever needs their resource.
+const CAUSES: [&str; 2] = ["certificate_expired", "pool_failing"];
+/// Most sites and virtual servers that a cause names.
+const NAMED_MAX_COUNT: usize = 5;
+
+/// A resource.
+type Key = (Kind, String);
+
 /// The status at one moment, as one notifier sees it.
 #[derive(Default)]
 pub(crate) struct Observation {
@@ -59,8 +67,8 @@ pub(crate) struct Observation {
     pub(crate) idle: BTreeSet<(Kind, String)>,
     /// The sites, virtual servers and pools that had clients in the last few seconds, and what those got.
     pub(crate) latest: BTreeMap<(Kind, String), Outcomes>,
-    /// The sites and virtual servers whose failures are explained by a failing pool or an expired certificate.
-    pub(crate) explained: BTreeSet<(Kind, String)>,
+    /// The sites and virtual servers whose failures are explained by a failing pool or an expired certificate, and that cause.
+    pub(crate) explained: BTreeMap<Key, Key>,
     /// The sites in maintenance, and what they need.
     pub(crate) paused: BTreeSet<(Kind, String)>,
     /// Whether no traffic node reported, so that nothing is known about traffic.
@@ -90,6 +98,9 @@ impl Observation {
         // By the time that a notifier could report its own failure, the failure is over.
         let own = Some(Subject::new(Kind::Notifier, &notifier.name));
         problems.retain(|it| it.resource != own);
+        // An operator has just done this, and the lost quorum is a problem of its own.
+        problems
+            .retain(|it| !["action_pending", "member_change_pending"].contains(&it.code.as_str()));
         // A team can do nothing about the quorum, and its clients are not affected.
         problems.retain(|it| scope.is_unlimited() || it.resource.is_some());
 
@@ -110,10 +121,12 @@ impl Observation {
             }
         }
         let silent = status.nodes.iter().filter(|it| it.status.is_none());
+        let explained = explained(&problems, config, &notifier.spec);
+        name_affected(&mut problems, &explained);
         Self {
             at_ms,
             teams: problems.iter().map(|it| team_of(config, it)).collect(),
-            explained: explained(&problems, config, &notifier.spec),
+            explained,
             problems,
             owners,
             latest: latest(status),
@@ -130,7 +143,7 @@ impl Observation {
         else {
             return false;
         };
-        if identify(resource).is_some_and(|it| self.explained.contains(&it)) {
+        if identify(resource).is_some_and(|it| self.explained.contains_key(&it)) {
             return true;
         }
         // An outage on some nodes does not explain the failures on the others.
@@ -147,6 +160,13 @@ impl Observation {
                     outage.parameters.get("cause").and_then(|it| it["parameters"].get(kind));
                 listed.into_iter().flatten().chain(of_cause).any(|it| it == name)
             })
+    }
+
+    /// Whether the failing requests of `resource` are explained by a problem of `cause`.
+    pub(crate) fn is_caused_by(&self, resource: Option<&Subject>, cause: Option<&Subject>) -> bool {
+        identify(resource)
+            .and_then(|it| self.explained.get(&it))
+            .is_some_and(|it| Some(it) == identify(cause).as_ref())
     }
 
     /// Whether most recent requests of `resource` have failed, however few there were. A problem then turns into another
@@ -191,6 +211,17 @@ impl Observation {
         })
     }
 
+    /// Whether an outage of these sites and virtual servers may go on where it cannot be seen: a node is silent, and the
+    /// others have served none of their clients.
+    pub(crate) fn may_hide(&self, affected: &BTreeSet<String>) -> bool {
+        let is_idle = |name: &String| {
+            [Kind::Site, Kind::VirtualServer]
+                .iter()
+                .any(|kind| self.idle.contains(&(*kind, name.clone())))
+        };
+        !self.silent_nodes.is_empty() && !affected.is_empty() && affected.iter().all(is_idle)
+    }
+
     /// Whether a problem of `resource` would be listed if it still existed. A silent node reports none of its problems.
     pub(crate) fn covers(&self, resource: Option<&Subject>) -> bool {
         let node = resource.and_then(|it| match it.kind == Kind::Node.singular() {
@@ -231,37 +262,61 @@ fn latest(status: &ClusterStatus) -> BTreeMap<(Kind, String), Outcomes> {
     all
 }
 
-/// The sites and virtual servers with failing requests, if the notifier sends their cause: the pool that gets all of their
-/// requests fails, or their certificate has expired.
-fn explained(
-    problems: &[Diagnostic],
-    config: &Config,
-    spec: &NotifierSpec,
-) -> BTreeSet<(Kind, String)> {
+/// The sites and virtual servers with failing requests and their causes, if the notifier sends those: the pool that gets
+/// all of their requests fails, or their certificate has expired.
+fn explained(problems: &[Diagnostic], config: &Config, spec: &NotifierSpec) -> BTreeMap<Key, Key> {
     let with = |codes: &[&str]| -> BTreeSet<_> {
         let found = problems.iter().filter(|it| codes.contains(&it.code.as_str()));
         found.filter_map(|it| identify(it.resource.as_ref())).collect()
     };
-    let causes = with(&["pool_failing", "certificate_expired"]);
-    let is_cause = |kind: Kind, name: &str| {
-        (kind == Kind::Pool || spec.sends(NotifierEvent::Certificates))
-            && causes.contains(&(kind, name.to_owned()))
+    let mut causes = with(&CAUSES);
+    causes.retain(|it| it.0 == Kind::Pool || spec.sends(NotifierEvent::Certificates));
+    let certificate = |name: String| (Kind::Certificate, name);
+    let cause_of = |(kind, name): &Key| match kind {
+        Kind::Site => {
+            let site = config.sites.get(name)?;
+            let needs =
+                needs::of_site(config, &site.spec).into_iter().filter(|it| it.1).map(|it| it.0);
+            needs
+                .chain(site.certificate_names().map(|it| certificate(it.to_string())))
+                .find(|it| causes.contains(it))
+        }
+        Kind::VirtualServer => {
+            let server = config.virtual_servers.get(name)?;
+            let needs =
+                needs::of_server(config, server).into_iter().filter(|it| it.1.0 == Clients::All);
+            let needs = needs.map(|((kind, name), _)| (kind, name.to_owned()));
+            needs
+                .chain(server.spec.certificates.iter().cloned().map(certificate))
+                .find(|it| causes.contains(it))
+        }
+        _ => None,
     };
-    let mut failing = with(&OF_OUTCOMES);
-    failing.retain(|(kind, name)| match kind {
-        Kind::Site => config.sites.get(name).is_some_and(|site| {
-            let mut needs = needs::of_site(config, &site.spec).into_iter();
-            needs.any(|((kind, name), is_total)| is_total && is_cause(kind, &name))
-                || site.certificate_names().any(|it| is_cause(Kind::Certificate, &it))
-        }),
-        Kind::VirtualServer => config.virtual_servers.get(name).is_some_and(|server| {
-            let mut needs = needs::of_server(config, server).into_iter();
-            needs.any(|((kind, name), (who, _))| who == Clients::All && is_cause(kind, name))
-                || server.spec.certificates.iter().any(|it| is_cause(Kind::Certificate, it))
-        }),
-        _ => false,
-    });
-    failing
+    with(&OF_OUTCOMES).into_iter().filter_map(|it| cause_of(&it).map(|cause| (it, cause))).collect()
+}
+
+/// Adds to each cause the names of those that it explains, because their own problems are not sent.
+fn name_affected(problems: &mut [Diagnostic], explained: &BTreeMap<Key, Key>) {
+    let mut by_cause = BTreeMap::<_, Vec<_>>::new();
+    for (affected, cause) in explained {
+        by_cause.entry(cause).or_default().push(affected);
+    }
+    for problem in problems.iter_mut().filter(|it| CAUSES.contains(&it.code.as_str())) {
+        let Some(all) = identify(problem.resource.as_ref()).and_then(|it| by_cause.get(&it)) else {
+            continue;
+        };
+        let named = all
+            .iter()
+            .take(NAMED_MAX_COUNT)
+            .map(|(kind, name)| format!("{} {name}", kind.singular().replace('-', " ")));
+        let more = all
+            .len()
+            .checked_sub(NAMED_MAX_COUNT)
+            .filter(|it| *it > 0)
+            .map(|it| format!("and {it} more"));
+        let names: Vec<_> = named.chain(more).collect();
+        problem.message = format!("clients of {} fail: {}", names.join(", "), problem.message);
+    }
 }
 
 fn idle(status: &ClusterStatus, config: &Config) -> BTreeSet<(Kind, String)> {
@@ -360,7 +415,9 @@ mod tests {
         let server =
             json!({"protocol": "http", "addresses": ["192.0.2.1"], "ports": [80], "pool": "web"});
         let pool = json!({"members": [{"address": "192.0.2.2", "port": 80}]});
-        let config = json!({"virtual_servers": [stored(server)], "pools": [stored(pool)]});
+        let mut unused = stored(pool.clone());
+        unused["name"] = json!("unused");
+        let config = json!({"virtual_servers": [stored(server)], "pools": [unused, stored(pool)]});
         let config = serde_json::from_value(config).unwrap();
         for (pool_failed_count, is_idle) in [(1, true), (0, false)] {
             let mut server = json!(ballast_model::status::VirtualServerStatus::default());
@@ -378,6 +435,7 @@ mod tests {
             });
             let idle = idle(&serde_json::from_value(status).unwrap(), &config);
             assert_eq!(idle.contains(&(Kind::VirtualServer, "web".to_owned())), is_idle);
+            assert!(!idle.contains(&(Kind::Pool, "unused".to_owned())));
         }
     }
 
@@ -404,9 +462,11 @@ mod tests {
         let pool = "web".to_owned();
         let cause =
             ServingProblem::PoolFailing { pool, error_count, response_count, nodes: Vec::new() };
-        let problems = [cause, failing("api"), failing("web")].map(Diagnostic::from);
+        let mut problems = [cause, failing("api"), failing("web")].map(Diagnostic::from);
         let spec = serde_json::from_value(json!({"webhook": {}})).unwrap();
         let found = explained(&problems, &serde_json::from_value(config).unwrap(), &spec);
-        assert_eq!(found, [(Kind::VirtualServer, "web".to_owned())].into());
+        name_affected(&mut problems, &found);
+        assert!(found.into_keys().eq([(Kind::VirtualServer, "web".to_owned())]));
+        assert!(problems[0].message.starts_with("clients of virtual server web fail: pool web: "));
     }
 }

@@ -23,6 +23,10 @@ use crate::event::{Event, EventType, Outcome};
 use crate::format::clip;
 use crate::observation::{Observation, Owner, key_of};
 
+mod alert;
+
+use alert::{Alert, Pending};
+
 /// The most problems that a notifier tracks. Half of the room is reserved for critical ones.
 const ALERT_MAX_COUNT: usize = 500;
 /// The same for one team, so that it cannot crowd out the others.
@@ -30,6 +34,7 @@ const TEAM_ALERT_MAX_COUNT: usize = 100;
 /// The key and code of the alert that says that there is no room for others.
 const OVERFLOW: &str = "notifier_overflow";
 const FAILOVER_MAX_COUNT: usize = 100;
+const RECOVERED_MAX_COUNT: usize = 50;
 const FAILOVER_MAX_AGE_MS: u64 = DAY_MS;
 const MESSAGE_MAX_BYTES: usize = 1_000;
 /// The shortest time between two messages. DingTalk and WeCom accept 20 a minute.
@@ -49,6 +54,8 @@ pub(crate) struct Tracker {
     alerts: BTreeMap<String, Alert>,
     /// Each with the time at which it was seen, oldest first.
     failovers: Vec<(u64, Event)>,
+    /// The keys of the latest recoveries that were delivered, each with its time, oldest first.
+    recovered: Vec<(u64, String)>,
     owners: BTreeMap<String, Owner>,
     observed_at_ms: u64,
     not_before_ms: u64,
@@ -59,32 +66,6 @@ pub(crate) struct Tracker {
     /// In ms since the Unix epoch.
     last_success_at_ms: Option<u64>,
     last_error: Option<DeliveryError>,
-}
-
-/// A problem that exists, or whose recovery is still to be sent.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Alert {
-    event: Event,
-    /// The text that was first sent, which the recovery repeats. The last text often describes a half-recovered state.
-    sent_message: Option<String>,
-    team: Option<String>,
-    /// The time for which it was present, minus half the time for which it was absent. A problem that flaps is therefore
-    /// sent if it is present more than a third of the time.
-    lasted_ms: u64,
-    gone_at_ms: Option<u64>,
-    /// Whether the status no longer lists it, but no request has shown that it is over. It gets no reminders then.
-    #[serde(default)]
-    is_untested: bool,
-    is_attempted: bool,
-    sent_at_ms: Option<u64>,
-}
-
-/// An event that is not sent yet, and its progress toward the wait after which it is due.
-struct Pending<'a> {
-    kind: EventType,
-    event: &'a Event,
-    waited_ms: u64,
-    wait_ms: u64,
 }
 
 impl Tracker {
@@ -193,6 +174,12 @@ impl Tracker {
                 self.alerts.insert(key, theirs);
             }
         }
+        // One side has resolved what the other still sees, so the receiver must be told again.
+        for (at_ms, key) in self.recovered.iter().chain(&other.recovered) {
+            if let Some(alert) = self.alerts.get_mut(key) {
+                alert.sent_at_ms.take_if(|sent_at_ms| *sent_at_ms < *at_ms);
+            }
+        }
         for failover in other.failovers {
             if self.failovers.len() < FAILOVER_MAX_COUNT && !self.failovers.contains(&failover) {
                 self.failovers.push(failover);
@@ -231,6 +218,7 @@ impl Tracker {
         for (at, problem) in seen.problems.iter().enumerate() {
             let (key, team) = (key_of(problem), seen.teams.get(at).cloned().flatten());
             let is_sent = self.alerts.get(&key).is_some_and(|it| it.is_attempted);
+            present.extend(self.credit_warning(spec, seen, (problem, team.as_ref()), elapsed_ms));
             let is_covered = || {
                 seen.has_outage_behind(&problem.code, problem.resource.as_ref())
                     || self.is_fading(problem)
@@ -240,12 +228,14 @@ impl Tracker {
                 continue;
             }
             if let Some(alert) = self.alerts.get_mut(&key) {
-                has_changed |= alert.refresh(&problem.message, elapsed_ms, spec);
+                has_changed |=
+                    alert.refresh(&problem.message, elapsed_ms, spec) | alert.spread(problem);
             } else if is_wanted(spec, problem.severity, problem.resource.as_ref()) {
                 if self.has_room(problem.severity, team.as_ref()) {
+                    let lasted_ms = self.lasted_before(problem);
                     self.alerts.insert(
                         key.clone(),
-                        Alert { team, ..Alert::new(key, problem, seen.at_ms) },
+                        Alert { team, lasted_ms, ..Alert::new(key, problem, seen.at_ms) },
                     );
                 } else {
                     self.untracked_count += 1;
@@ -291,6 +281,7 @@ impl Tracker {
                 && !seen.fails_mostly(&alert.event.code, resource);
             if alert.is_untested
                 || !seen.covers(resource)
+                || alert.gone_at_ms.is_none() && seen.may_hide(&alert.affected)
                 // It compares two nodes, and the better one may be the one that is silent.
                 || alert.event.code == "pool_fails_on_node" && !seen.silent_nodes.is_empty()
                 || seen.has_outage_behind(&alert.event.code, resource)
@@ -305,6 +296,60 @@ impl Tracker {
             is_kept
         });
         has_changed
+    }
+
+    /// For an outage that a pool causes, how long that pool's requests had already failed without being sent.
+    fn lasted_before(&self, problem: &Diagnostic) -> u64 {
+        let Some(pool) =
+            problem.parameters.get("cause").and_then(|it| it["parameters"]["pool"].as_str())
+        else {
+            return 0;
+        };
+        let waiting =
+            self.alerts.values().filter(|it| !it.is_attempted && it.event.code == "pool_failing");
+        let mut of_pool =
+            waiting.filter(|it| it.event.resource.as_ref().is_some_and(|it| it.name == pool));
+        of_pool.next().map_or(0, |it| it.lasted_ms)
+    }
+
+    /// Counts the time for which a site or virtual server is failing toward the wait of its warning. In a crash loop the two
+    /// alternate, and neither lasts. Returns the key of that warning, which is sent only once it is present itself.
+    fn credit_warning(
+        &mut self,
+        spec: &NotifierSpec,
+        seen: &Observation,
+        (problem, team): (&Diagnostic, Option<&String>),
+        elapsed_ms: u64,
+    ) -> Option<String> {
+        let kind = problem
+            .code
+            .strip_suffix("_failing")
+            .filter(|it| ["site", "virtual_server"].contains(it))?;
+        let warning = Diagnostic {
+            code: format!("{kind}_degraded"),
+            severity: Severity::Warning,
+            ..problem.clone()
+        };
+        let (key, resource) = (key_of(&warning), problem.resource.as_ref());
+        if !is_wanted(spec, warning.severity, resource)
+            || self.alerts.get(&key).is_some_and(|it| it.is_attempted)
+        {
+            return None;
+        }
+        let is_told = self.alerts.values().filter(|it| it.is_attempted).any(|it| {
+            let other = it.event.resource.as_ref();
+            it.event.severity == Severity::Critical
+                && (other == resource || seen.is_caused_by(resource, other))
+        });
+        if is_told || !self.alerts.contains_key(&key) && !self.has_room(warning.severity, team) {
+            self.alerts.remove(&key);
+            return None;
+        }
+        let new = || Alert { team: team.cloned(), ..Alert::new(key.clone(), &warning, seen.at_ms) };
+        let alert = self.alerts.entry(key.clone()).or_insert_with(new);
+        alert.refresh(&warning.message, elapsed_ms, spec);
+        alert.gone_at_ms = Some(self.observed_at_ms);
+        Some(key)
     }
 
     /// Whether a warning of failing requests follows a critical problem whose recovery has not been sent yet. The old
@@ -370,68 +415,11 @@ impl Tracker {
         } else if event.kind == EventType::Recovery {
             // If the problem has returned in the meantime, the next observation finds it as a new one.
             self.alerts.remove(&event.key);
+            self.recovered.push((now_ms, event.key.clone()));
+            self.recovered.drain(..self.recovered.len().saturating_sub(RECOVERED_MAX_COUNT));
         } else if let Some(alert) = self.alerts.get_mut(&event.key) {
             alert.sent_at_ms = Some(now_ms);
         }
-    }
-}
-
-impl Alert {
-    fn new(key: String, problem: &Diagnostic, since_ms: u64) -> Self {
-        let event = Event {
-            kind: EventType::Problem,
-            key,
-            code: problem.code.clone(),
-            severity: problem.severity,
-            resource: problem.resource.clone(),
-            message: clip(&problem.message, MESSAGE_MAX_BYTES),
-            since_ms,
-        };
-        Self {
-            event,
-            sent_message: None,
-            team: None,
-            lasted_ms: 0,
-            gone_at_ms: None,
-            is_untested: false,
-            is_attempted: false,
-            sent_at_ms: None,
-        }
-    }
-
-    /// Notes that the problem is present. Returns whether a recovery is thereby canceled.
-    fn refresh(&mut self, message: &str, elapsed_ms: u64, spec: &NotifierSpec) -> bool {
-        (self.event.message, self.is_untested) = (clip(message, MESSAGE_MAX_BYTES), false);
-        self.lasted_ms = (self.lasted_ms + elapsed_ms).min(wait_ms(spec));
-        self.gone_at_ms.take().is_some() && self.is_attempted
-    }
-
-    fn pending(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Pending<'_>> {
-        let (event, resource) = (&self.event, self.event.resource.as_ref());
-        let (kind, waited_ms, wait_ms) = match (self.gone_at_ms, self.sent_at_ms) {
-            (Some(at_ms), _) if self.is_attempted && spec.sends(NotifierEvent::Recoveries) => {
-                (EventType::Recovery, now_ms.saturating_sub(at_ms), wait_ms(spec))
-            }
-            (Some(_), _) => return None,
-            _ if !is_wanted(spec, event.severity, resource) => return None,
-            (None, None) => (EventType::Problem, self.lasted_ms, wait_ms(spec)),
-            (None, Some(_)) if spec.repeat_interval_s == 0 || self.is_untested => return None,
-            (None, Some(at_ms)) => {
-                // A certificate is reported as expiring for weeks.
-                let is_slow = is_certificate(resource) && event.severity != Severity::Critical;
-                let min_ms = if is_slow { DAY_MS } else { 0 };
-                let interval_ms = (u64::from(spec.repeat_interval_s) * 1_000).max(min_ms);
-                (EventType::Reminder, now_ms.saturating_sub(at_ms), interval_ms)
-            }
-        };
-        Some(Pending { kind, event, waited_ms, wait_ms })
-    }
-}
-
-impl Pending<'_> {
-    /// Whether it joins a message that another event has made due.
-    fn is_ripe(&self) -> bool {
-        self.waited_ms >= self.wait_ms / 2
     }
 }
 

@@ -515,3 +515,68 @@ fn a_crash_loop_is_sent_although_no_single_outage_lasts_long_enough() {
     }
     assert_eq!(messages, ["Problem shop"]);
 }
+
+#[test]
+fn an_outage_is_sent_again_when_it_reaches_another_site() {
+    let mut it = Harness::new(json!({}));
+    for (sites, count) in
+        [(&["shop"][..], 1), (&["blog", "shop"], 1), (&["blog"], 0), (&["blog", "shop"], 0)]
+    {
+        let sites = sites.iter().map(|it| (*it).to_owned()).collect();
+        let cause = Shortage::PoolDown { pool: "web".to_owned() }.into();
+        it.seen.problems =
+            vec![SiteProblem::Unserved { sites, is_total: true, nodes: Vec::new(), cause }.into()];
+        assert_eq!(it.run(120).len(), count);
+    }
+}
+
+#[test]
+fn a_site_that_alternates_between_degraded_and_failing_is_sent() {
+    let (site, nodes) = ("shop".to_owned(), Vec::new());
+    let degraded = SiteProblem::Degraded { site, error_count: 5, response_count: 20, nodes };
+    let (mut it, mut messages) = (Harness::new(json!({})), Vec::new());
+    let phases = [vec![critical("shop", 20)], vec![degraded.into()], Vec::new(), Vec::new()];
+    for problems in phases.iter().cycle().take(16) {
+        it.seen.problems.clone_from(problems);
+        messages.extend(it.run(10));
+    }
+    assert_eq!(messages, ["Problem shop"]);
+}
+
+#[test]
+fn a_partition_resolves_no_outage_for_good() {
+    let (sites, nodes) = (vec!["shop".to_owned()], vec!["lb1".to_owned()]);
+    let cause = Shortage::PoolDown { pool: "web".to_owned() }.into();
+    let [mut owner, mut standby] = [(); 2].map(|()| Harness::new(json!({})));
+    owner.seen.problems =
+        vec![SiteProblem::Unserved { sites, is_total: true, nodes, cause }.into()];
+    assert_eq!(owner.run(60), ["Problem shop"]);
+    (standby.tracker, standby.now_ms) = (owner.tracker.clone(), owner.now_ms);
+    standby.seen.silent_nodes = ["lb1".to_owned()].into();
+    standby.seen.idle = [(Kind::Site, "shop".to_owned())].into();
+    assert_eq!(standby.run(120), NOTHING);
+    // Some clients have reached the standby.
+    standby.seen.idle.clear();
+    assert_eq!(standby.run(60), ["Recovery shop"]);
+    assert_eq!(owner.run(180), NOTHING);
+    owner.tracker.merge(standby.tracker);
+    assert_eq!(owner.run(60), ["Problem shop"]);
+}
+
+#[test]
+fn the_wait_goes_on_when_monitors_confirm_a_failing_pool() {
+    let (pool, sites) = (|| "web".to_owned(), vec!["shop".to_owned()]);
+    let mut it = Harness::new(json!({}));
+    let failing = ServingProblem::PoolFailing {
+        pool: pool(),
+        error_count: 10,
+        response_count: 10,
+        nodes: Vec::new(),
+    };
+    it.seen.problems = vec![failing.into()];
+    assert_eq!(it.run(20), NOTHING);
+    let cause = Shortage::PoolDown { pool: pool() }.into();
+    it.seen.problems =
+        vec![SiteProblem::Unserved { sites, is_total: true, nodes: Vec::new(), cause }.into()];
+    assert_eq!(it.run(20), ["Problem shop"]);
+}

@@ -199,10 +199,12 @@ fn all_problems(
     problems.extend(of_features.iter().flat_map(|it| it.outages.clone()));
     problems.extend(blocks_of_everyone(config));
     problems.extend(memory::problems(nodes));
-    problems.extend(outcomes::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
     problems.extend(cut_off::problems(config, nodes, &problems));
     problems.extend(certificate_problems(nodes, true));
+    let (symptoms, mut ha_faults) = (outcomes::problems(config, nodes), ha::faults(config, nodes));
+    problems.extend(ha_faults.extract_if(.., |it| explains_failures(it, &symptoms)));
+    problems.extend(symptoms);
     let now_s = i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX);
     let servers = config.virtual_servers.iter().map(AsRef::as_ref);
     let [ended_lists, ending_lists] = lists::problems(servers, now_s);
@@ -210,7 +212,7 @@ fn all_problems(
     problems.extend(cluster_problems(config, raft, nodes));
     problems.extend(members::problems(config, nodes));
     problems.extend(other_packets);
-    problems.extend(ha::faults(config, nodes));
+    problems.extend(ha_faults);
     problems.extend(of_features.iter().flat_map(|it| it.faults.clone()));
     problems.extend(key_problems(config));
     problems.extend(directory_problems(config));
@@ -220,6 +222,17 @@ fn all_problems(
     problems.extend(ending_lists.into_iter().map(Diagnostic::from));
     problems.extend(site_faults);
     problems
+}
+
+/// Whether a fault of a node is the cause of requests that fail there, or says how to cure them.
+fn explains_failures(fault: &Diagnostic, symptoms: &[Diagnostic]) -> bool {
+    let is_of_pool =
+        |symptom: &Diagnostic| symptom.parameters.get("pool") == fault.parameters.get("pool");
+    match fault.code.as_str() {
+        "failover_advised" => !symptoms.is_empty(),
+        "pool_fails_on_node" => symptoms.iter().any(is_of_pool),
+        _ => false,
+    }
 }
 
 /// Refusals by rules are no failures, so nothing else would show such a block.

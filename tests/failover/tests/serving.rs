@@ -104,6 +104,23 @@ async fn a_group_moves_although_the_fault_has_cut_the_cluster_connection_too() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_in_maintenance_takes_the_group_from_a_silent_owner_that_serves_nobody() -> Result<()>
+{
+    let options = NodeOptions::new(NodeRole::Traffic);
+    let world = World::of_a_pair(Lab::with_cluster_network()?, options, 1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    let wait = WriteOptions::new().wait_applied();
+    world.cluster.client().set_availability("node-2", Availability::Maintenance, &wait).await?;
+    world.cluster.nodes[0].host().link_down(Segment::Cluster)?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(500, LIMIT).await?;
+    let refused = world.cluster.client_of(0).fail_over("floating", None).await.err();
+    ensure!(refused.is_some_and(|it| it.to_string().contains("was not moved")), "it moved back");
+    world.expect_sole_holder(&[vip.into()], 1).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_the_cluster_connection_a_pool_that_is_dead_everywhere_blocks_no_failover()
 -> Result<()> {
     let mut world =
@@ -213,6 +230,31 @@ async fn with_the_setting_off_the_status_suggests_the_failover() -> Result<()> {
 
 fn pool(name: &str, member: SocketAddr) -> Value {
     json!({"name": name, "labels": {"team": name}, "spec": {"members": [{"address": member.ip(), "port": member.port()}]}})
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_pool_that_the_standby_lacks_does_not_hold_the_group() -> Result<()> {
+    let world = World::start(2).await?;
+    let monitor = json!({"type": "tcp", "interval_ms": 500, "timeout_ms": 400});
+    let mut db = pool("db", world.origins[1].http());
+    db["spec"]["monitors"] = json!(["open"]);
+    let web = pool("web", world.origins[0].http());
+    let server =
+        json!({"protocol": "tcp", "addresses": ["0.0.0.0"], "ports": [PORT + 1], "pool": "db"});
+    let declaration = json!({
+        "monitors": [{"name": "open", "spec": monitor}], "pools": [web, db], "virtual_servers": [{"name": "db", "spec": server}],
+    });
+    world.cluster.apply(&declaration).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    cut(&world, &[1], world.origins[1].host())?;
+    expect_problem(&world, "node_degraded", "node-2").await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    let moved_count = transition_count(&world).await?;
+    probe.wait_for_answers(500, LIMIT).await?;
+    expect_problem(&world, "node_degraded", "node-1").await?;
+    ensure!(transition_count(&world).await? == moved_count, "the group moved back");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,8 +3,10 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result};
+use ballast_model::NodeRole;
+use ballast_model::diagnostic::Severity;
 use ballast_test_support::probe::ProbeOptions;
-use ballast_test_support::{Host, Probe};
+use ballast_test_support::{Host, Lab, NodeOptions, Probe, Segment};
 use ballast_tests_failover::{LIMIT, PORT, World};
 
 use crate::serving::{expect_problem, float};
@@ -125,4 +127,83 @@ async fn handshakes_whose_last_ack_is_lost_are_reported() -> Result<()> {
     let rule = format!("add rule inet t c tcp dport {PORT} tcp flags & syn == 0 drop");
     nft(&world.client, &format!("{chain}; {rule}")).await?;
     expect_problem(&world, "group_clients_failing", &format!("from {vip}:{PORT}")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wrong_mtu_is_found_although_nothing_answers_pings() -> Result<()> {
+    let options = NodeOptions::new(NodeRole::Traffic);
+    let world = World::of_a_pair(Lab::with_cluster_network()?, options, 1).await?;
+    for host in [&world.client, world.origins[0].host()] {
+        host.set_sysctls(&["ipv4.icmp_echo_ignore_all=1"]).await?;
+    }
+    let (vip, _probe) = serve_remote_client(&world).await?;
+    let owner = world.cluster.nodes[0].host();
+    owner.set_switch_mtu(Segment::Clients, 1_280)?;
+    world.wait_for_holder(vip, 1).await?;
+    expect_problem(&world, "node_degraded", "full-size packets to the default gateway").await?;
+    owner.set_switch_mtu(Segment::Clients, 1_500)?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_host_that_uses_the_address_is_named_and_moves_nothing() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = serve_remote_client(&world).await?;
+    let other = world.lab.host("other", 41)?;
+    let mac = "02:00:00:00:00:41";
+    other.ip_command(&format!("link set eth0 address {mac}")).await?;
+    other.ip_command(&format!("address add {vip}/32 dev eth0")).await?;
+    // The router has learned that host's address, so no client arrives any more.
+    let entry = format!("{vip} lladdr {mac} dev eth0 nud");
+    world.client.ip_command(&format!("neighbour replace {entry} permanent")).await?;
+    expect_problem(&world, "group_clients_failing", &format!("{mac} also uses {vip}")).await?;
+    other.ip_command(&format!("address del {vip}/32 dev eth0")).await?;
+    world.client.ip_command(&format!("neighbour replace {entry} reachable")).await?;
+    probe.wait_for_answers(20, LIMIT).await?;
+    world.wait_for_problem("group_clients_failing", false).await?;
+    world.expect_sole_holder(&[vip.into()], 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn responses_that_are_lost_beyond_the_gateway_are_reported() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, _) = serve_remote_client(&world).await?;
+    let path = "/?bytes=20000".to_owned();
+    let options = ProbeOptions {
+        interval_ms: 200,
+        timeout_ms: 3_000,
+        path,
+        ..ProbeOptions::new((vip, PORT).into())
+    };
+    let probe = Probe::start_with(&world.client, &options)?;
+    probe.wait_for_answers(5, LIMIT).await?;
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rule = format!("add rule inet t c tcp sport {PORT} meta length > 1400 drop");
+    nft(&world.client, &format!("{chain}; {rule}")).await?;
+    expect_problem(&world, "group_clients_failing", &format!("no reply from {vip}:{PORT}")).await?;
+    nft(&world.client, "delete table inet t").await?;
+    world.wait_for_problem("group_clients_failing", false).await?;
+    world.expect_sole_holder(&[vip.into()], 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_firewall_that_drops_a_minority_of_the_clients_is_a_warning() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, _) = float(&world, |_| ()).await?;
+    let (mut clients, mut probes) = (Vec::new(), Vec::new());
+    for last in 41..48 {
+        let host = world.lab.host(&format!("client-{last}"), last)?;
+        probes.push(patient_client(&host, vip).await?);
+        clients.push(host.ip().to_string());
+    }
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rule = format!("add rule inet t c ip saddr {{ {} }} drop", clients[..3].join(", "));
+    nft(world.cluster.nodes[0].host(), &format!("{chain}; {rule}")).await?;
+    let warned = world.cluster.wait_for_status("the warning", LIMIT, |status| {
+        let mut found = status.diagnostics.iter().filter(|it| it.code == "group_clients_failing");
+        found
+            .any(|it| it.severity == Severity::Warning && it.message.contains("virtual server web"))
+    });
+    warned.await?;
+    world.expect_sole_holder(&[vip.into()], 0).await
 }

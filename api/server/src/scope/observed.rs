@@ -71,7 +71,8 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
             return limit_outage(outage, &sees);
         }
         if let Some(outage @ HaProblem::ClientsCutOff { .. }) = diagnostic.read() {
-            return limit_cut_off(outage, &sees);
+            return limit_cut_off(outage, &sees)
+                .map(|it| Diagnostic { severity: diagnostic.severity, ..it });
         }
         if let Some(outage @ SiteProblem::Unserved { .. }) = diagnostic.read() {
             return limit_site_outage(outage, &sees);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ballast_model::diagnostic::{HaProblem, NodeHindrance, RoutingProblem};
+use ballast_model::diagnostic::{HaProblem, NodeHindrance, RoutingProblem, Severity};
 use ballast_model::plan::needs;
 use ballast_model::status::NodeReport;
 use ballast_model::{Config, Diagnostic, Kind};
@@ -22,6 +22,8 @@ struct Fault {
     /// The affected addresses. Empty if all are.
     addresses: Vec<IpAddr>,
     causes: Vec<NodeHindrance>,
+    /// False if the nodes only warn, because the clients that fail may be blocked on purpose.
+    is_critical: bool,
 }
 
 /// The problems for the groups that `outages` say nobody serves, and for the faults that nodes report.
@@ -42,15 +44,19 @@ pub(super) fn problems(
                 virtual_servers: servers,
                 ..
             }) => {
-                faults.entry(Extent { group, pools, servers }).or_default().causes.extend(causes);
+                let fault = faults.entry(Extent { group, pools, servers }).or_default();
+                fault.causes.extend(causes);
+                fault.is_critical |= problem.severity == Severity::Critical;
             }
             Some(HaProblem::GroupUnowned { group, .. }) => {
-                faults.entry(whole(group)).or_default();
+                faults.entry(whole(group)).or_default().is_critical = true;
             }
             _ => {}
         }
         if let Some(RoutingProblem::AddressUnannounced { group, address, .. }) = problem.read() {
-            faults.entry(whole(group)).or_default().addresses.extend(address.parse::<IpAddr>());
+            let fault = faults.entry(whole(group)).or_default();
+            fault.addresses.extend(address.parse::<IpAddr>());
+            fault.is_critical = true;
         }
     }
     faults.into_iter().filter_map(|(extent, fault)| named(config, extent, fault)).collect()
@@ -59,7 +65,7 @@ pub(super) fn problems(
 /// None if the fault affects no virtual server or site.
 fn named(config: &Config, extent: Extent, fault: Fault) -> Option<Diagnostic> {
     let Extent { group, pools, servers } = extent;
-    let Fault { mut addresses, causes } = fault;
+    let Fault { mut addresses, causes, is_critical } = fault;
     if addresses.is_empty() || !causes.is_empty() {
         addresses =
             config.traffic_groups.get(&group)?.spec.addresses.iter().map(|it| it.address).collect();
@@ -96,6 +102,7 @@ fn named(config: &Config, extent: Extent, fault: Fault) -> Option<Diagnostic> {
     sites.sort_unstable();
     sites.dedup();
     let affects_any = !virtual_servers.is_empty() || !sites.is_empty();
-    affects_any
-        .then(|| HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into())
+    let problem = HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes };
+    let severity = if is_critical { Severity::Critical } else { Severity::Warning };
+    affects_any.then(|| Diagnostic { severity, ..problem.into() })
 }

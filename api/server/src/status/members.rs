@@ -73,8 +73,21 @@ fn failing(
                     || has_left_groups(status)
                     || observers.iter().any(|(_, other)| has_traffic(other, pool)))
         };
-        for member in
-            status.members.iter().filter(|it| it.failures_in_row > 0 && !has_moved(&it.pool))
+        let are_past = super::outcomes::past_failures(status);
+        let is_past = |pool: &str| {
+            are_past(
+                &status
+                    .pools
+                    .iter()
+                    .find(|it| it.name == pool)
+                    .map(|it| it.recent)
+                    .unwrap_or_default(),
+            )
+        };
+        for member in status
+            .members
+            .iter()
+            .filter(|it| it.failures_in_row > 0 && !has_moved(&it.pool) && !is_past(&it.pool))
         {
             if member.health != Health::Down && member.admin_state != AdminState::ForcedOffline {
                 let (count, health, seen_by) = found

@@ -11,6 +11,10 @@ use super::members::observers;
 
 /// How long after a failover the old owner can have outcomes: its last requests time out, and their window passes.
 const HANDED_OVER_MS: u64 = 90_000;
+/// For this long after traffic has resumed, even the latest outcomes may be from before the pause.
+const LATEST_MS: u64 = 6_000;
+/// The longest window of outcomes.
+const WINDOW_MAX_MS: u64 = 60_000;
 
 /// The critical problems first, and among them the pools, because they cause the others.
 pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
@@ -24,7 +28,11 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
         });
         let sites = status.sites.iter().map(|it| (Kind::Site, &it.name, it.recent));
         let pools = status.pools.iter().map(|it| (Kind::Pool, &it.name, it.recent));
-        for (kind, name, outcomes) in servers.chain(sites).chain(pools) {
+        let is_past = past_failures(status);
+        for (kind, name, mut outcomes) in servers.chain(sites).chain(pools) {
+            if is_past(&outcomes) {
+                outcomes.failed_count = 0;
+            }
             all.entry((kind, name)).or_default().push((node, outcomes));
         }
     }
@@ -47,6 +55,16 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
 fn has_handed_over(status: &NodeStatus) -> bool {
     left_last_group_at_ms(status)
         .is_some_and(|it| it.abs_diff(ballast_clock::now_ms()) < HANDED_OVER_MS)
+}
+
+/// Tells whether outcomes hold only the failures that had made a group leave this node, which now has the group again.
+pub(super) fn past_failures(status: &NodeStatus) -> impl Fn(&Outcomes) -> bool + use<> {
+    let groups = status.ha.iter().flat_map(|it| &it.groups);
+    // It has started, become the owner, and given the group up before.
+    let back = groups.filter(|it| it.state == GroupState::Active && it.transitions_total > 3);
+    let ago_ms =
+        back.map(|it| it.since_ms.abs_diff(ballast_clock::now_ms())).min().unwrap_or(u64::MAX);
+    move |it| ago_ms < LATEST_MS || ago_ms < WINDOW_MAX_MS && it.latest_failed_count == 0
 }
 
 /// When a node gave up its last traffic group. None if it owns one, or never has.

@@ -31,6 +31,8 @@ const JUDGE_INTERVAL: Duration = Duration::from_millis(100);
 const LAST_WRITE_LIMIT: Duration = Duration::from_secs(1);
 /// How far apart nodes that start together catch up with the cluster, as a rule.
 const CATCH_UP_SPREAD: Duration = Duration::from_secs(2);
+/// How long after its start a node that has not reached the cluster leaves the groups to an owner in maintenance.
+const JOIN_LIMIT: Duration = Duration::from_secs(30);
 /// How long an owner keeps a group after it is put in maintenance, so that the other nodes get its newest flows first.
 const SYNC_LEAD: Duration = Duration::from_millis(150);
 /// Longest time that a node holds itself down after its start.
@@ -178,6 +180,8 @@ pub(crate) fn judge_all(inner: &Inner) {
         held_down: next.held_down.clone(),
         is_behind: inner.is_stale()
             || inner.caught_up.get().is_none_or(|index| snapshot.index < *index),
+        is_joining: inner.caught_up.get().is_none_or(|index| snapshot.index < *index)
+            && next.began.is_none_or(|at| at.elapsed() < JOIN_LIMIT),
         data_plane: inner.view.forwarding(),
         contact: inner.contact(),
         owned: active.map(|group| group.name.clone()).collect(),

@@ -325,6 +325,7 @@ impl Ha {
         inner.tasks.spawn(serving::routes::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::inbound::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::handshakes::run(Arc::clone(&inner)));
+        inner.tasks.spawn(serving::duplicates::run(Arc::clone(&inner)));
         inner.tasks.spawn(serving::packet_size::run(Arc::clone(&inner)));
         Ok(Self(inner))
     }

@@ -25,9 +25,11 @@ use crate::{Ha, Inner};
 
 mod compare;
 mod damping;
+pub(crate) mod duplicates;
 pub(crate) mod handshakes;
 pub(crate) mod inbound;
 mod needs;
+mod neighbors;
 pub(crate) mod packet_size;
 mod peers;
 mod probes;
@@ -35,15 +37,16 @@ pub(crate) mod routes;
 pub(crate) mod target;
 mod tenants;
 
-use compare::{Advantage, Peer};
+use compare::{Advantage, Peer, Trade};
 use damping::Damping;
+use duplicates::Duplicates;
 use handshakes::Attempts;
 use inbound::Inbound;
 use needs::{AllNeeds, Need};
 use packet_size::Paths;
 pub(crate) use peers::{SERVES, respond};
 pub use probes::PoolSight;
-use probes::Probes;
+use probes::{IDLE_TIME, Probes};
 use tenants::Bystanders;
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -64,6 +67,9 @@ pub(crate) struct Serving {
     paths: Paths,
     inbound: Inbound,
     attempts: Attempts,
+    duplicates: Duplicates,
+    /// Whether traffic has fallen, or a route or owner has just changed.
+    may_miss_clients: bool,
     /// The problems of clients whose handshakes do not complete.
     unanswered: Vec<Diagnostic>,
     /// What fails on this node.
@@ -98,6 +104,10 @@ pub(crate) struct Serving {
     announced: BTreeSet<String>,
     /// By group: when another node last left it to this one.
     needed_at: BTreeMap<String, Instant>,
+    /// The groups that it takes despite its maintenance, because a silent owner has given them up.
+    rescued: BTreeSet<String>,
+    /// By group: when its owner last did so.
+    chosen_at: BTreeMap<String, Instant>,
     /// By group: when this node last owned or announced it.
     attracted_at: BTreeMap<String, Instant>,
 }
@@ -198,9 +208,13 @@ impl Inner {
     pub(crate) fn serving_problems(&self) -> Vec<Diagnostic> {
         let serving = self.serving();
         let unreachable = serving.inbound.problems(self);
-        // The listener test names the cause more precisely.
-        let of_clients = if unreachable.is_empty() { &serving.unanswered } else { &unreachable };
-        [&serving.problems[..], of_clients].concat()
+        let duplicates: Vec<_> = serving
+            .duplicates
+            .problems(&self.snapshot.load().state.config, &self.node_name)
+            .collect();
+        // The first that is found names the cause most precisely.
+        let of_clients = [&duplicates, &unreachable].into_iter().find(|it| !it.is_empty());
+        [&serving.problems[..], of_clients.unwrap_or(&serving.unanswered)].concat()
     }
 
     /// By group: how much longer this node waits before a failback, because it has failed soon after earlier ones.
@@ -236,6 +250,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             let needs = serving.needs(snapshot.index, config);
             needs.sample().for_each(|pool| serving.probes.doubt(pool));
         }
+        peers::note_abandoned(&inner, &mut serving, config, now);
         serving.probe(&inner, (snapshot.index, config), now);
         serving.compare(&inner, (snapshot.index, config), now);
     }
@@ -309,13 +324,15 @@ impl Serving {
         let (relieved, mut bystanders) =
             (std::mem::take(&mut self.relieved), std::mem::take(&mut self.bystanders));
         self.problems.clear();
-        self.last_resort.clear();
+        let last_resort = std::mem::take(&mut self.last_resort);
         self.yielded_to.clear();
         self.abandoned.clear();
         if self.failing.is_empty() {
             return;
         }
-        let (needs, node) = (self.needs(index, config), &inner.node_name);
+        let (needs, node, published) =
+            (self.needs(index, config), &inner.node_name, inner.published.load());
+        self.chosen_at.retain(|_, at| now.saturating_duration_since(*at) < ATTRACTS_AFTER);
         let lost_routes = [false, true].map(|it| inner.lost_route(it));
         let mut routes: Vec<_> = lost_routes.iter().flatten().cloned().collect();
         let (mut shown, mut pools) = (Vec::new(), BTreeMap::new());
@@ -323,16 +340,49 @@ impl Serving {
         for group in
             config.traffic_groups.iter().filter(|it| it.spec.enabled && it.spec.may_run_on(node))
         {
+            // A new owner does not know yet which pools are idle.
+            let is_settled = published.groups.iter().any(|it| {
+                it.name == group.name && Duration::from_micros(it.view.state_lasts_us) >= IDLE_TIME
+            });
+            let is_used = |pool: &str| {
+                let is_idle = self.probes.is_idle(pool, now);
+                (!is_idle || is_settled && needs.probed.contains(pool)).then_some(!is_idle)
+            };
             let Some(needs) = needs.groups.get(&group.name) else { continue };
             let is_bgp = group.spec.bgp.is_some();
             let attracts = is_bgp || inner.state_of(&group.name) == Some(State::Active);
             let (failing, is_relieved) = (&self.failing, relieved.contains(&group.name));
-            let own = compare::Own { group: &group.name, needs, failing, attracts, is_relieved };
-            if attracts && (!is_bgp || self.announced.contains(&group.name)) {
+            let trade = (attracts && !is_bgp).then_some(Trade { is_used: &is_used });
+            let is_chosen = self.chosen_at.contains_key(&group.name);
+            let own = compare::Own {
+                group: &group.name,
+                needs,
+                failing,
+                attracts,
+                is_relieved,
+                trade,
+                is_chosen,
+            };
+            // A least preferred route still gets the clients if no node has a better one.
+            let is_fallback = (last_resort.contains(&group.name)
+                || is_in_maintenance(config, node))
+                && !self.peers.values().any(|it| it.report.groups.contains(&group.name));
+            if attracts && (!is_bgp || is_fallback || self.announced.contains(&group.name)) {
                 self.problems.extend(cut_off(&own, node, &lost_routes));
             }
             let others = self.peers.values().filter(|it| group.spec.may_run_on(&it.name));
-            let Some(advantage) = compare::best(&own, others, had_route) else { continue };
+            let Some(advantage) = compare::best(&own, others.clone(), had_route) else {
+                // Each node lacks something, so the operator has to choose.
+                for peer in others.filter(|it| attracts && !it.report.failing.is_subset(failing)) {
+                    let served = failing
+                        .intersection(&peer.report.served)
+                        .filter(|it| needs.all.contains_key(it));
+                    pools.extend(
+                        served.filter_map(Need::pool).map(|it| (it.to_owned(), peer.name.clone())),
+                    );
+                }
+                continue;
+            };
             let since = worse_since.get(&group.name).copied().unwrap_or(now);
             self.worse_since.insert(group.name.clone(), since);
             let has_lasted = now.duration_since(since) >= self.grace(config, &advantage);
@@ -363,9 +413,8 @@ impl Serving {
                     shown.extend(hindrances.iter().filter(|_| !is_bgp).cloned());
                     self.hindrances.insert(group.name.clone(), hindrances);
                     self.yielded_to.insert(group.name.clone(), other());
-                    let to = config.nodes.get(advantage.node).map(|it| it.spec.availability);
                     let is_relief =
-                        advantage.is_last_resort && to == Some(Availability::Maintenance);
+                        advantage.is_last_resort && is_in_maintenance(config, advantage.node);
                     self.relieved.extend(is_relief.then(|| group.name.clone()));
                     let is_abandoned = !advantage.is_confirmed && own.should_withdraw(&advantage);
                     self.abandoned.extend(is_abandoned.then(|| group.name.clone()));
@@ -411,6 +460,10 @@ impl Serving {
     }
 }
 
+fn is_in_maintenance(config: &Config, node: &str) -> bool {
+    config.nodes.get(node).is_some_and(|it| it.spec.availability == Availability::Maintenance)
+}
+
 /// What fails on this node and not on the better one, the routes first.
 fn hindrances(inner: &Inner, advantage: &Advantage<'_>) -> Vec<Hindrance> {
     let pool_count = advantage.pools().count();
@@ -437,7 +490,7 @@ fn large_packets(advantage: &Advantage<'_>) -> impl Iterator<Item = Hindrance> +
 
 /// The faults that make a group's clients fail on this node without being counted. The cluster's status adds who they are.
 fn cut_off(
-    own: &compare::Own<'_>,
+    own: &compare::Own<'_, '_>,
     node: &str,
     lost_routes: &[Option<Hindrance>; 2],
 ) -> Vec<Diagnostic> {

@@ -39,6 +39,8 @@ pub(crate) struct Observed {
     pub(crate) data_plane: Forwarding,
     /// Whether its configuration may be older than the cluster's.
     pub(crate) is_behind: bool,
+    /// Whether it has started a moment ago, and has not reached the cluster yet.
+    pub(crate) is_joining: bool,
     /// Whether it has caught up only a moment ago. An owner that started with it is about to, and keeps its groups.
     pub(crate) has_just_caught_up: bool,
     /// Whether it hears of the rest of the cluster.
@@ -152,13 +154,17 @@ pub(crate) fn judge(
         .filter_map(|owned| config.traffic_groups.get(owned))
         .map(|owned| owned.spec.load_factor)
         .sum();
+    // An owner in maintenance may have changes that were made without a quorum, and that this node is about to get.
+    let defers = observed.is_joining
+        && !owns
+        && config.nodes.iter().any(|it| it.spec.availability == Availability::Maintenance);
     let fitness = Fitness {
         placement: spec.placement,
         rank,
         load_percent: load.saturating_add(spec.load_factor).saturating_mul(100)
             / own.capacity.max(1),
         failed_weights: &failed_weights,
-        in_maintenance: own.availability == Availability::Maintenance && !is_needed,
+        in_maintenance: (own.availability == Availability::Maintenance || defers) && !is_needed,
     };
     let (unable, why) = if own.availability == Availability::Offline {
         (Some(Unable::Offline), Some(Hindrance::NodeOffline {}))

@@ -20,7 +20,7 @@ use crate::kernel::{Device, NeighbourSocket};
 use crate::serving::routes::DefaultRoute;
 use crate::wanted::has_subnet_of;
 
-mod solicit;
+pub(crate) mod solicit;
 mod verdict;
 
 pub(crate) use verdict::{Sighting, Verdict};

@@ -1,4 +1,4 @@
-//! Looks up or aborts a TCP connection of any process, as `ss --kill` does (sock_diag(7)).
+//! Lists, looks up or aborts TCP connections of any process, as `ss --kill` does (sock_diag(7)).
 //!
 //! Invariant: only the socket with the given inode is aborted. The kernel's lookup by addresses falls back to the
 //! listener once the connection is gone, so the socket is identified first and then named by its cookie.
@@ -6,7 +6,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use netlink_packet_core::{NLM_F_ACK, NLM_F_REQUEST};
+use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST};
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_SOCK_DIAG;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
@@ -21,6 +21,7 @@ const REQUEST_BYTES: u32 = 16 + 56;
 const ANY_COOKIE: [u8; 8] = [0xff; 8];
 /// Offsets in `inet_diag_msg`.
 const COOKIE_OFFSET: usize = 44;
+const WRITE_QUEUE_OFFSET: usize = 60;
 const INODE_OFFSET: usize = 68;
 
 /// Aborts the connection with these addresses and this inode, if it still exists. Its process gets `ECONNABORTED`.
@@ -28,8 +29,7 @@ const INODE_OFFSET: usize = 68;
 /// # Errors
 /// The caller lacks `CAP_NET_ADMIN`, or the kernel lacks `CONFIG_INET_DIAG_DESTROY`.
 pub fn abort_connection(local: SocketAddr, remote: SocketAddr, inode: u64) -> io::Result<()> {
-    let socket = Socket::new(NETLINK_SOCK_DIAG)?;
-    set_socket_timeout(&socket, Timeout::Recv, Some(ANSWER_LIMIT))?;
+    let socket = open()?;
     let aborted = ask(&socket, SOCK_DIAG_BY_FAMILY, local, remote, ANY_COOKIE).and_then(|found| {
         let cookie = found.list.iter().find_map(|answer| {
             let is_it = u64::from(decode::read_u32(&answer.body, INODE_OFFSET)?) == inode;
@@ -62,9 +62,7 @@ pub fn handshake(local: SocketAddr, remote: SocketAddr) -> io::Result<Handshake>
     // States in the second byte of `inet_diag_msg` (net/tcp_states.h).
     const SYN_RECV: u8 = 3;
     const LISTEN: u8 = 10;
-    let socket = Socket::new(NETLINK_SOCK_DIAG)?;
-    set_socket_timeout(&socket, Timeout::Recv, Some(ANSWER_LIMIT))?;
-    let found = ask(&socket, SOCK_DIAG_BY_FAMILY, local, remote, ANY_COOKIE)?;
+    let found = ask(&open()?, SOCK_DIAG_BY_FAMILY, local, remote, ANY_COOKIE)?;
     Ok(match found.list.first().and_then(|answer| answer.body.get(1).copied()) {
         None | Some(LISTEN) => Handshake::Unknown,
         Some(SYN_RECV) => Handshake::HalfOpen,
@@ -72,6 +70,67 @@ pub fn handshake(local: SocketAddr, remote: SocketAddr) -> io::Result<Handshake>
     })
 }
 
+/// A connection whose data has timed out without an acknowledgment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retransmitting {
+    /// The address on this machine.
+    pub local: SocketAddr,
+    /// The peer's address.
+    pub remote: SocketAddr,
+    /// The timeouts since the peer last acknowledged anything.
+    pub timeout_count: u8,
+    /// What it has yet to acknowledge.
+    pub queued_bytes: u32,
+}
+
+/// Examines about `max_count` connections of each address family, and returns those that are retransmitting.
+///
+/// # Errors
+/// The kernel lacks `CONFIG_INET_DIAG`.
+pub fn retransmitting(max_count: usize) -> io::Result<Vec<Retransmitting>> {
+    // ESTABLISHED, FIN_WAIT1, CLOSE_WAIT, LAST_ACK and CLOSING (net/tcp_states.h).
+    const STATES: u32 = 1 << 1 | 1 << 4 | 1 << 8 | 1 << 9 | 1 << 11;
+    let mut found = Vec::new();
+    for any in [IpAddr::from([0_u8; 4]), IpAddr::from([0_u8; 16])] {
+        // A dump that is left unfinished makes its socket useless.
+        let (socket, any) = (open()?, SocketAddr::new(any, 0));
+        let query =
+            Query { kind: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, states: STATES, max_count };
+        match query.send(&socket, any, any, ANY_COOKIE) {
+            Ok(all) => found.extend(all.list.iter().filter_map(|it| read_retransmitting(&it.body))),
+            // IPv6 may be turned off.
+            Err(error) if any.is_ipv4() => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(found)
+}
+
+/// Reads an `inet_diag_msg`.
+fn read_retransmitting(body: &[u8]) -> Option<Retransmitting> {
+    const RETRANSMIT_TIMER: u8 = 1;
+    let &[family, _, RETRANSMIT_TIMER, timeout_count @ 1..=u8::MAX] = body.first_chunk()? else {
+        return None;
+    };
+    let end = |port_at: usize, address_at: usize| {
+        let bytes = body.get(address_at..)?;
+        let address = match i32::from(family) {
+            libc::AF_INET => IpAddr::from(*bytes.first_chunk::<4>()?),
+            _ => IpAddr::from(*bytes.first_chunk::<16>()?).to_canonical(),
+        };
+        Some(SocketAddr::new(address, u16::from_be_bytes(*body.get(port_at..)?.first_chunk()?)))
+    };
+    let queued_bytes = decode::read_u32(body, WRITE_QUEUE_OFFSET)?;
+    Some(Retransmitting { local: end(4, 8)?, remote: end(6, 24)?, timeout_count, queued_bytes })
+}
+
+fn open() -> io::Result<Socket> {
+    let socket = Socket::new(NETLINK_SOCK_DIAG)?;
+    set_socket_timeout(&socket, Timeout::Recv, Some(ANSWER_LIMIT))?;
+    Ok(socket)
+}
+
+/// A request for one connection in any state.
 fn ask(
     socket: &Socket,
     kind: u16,
@@ -79,32 +138,53 @@ fn ask(
     remote: SocketAddr,
     cookie: [u8; 8],
 ) -> io::Result<Answers> {
-    let sequence = u32::from(kind);
-    let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-    let request: [&[u8]; 13] = [
-        &REQUEST_BYTES.to_ne_bytes(),
-        &kind.to_ne_bytes(),
-        &(NLM_F_REQUEST | NLM_F_ACK).to_ne_bytes(),
-        &sequence.to_ne_bytes(),
-        &[0; 4],
-        &[family as u8, libc::IPPROTO_TCP as u8, 0, 0],
-        // Any state.
-        &[0xff; 4],
-        &local.port().to_be_bytes(),
-        &remote.port().to_be_bytes(),
-        &padded(local.ip()),
-        &padded(remote.ip()),
-        // Any interface.
-        &[0; 4],
-        &cookie,
-    ];
-    socket.send_to(&request.concat(), &netlink_sys::SocketAddr::new(0, 0), 0)?;
-    let mut answers = Answers::default();
-    loop {
-        let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
-        socket.recv(&mut buffer, 0)?;
-        if answers.take(&buffer, sequence)? {
-            return Ok(answers);
+    Query { kind, flags: NLM_F_ACK, states: u32::MAX, max_count: usize::MAX }
+        .send(socket, local, remote, cookie)
+}
+
+struct Query {
+    kind: u16,
+    flags: u16,
+    /// One bit for each TCP state.
+    states: u32,
+    /// The rest of the response is not read after this many connections.
+    max_count: usize,
+}
+
+impl Query {
+    fn send(
+        &self,
+        socket: &Socket,
+        local: SocketAddr,
+        remote: SocketAddr,
+        cookie: [u8; 8],
+    ) -> io::Result<Answers> {
+        let sequence = u32::from(self.kind);
+        let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+        let request: [&[u8]; 13] = [
+            &REQUEST_BYTES.to_ne_bytes(),
+            &self.kind.to_ne_bytes(),
+            &(NLM_F_REQUEST | self.flags).to_ne_bytes(),
+            &sequence.to_ne_bytes(),
+            &[0; 4],
+            &[family as u8, libc::IPPROTO_TCP as u8, 0, 0],
+            &self.states.to_ne_bytes(),
+            &local.port().to_be_bytes(),
+            &remote.port().to_be_bytes(),
+            &padded(local.ip()),
+            &padded(remote.ip()),
+            // Any interface.
+            &[0; 4],
+            &cookie,
+        ];
+        socket.send_to(&request.concat(), &netlink_sys::SocketAddr::new(0, 0), 0)?;
+        let mut answers = Answers::default();
+        loop {
+            let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
+            socket.recv(&mut buffer, 0)?;
+            if answers.take(&buffer, sequence)? || answers.list.len() >= self.max_count {
+                return Ok(answers);
+            }
         }
     }
 }

@@ -33,7 +33,7 @@ mod neighbour;
 mod policy;
 mod route;
 
-pub use abort::{Handshake, abort_connection, handshake};
+pub use abort::{Handshake, Retransmitting, abort_connection, handshake, retransmitting};
 pub use link::Link;
 pub use monitor::Monitor;
 pub use neighbour::Neighbour;

@@ -11,6 +11,9 @@ use crate::context::app::App;
 use crate::status::groups::part;
 use crate::status::{missing_certificates, unserved};
 
+/// The VRRP priority of a node that serves nobody.
+const LOWEST_PRIORITY: u8 = 1;
+
 /// The outages that not all nodes have.
 pub(super) async fn partial_outages(
     app: &App,
@@ -32,9 +35,30 @@ pub(super) fn check(
     outages: &[Diagnostic],
     planned: Planned,
 ) -> Answer<Planned> {
-    let Planned { group, from: Some(from), to, .. } = &planned else { return Ok(planned) };
+    let Planned { group, from, to, .. } = &planned;
     let Some(spec) = config.traffic_groups.get(group).map(|it| &it.spec) else {
         return Ok(planned);
+    };
+    let refusal = |outage: &Diagnostic| {
+        Err(not_able(message!(
+            "api.failover_causes_outage",
+            "traffic group {group} was not moved to {to}: {outage}; to move it anyway, take the \
+             owner offline",
+            group,
+            to,
+            outage = outage.to_message()
+        )))
+    };
+    let Some(from) = from else {
+        // An owner that only sends advertisements is still better than a node that serves nobody.
+        let target = reports.iter().find(|it| it.name == *to).and_then(|it| part(it, group));
+        let abandoned = target.filter(|it| it.heard.is_some() && it.priority == LOWEST_PRIORITY);
+        let cause =
+            abandoned.and_then(|it| it.diagnostics.iter().find(|it| serves_worse(spec, it)));
+        return match cause {
+            Some(cause) => refusal(cause),
+            None => Ok(planned),
+        };
     };
     let is_in_group = |name: &String| {
         let addresses = config.virtual_servers.get(name).map(|it| &it.spec.addresses);
@@ -62,14 +86,7 @@ pub(super) fn check(
         .filter(|_| causes_of(from).next().is_none());
     match outages.iter().find(|it| failing_on(to, it).iter().any(is_in_group)).or(hindrance) {
         None => Ok(planned),
-        Some(outage) => Err(not_able(message!(
-            "api.failover_causes_outage",
-            "traffic group {group} was not moved to {to}: {outage}; to move it anyway, take the \
-             owner offline",
-            group,
-            to,
-            outage = outage.to_message()
-        ))),
+        Some(outage) => refusal(outage),
     }
 }
 

@@ -1,4 +1,4 @@
-use ballast_model::status::{PoolStatus, VirtualServerStatus};
+use ballast_model::status::{PoolStatus, SiteStatus, VirtualServerStatus};
 use serde_json::json;
 
 use super::*;
@@ -92,4 +92,41 @@ fn a_node_that_has_just_handed_over_is_not_judged_while_the_new_owner_serves() {
     assert_eq!(count(0, Outcomes::default()), 1);
     // These clients come to the node's own address.
     assert_eq!(count(2 * HANDED_OVER_MS, Outcomes::new(3, 0)), 1);
+}
+
+#[test]
+fn a_virtual_server_with_only_sites_is_judged_together_with_them() {
+    let stored = |name: &str, spec| json!({"name": name, "spec": spec, "uid": name, "revision": 1, "created_at_ms": 1, "updated_at_ms": 1});
+    let front =
+        json!({"protocol": "http", "addresses": ["192.0.2.1"], "ports": [80], "sites_only": true});
+    let site = json!({"domains": ["shop.test"], "virtual_servers": ["front"], "pool": "web"});
+    let config =
+        json!({"virtual_servers": [stored("front", front)], "sites": [stored("shop", site)]});
+    let config = serde_json::from_value(config).unwrap();
+    let codes = |served_count| {
+        let mut nodes = [report("a", 1)];
+        let status = nodes[0].status.as_mut().unwrap();
+        let (name, recent) = ("front".to_owned(), Some(Outcomes::new(10, 10)));
+        status.virtual_servers = vec![VirtualServerStatus { name, recent, ..Default::default() }];
+        let mut site = SiteStatus::default();
+        (site.name, site.recent) = ("shop".to_owned(), Outcomes::new(served_count, 0));
+        status.sites = vec![site];
+        problems(&config, &nodes).into_iter().map(|it| it.code).collect::<String>()
+    };
+    assert_eq!([0, 90, 990].map(codes), ["virtual_server_failing", "virtual_server_degraded", ""]);
+}
+
+#[test]
+fn the_failures_that_made_a_group_leave_do_not_return_with_it() {
+    let count = |(ago_ms, latest_failed_count): (u64, u64)| {
+        let mut nodes = [report("a", 1)];
+        let status = nodes[0].status.as_mut().unwrap();
+        let recent = Outcomes { latest_count: 4, latest_failed_count, ..Outcomes::new(16, 12) };
+        status.pools = vec![PoolStatus { name: "web".to_owned(), recent }];
+        let (state, since_ms) = (GroupState::Active, ballast_clock::now_ms() - ago_ms);
+        let part = GroupStatus { state, since_ms, transitions_total: 4, ..GroupStatus::default() };
+        status.ha.get_or_insert_default().groups = vec![part];
+        problems(&Config::default(), &nodes).len()
+    };
+    assert_eq!([(0, 4), (20_000, 0), (20_000, 1), (90_000, 0)].map(count), [0, 0, 1, 1]);
 }

@@ -29,6 +29,7 @@ pub(super) fn sight(pool: &Pool, now_ms: u64) -> PoolSight {
             Some(_) => true,
         },
         requests_total: traffic().map(|it| it.requests_total()).sum(),
+        is_busy: traffic().any(|it| it.in_flight() > 0),
         responded_at_ms: traffic().map(|it| it.responded_at_ms()).max().unwrap_or_default(),
     }
 }

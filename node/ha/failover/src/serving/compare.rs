@@ -1,6 +1,7 @@
 //! Decides whether another node is better for a group than this one. Pure.
 //!
-//! Invariant: a node that gets a group's traffic yields only to one that serves more, and nothing less.
+//! Invariant: a node that gets a group's traffic yields only to one that serves more, and nothing less. The exception
+//! is a [`Trade`].
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -39,7 +40,7 @@ pub(super) struct Peer {
 }
 
 /// This node's part in a group.
-pub(super) struct Own<'a> {
+pub(super) struct Own<'a, 't> {
     pub(super) group: &'a str,
     pub(super) needs: &'a Needs,
     pub(super) failing: &'a BTreeSet<Need>,
@@ -47,6 +48,28 @@ pub(super) struct Own<'a> {
     pub(super) attracts: bool,
     /// Whether it has left the group to a node in maintenance. It takes it back only when it has fully recovered.
     pub(super) is_relieved: bool,
+    /// What it may give up. Only the owner of a VRRP group has this, so that no two nodes trade with each other.
+    pub(super) trade: Option<Trade<'t>>,
+    /// Whether the owner has decided that this node is better, whatever it lacks.
+    pub(super) is_chosen: bool,
+}
+
+/// Lets the owner yield to a standby that lacks some pools, if clients fail now and those pools are idle or one team's. One
+/// team could otherwise turn failover off for the others.
+#[derive(Clone, Copy)]
+pub(super) struct Trade<'a> {
+    /// Whether a pool has clients on this node. None if that is not known.
+    pub(super) is_used: &'a dyn Fn(&str) -> Option<bool>,
+}
+
+impl Trade<'_> {
+    fn is_worthwhile(self, needs: &Needs, gain: &[&Need], loss: &[&Need]) -> bool {
+        let is_used = |need: &&Need| need.pool_behind().and_then(self.is_used);
+        gain.iter().any(|it| is_used(it) == Some(true))
+            && loss.iter().all(|it| it.pool_behind().is_some())
+            && (loss.iter().all(|it| is_used(it) == Some(false))
+                || needs.would_harm_others(loss) && !needs.would_harm_others(gain))
+    }
 }
 
 /// How another node is better.
@@ -63,7 +86,7 @@ pub(super) struct Advantage<'a> {
     pub(super) is_last_resort: bool,
 }
 
-impl Own<'_> {
+impl Own<'_, '_> {
     /// Whether the node should withdraw its BGP routes. Otherwise they become least preferred, which loses no client
     /// if the other node has failed too.
     pub(super) fn should_withdraw(&self, advantage: &Advantage<'_>) -> bool {
@@ -93,7 +116,7 @@ impl Advantage<'_> {
 
 /// The node that is better by the most, if any is. `had_route` tells whether this node had the default route that it lacks.
 pub(super) fn best<'a>(
-    own: &Own<'a>,
+    own: &Own<'a, '_>,
     others: impl Iterator<Item = &'a Peer>,
     had_route: impl Fn(bool) -> bool,
 ) -> Option<Advantage<'a>> {
@@ -106,14 +129,14 @@ pub(super) fn best<'a>(
         .max_by_key(|it| (it.can_take, it.is_confirmed, !it.is_last_resort, it.gain.len()))
 }
 
-fn failing<'a>(own: &Own<'a>) -> impl Iterator<Item = &'a Need> {
+fn failing<'a>(own: &Own<'a, '_>) -> impl Iterator<Item = &'a Need> {
     let (needs, attracts) = (own.needs, own.attracts);
     own.failing
         .iter()
         .filter(move |it| needs.all.contains_key(it) || !attracts && needs.paused.contains(it))
 }
 
-fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
+fn confirmed<'a>(own: &Own<'a, '_>, peer: &'a Peer) -> Option<Advantage<'a>> {
     let gain = failing(own).filter(|it| peer.report.served.contains(it)).collect();
     let can_take = peer.report.groups.contains(own.group);
     let mut advantage =
@@ -125,18 +148,26 @@ fn confirmed<'a>(own: &Own<'a>, peer: &'a Peer) -> Option<Advantage<'a>> {
     }
     // Without a route a node serves nobody, so that outweighs any pool.
     let gains_route = advantage.routes().next().is_some();
-    let mut loss = peer
+    let loss: Vec<_> = peer
         .report
         .failing
         .difference(own.failing)
-        .filter(|it| own.needs.all.contains_key(it) || own.needs.paused.contains(it));
-    let is_worse = loss.any(|it| matches!(it, Need::Route { .. }) || own.attracts && !gains_route);
+        .filter(|it| own.needs.all.contains_key(it) || own.needs.paused.contains(it))
+        .collect();
+    let is_traded =
+        || own.trade.is_some_and(|it| it.is_worthwhile(own.needs, &advantage.gain, &loss));
+    let is_worse = loss.iter().any(|it| matches!(it, Need::Route { .. }))
+        || !loss.is_empty() && (own.attracts || own.is_chosen) && !gains_route && !is_traded();
     (!is_worse).then_some(advantage)
 }
 
 /// The fault may have cut the cluster connection too. With VRRP, a standby that has the same fault is degraded as well, and
 /// takes nothing over.
-fn presumed<'a>(own: &Own<'a>, peer: &'a Peer, had_route: impl Fn(bool) -> bool) -> Advantage<'a> {
+fn presumed<'a>(
+    own: &Own<'a, '_>,
+    peer: &'a Peer,
+    had_route: impl Fn(bool) -> bool,
+) -> Advantage<'a> {
     let gain = failing(own).filter(|it| match it {
         Need::Route { is_ipv6 } if !had_route(*is_ipv6) => false,
         _ => !peer.unserved.contains(it),
@@ -162,9 +193,10 @@ mod tests {
         letters.chars().map(need).collect()
     }
 
-    /// Whether a node yields for a group that needs `a`, `b` and `r`, and `p` for a site in maintenance. `role` is `owner`, `standby`, or
-    /// `bgp` for whether it withdraws.
+    /// Whether a node yields for a group that needs `a`, `b` and `r`, and `p` for a site in maintenance. `role` is `owner`, `standby`,
+    /// `trader` for an owner with clients only for `a`, `chosen` for its standby, or `bgp` for whether it withdraws.
     fn yields(role: &str, here: &str, there: &str, is_heard: bool) -> bool {
+        let trade = (role == "trader").then_some(Trade { is_used: &|pool| Some(pool == "a") });
         let needs = Needs {
             all: set("abr").into_iter().map(|it| (it, None)).collect(),
             paused: set("p"),
@@ -178,9 +210,16 @@ mod tests {
             ..Report::default()
         };
         let peer = Peer { is_heard, report, unserved: there, ..Peer::default() };
-        let attracts = role != "standby";
-        let own =
-            Own { group: "g", needs: &needs, failing: &failing, attracts, is_relieved: false };
+        let (attracts, is_chosen) = (!["standby", "chosen"].contains(&role), role == "chosen");
+        let own = Own {
+            group: "g",
+            needs: &needs,
+            failing: &failing,
+            attracts,
+            is_relieved: false,
+            trade,
+            is_chosen,
+        };
         best(&own, [&peer].into_iter(), |_| true)
             .is_some_and(|it| role != "bgp" || own.should_withdraw(&it))
     }
@@ -207,6 +246,24 @@ mod tests {
     }
 
     #[test]
+    fn an_idle_pool_or_one_team_does_not_hold_the_group() {
+        assert!(yields("trader", "a", "b", true) && !yields("chosen", "b", "a", true));
+        assert!(!yields("trader", "b", "a", true) && !yields("trader", "a", "r", true));
+        let all: Vec<_> = set("abc").into_iter().collect();
+        let teams = ["web", "db", "db"].map(|it| Some(it.to_owned()));
+        let needs = Needs {
+            all: all.iter().cloned().zip(teams.clone()).collect(),
+            tenants: teams.into(),
+            ..Needs::default()
+        };
+        let (trade, [a, b, c]) = (Trade { is_used: &|_| Some(true) }, [&all[0], &all[1], &all[2]]);
+        assert!(trade.is_worthwhile(&needs, &[a, b], &[c]));
+        assert!(
+            !trade.is_worthwhile(&needs, &[c], &[a, b]) && !trade.is_worthwhile(&needs, &[a], &[c])
+        );
+    }
+
+    #[test]
     fn a_silent_node_is_presumed_to_serve_what_it_served() {
         for (here, there, expected) in [
             ("a", "", [true, false]),
@@ -230,8 +287,15 @@ mod tests {
         };
         let peer = Peer { is_heard: true, report, ..Peer::default() };
         for is_relieved in [false, true] {
-            let own =
-                Own { group: "g", needs: &needs, failing: &failing, attracts: false, is_relieved };
+            let own = Own {
+                group: "g",
+                needs: &needs,
+                failing: &failing,
+                attracts: false,
+                is_relieved,
+                trade: None,
+                is_chosen: false,
+            };
             assert_eq!(best(&own, [&peer].into_iter(), |_| true).unwrap().can_take, is_relieved);
         }
     }

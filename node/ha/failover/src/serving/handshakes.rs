@@ -1,7 +1,8 @@
-//! Finds clients whose TCP handshakes do not complete, whatever the cause. No listener sees them, so no outcome counts them.
+//! Finds clients whose TCP handshakes do not complete or whose responses do not arrive, whatever the cause. No outcome shows
+//! either.
 //!
 //! ```text
-//! traffic collapses,  ──► watch the SYNs ──► known clients get no reply ──► reported
+//! traffic falls,      ──► watch the SYNs ──► known clients get no reply ──► reported
 //! or a route changes                                  ├─► another node has another route to them ──► a route fault
 //!                                                     └─► this machine drops their SYNs ──► unreachable listeners
 //! ```
@@ -13,8 +14,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
-use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance};
-use ballast_model::{Config, Diagnostic, Transport};
+use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance, Severity};
+use ballast_model::{Config, Diagnostic, Transport, VirtualServerSpec};
 use ballast_netlink::{Handshake, handshake};
 use ballast_telemetry::ClientSample;
 use tokio::task::spawn_blocking;
@@ -25,16 +26,22 @@ use crate::kernel::{Syn, SynTap};
 
 mod attempts;
 mod replies;
+mod stalls;
 
 pub(super) use attempts::Attempts;
 use replies::{Acquaintance, NextHop, ask, next_hops};
 pub(crate) use replies::{CLIENTS, respond};
+use stalls::Stalls;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Most clients whose routes are compared.
 const CLIENT_MAX_COUNT: usize = 16;
 /// Traffic has collapsed at this share of the usual rate.
 const QUIET_SHARE: f64 = 0.25;
+/// At this share, some clients may be missing.
+const LOW_SHARE: f64 = 0.75;
+/// A client is new for this long after it has connected.
+const NEW_TIME: Duration = Duration::from_secs(10);
 /// The weight of one turn in the current rate and in the usual rate.
 const SMOOTHING: [f64; 2] = [0.3, 0.01];
 /// How long the SYNs are watched after a turn with little traffic.
@@ -57,6 +64,7 @@ struct Watcher {
     routes: Vec<(IpAddr, NextHop)>,
     changed_at: Option<Instant>,
     tap: Option<SynTap>,
+    stalls: Stalls,
     /// The clients that got no reply over a route that another node does not share, and that route.
     misrouted: Vec<(IpAddr, NextHop)>,
 }
@@ -82,7 +90,7 @@ impl Watcher {
         // In this order, so that no attempt is seen without the connection that it has led to.
         let syns = self.tap.as_ref().map(SynTap::read).unwrap_or_default();
         let accepted = inner.view.take_clients();
-        let own = if syns.is_empty() { Listeners::default() } else { Listeners::of(config) };
+        let own = if syns.is_empty() { Listeners::default() } else { Listeners::all(config) };
         let syns: Vec<_> = syns.into_iter().filter(|it| own.has(it.listener)).collect();
         let silent = {
             let attempts = &mut inner.serving().attempts;
@@ -105,21 +113,59 @@ impl Watcher {
             self.misrouted.clear();
             inner.seen.lock().unwrap_or_else(PoisonError::into_inner).misrouted = [None, None];
         }
-        let (unanswered, are_lost) = {
+        let (mut unanswered, are_most, are_many, are_lost) = {
             let attempts = &inner.serving().attempts;
-            let unanswered =
-                Some(attempts.unanswered()).filter(|it| is_quiet && attempts.are_most(it));
-            (unanswered.unwrap_or_default(), is_quiet && attempts.are_lost(now))
+            let all = attempts.unanswered();
+            let (are_most, are_many) =
+                (is_quiet && attempts.are_most(&all), attempts.are_many(&all));
+            (all, are_most, are_many, is_quiet && attempts.are_lost(now))
         };
+        let minority = if are_most { Vec::new() } else { std::mem::take(&mut unanswered) };
+        if are_many {
+            self.quiet_at = Some(now);
+        }
         let dropped = dropped_here(inner, &unanswered).await;
+        let mut listeners = self.stalled_listeners(inner, config, now).await;
         let mut serving = inner.serving();
+        serving.may_miss_clients = self.tap.is_some();
         serving.inbound.note_clients(inner, are_lost, &dropped);
         let strays = serving.attempts.strays();
         for listener in strays.iter().map(|it| it.listener).collect::<BTreeSet<_>>() {
             let group = self.group_of(config, listener).cloned();
             self.given_up.extend(group.map(|it| (it, now)));
         }
-        serving.unanswered = self.problems(inner, config, &[unanswered, strays].concat());
+        listeners.extend(unanswered.iter().chain(&strays).map(|it| it.listener));
+        serving.unanswered = self.problems(inner, config, listeners);
+        // They may be blocked on purpose, so this is only a warning and moves nothing.
+        if are_many && self.misrouted.is_empty() && serving.unanswered.is_empty() {
+            serving.unanswered =
+                self.problems(inner, config, minority.iter().map(|it| it.listener).collect());
+            serving.unanswered.iter_mut().for_each(|it| it.severity = Severity::Warning);
+        }
+    }
+
+    /// The listeners whose responses do not reach new clients, unless a known loss of large packets explains that.
+    async fn stalled_listeners(
+        &mut self,
+        inner: &Inner,
+        config: &Config,
+        now: Instant,
+    ) -> BTreeSet<SocketAddr> {
+        if self.groups.is_empty() {
+            self.stalls = Stalls::default();
+            return BTreeSet::new();
+        }
+        let mut found = self.stalls.look(now).await;
+        let own = if found.is_empty() { Listeners::default() } else { Listeners::all(config) };
+        let serving = inner.serving();
+        found.retain(|it| {
+            own.has(it.local) && serving.attempts.was_served_within(it.remote.ip(), NEW_TIME, now)
+        });
+        let failing = self.stalls.judge(&found, now);
+        let is_explained = serving.paths.losing(true).next().is_some();
+        let is_attracted =
+            |it: &SocketAddr| self.group_of(config, *it).is_some_and(|it| self.groups.contains(it));
+        failing.into_iter().filter(|it| !is_explained && is_attracted(it)).collect()
     }
 
     /// Opens or closes the tap. Returns whether traffic has collapsed, or something has just changed.
@@ -145,7 +191,7 @@ impl Watcher {
         }
         let ([current, usual], is_new) =
             (self.rates, self.changed_at.is_some_and(|at| now - at < CHANGE_TIME));
-        if is_new || knows_any && bytes <= usual * QUIET_SHARE {
+        if is_new || knows_any && (bytes <= usual * QUIET_SHARE || current <= usual * LOW_SHARE) {
             self.quiet_at = Some(now);
         }
         let watches = !self.given_up.is_empty()
@@ -228,23 +274,33 @@ impl Watcher {
     }
 
     /// One problem for each group, unless a route fault explains it.
-    fn problems(&self, inner: &Inner, config: &Config, unanswered: &[Syn]) -> Vec<Diagnostic> {
+    fn problems(
+        &self,
+        inner: &Inner,
+        config: &Config,
+        listeners: BTreeSet<SocketAddr>,
+    ) -> Vec<Diagnostic> {
         let mut groups = BTreeMap::<_, BTreeSet<_>>::new();
-        let listeners: BTreeSet<_> = unanswered.iter().map(|it| it.listener).collect();
         for listener in listeners.into_iter().filter(|it| inner.lost_route(it.is_ipv6()).is_none())
         {
             if let Some(group) = self.group_of(config, listener) {
-                groups.entry(group.clone()).or_default().insert(listener.to_string());
+                groups.entry(group.clone()).or_default().insert(listener);
             }
         }
-        let problems = groups.into_iter().map(|(group, addresses)| {
-            let addresses = addresses.into_iter().collect();
+        let problems = groups.into_iter().map(|(group, listeners)| {
+            let addresses = listeners.iter().map(ToString::to_string).collect();
+            let is_affected = |spec: &VirtualServerSpec| {
+                let own = Listeners::of([spec]);
+                listeners.iter().any(|it| own.has(*it))
+            };
+            let servers = config.virtual_servers.iter().filter(|it| is_affected(&it.spec));
+            let virtual_servers = servers.map(|it| it.name.clone()).collect();
             let cause = match self.given_up.contains_key(&group) {
                 true => Hindrance::ClientsAtFormerOwner { addresses },
                 false => Hindrance::ClientsUnanswered { addresses },
             };
             let causes = vec![NodeHindrance { node: inner.node_name.clone(), cause: cause.into() }];
-            let (virtual_servers, sites, pools) = Default::default();
+            let (sites, pools) = Default::default();
             HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
         });
         problems.collect()
@@ -256,9 +312,13 @@ impl Watcher {
 struct Listeners(BTreeSet<(IpAddr, u16)>);
 
 impl Listeners {
+    fn all(config: &Config) -> Self {
+        Self::of(config.virtual_servers.iter().map(|it| &it.spec))
+    }
+
     /// The TCP listeners in proxy mode.
-    fn of(config: &Config) -> Self {
-        let specs = config.virtual_servers.iter().map(|it| &it.spec).filter(|it| {
+    fn of<'a>(specs: impl IntoIterator<Item = &'a VirtualServerSpec>) -> Self {
+        let specs = specs.into_iter().filter(|it| {
             it.enabled && !it.mode.forwards_packets() && it.protocol.transport() == Transport::Tcp
         });
         let all = specs.flat_map(|spec| {

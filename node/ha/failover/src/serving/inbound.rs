@@ -163,6 +163,17 @@ impl Inbound {
         }
     }
 
+    /// Whether the last test of some listener has failed.
+    pub(super) fn has_suspects(&self) -> bool {
+        self.servers.values().any(|it| it.is_current && it.is_suspect())
+    }
+
+    /// Forgets the failures of a group's listeners, because they were not this node's fault.
+    pub(super) fn excuse(&mut self, group: &str) {
+        let servers = self.servers.iter_mut().filter(|it| it.0.0 == group);
+        servers.for_each(|it| it.1.failures.values_mut().flatten().for_each(|count| *count = 0));
+    }
+
     /// The servers to test now, those that are failing first. The others keep only a confirmed fault.
     fn due(&mut self, owns: impl Fn(&str) -> bool, is_testable: impl Fn(&str) -> bool) -> Vec<Key> {
         let mut due = Vec::new();
@@ -311,7 +322,7 @@ async fn test(inner: &Inner) -> Option<()> {
         serving.inbound.servers.values_mut().for_each(Server::forget_failures);
     }
     // Another host may have claimed the address.
-    if serving.inbound.servers.values().any(|it| it.is_current && it.is_suspect()) {
+    if serving.inbound.has_suspects() {
         inner.command(Command::Announce);
     }
     Some(())

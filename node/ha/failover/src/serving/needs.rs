@@ -30,6 +30,11 @@ impl Need {
     pub(super) fn pool(&self) -> Option<&str> {
         if let Self::Pool(pool) = self { Some(pool) } else { None }
     }
+
+    /// The same for the path to a pool too.
+    pub(super) fn pool_behind(&self) -> Option<&str> {
+        if let Self::LargePackets(path) = self { path.pool() } else { self.pool() }
+    }
 }
 
 /// A team's name, or none for what belongs to no team.

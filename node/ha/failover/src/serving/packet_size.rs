@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::needs::Need;
+use super::neighbors::arp_echo;
 use crate::Inner;
 use crate::kernel::{Echo, echo};
 
@@ -44,6 +45,8 @@ struct Path {
     lost_count: u32,
     /// Whether the last test got any reply.
     has_replied: bool,
+    /// Whether a gateway has ever answered a full-size ping, and whether it has answered a full-size ARP request.
+    has_passed_by: [bool; 2],
     /// Whether the loss is known not to be by design.
     is_confirmed: bool,
 }
@@ -101,6 +104,16 @@ impl Paths {
         std::mem::replace(&mut path.has_replied, has_replied) && !has_replied
     }
 
+    /// Combines the results of a gateway's pings and ARP requests. A gateway that stops answering pings may ignore
+    /// padded ARP requests too, so a loss of those then counts only if they have passed before.
+    fn combine(&mut self, need: &Need, by_ping: Echo, by_arp: Echo) -> Echo {
+        let Some(Path { has_passed_by: [ping, arp], .. }) = self.0.get_mut(need) else {
+            return by_ping;
+        };
+        (*ping, *arp) = (*ping || by_ping == Echo::Full, *arp || by_arp == Echo::Full);
+        if *ping && !*arp { by_ping } else { by_ping.max(by_arp) }
+    }
+
     /// The paths that lose full-size packets, either for certain or possibly by design.
     pub(super) fn losing(&self, is_confirmed: bool) -> impl Iterator<Item = Need> {
         let losing = self
@@ -141,9 +154,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         };
         let tests = due.iter().map(async |need| {
             let pings = targets(&inner, need).into_iter().filter(|it| !it.ip().is_loopback());
-            let pings =
-                pings.map(async |it| (it.ip(), echo(it, REPLY_LIMIT).await.unwrap_or(Echo::None)));
-            let echoes = join_all(pings).await;
+            let echoes =
+                join_all(pings.map(async |it| (it.ip(), test(&inner, need, it).await))).await;
             let mut serving = inner.serving();
             // A standby has no other sign that it has lost a pool without monitors.
             if let (true, Need::Pool(pool)) =
@@ -154,6 +166,17 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         });
         inner.stop.run_until_cancelled(join_all(tests)).await;
     }
+}
+
+/// Pings the target. An IPv4 gateway that does not reply gets ARP requests instead.
+async fn test(inner: &Inner, need: &Need, target: SocketAddr) -> Echo {
+    let by_ping = echo(target, REPLY_LIMIT).await.unwrap_or(Echo::None);
+    let (Need::Route { .. }, IpAddr::V4(gateway)) = (need, target.ip()) else { return by_ping };
+    let by_arp = match inner.gateway_device(false).filter(|_| by_ping == Echo::None) {
+        Some(device) => arp_echo(&device, gateway, REPLY_LIMIT).await.unwrap_or(Echo::None),
+        None => Echo::None,
+    };
+    inner.serving().paths.combine(need, by_ping, by_arp)
 }
 
 fn targets(inner: &Inner, need: &Need) -> Vec<SocketAddr> {
@@ -190,5 +213,15 @@ mod tests {
         assert_eq!(counts(&by_design), [0, 1]);
         by_design.confirm(&need);
         assert_eq!(counts(&by_design), [1, 0]);
+    }
+
+    #[test]
+    fn lost_arp_requests_do_not_contradict_earlier_pings() {
+        let (need, mut paths) = (Need::Route { is_ipv6: false }, Paths::default());
+        paths.due(&[need.clone()].into(), Instant::now());
+        let (full, small, none) = (Echo::Full, Echo::Small, Echo::None);
+        let tests = [(none, small), (full, none), (none, small), (none, full), (none, small)];
+        let results = tests.map(|(by_ping, by_arp)| paths.combine(&need, by_ping, by_arp));
+        assert_eq!(results, [small, full, none, full, small]);
     }
 }

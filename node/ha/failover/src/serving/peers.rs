@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::State as Extract;
-use ballast_model::Availability;
+use ballast_model::Config;
 use ballast_raft_store::PeerError;
-use ballast_vrrp::State;
+use ballast_vrrp::{LEAVING_PRIORITY, State};
 use serde::{Deserialize, Serialize};
 
-use super::Serving;
 use super::compare::Report;
 use super::needs::Need;
+use super::{Serving, is_in_maintenance};
 use crate::Inner;
 
 /// Path below `/peer/v1/`.
@@ -30,6 +30,9 @@ pub(crate) struct Question {
     failing: BTreeSet<Need>,
     /// The groups that it leaves to the node that it asks.
     yielded: BTreeSet<String>,
+    /// The groups that it yields, and still owns.
+    #[serde(default)]
+    owned: BTreeSet<String>,
     /// The groups whose listeners are or were unreachable on it.
     #[serde(default)]
     unreachable: BTreeSet<String>,
@@ -54,6 +57,12 @@ pub(super) fn follow(inner: &Arc<Inner>, serving: &mut Serving, now: Instant) ->
             (peer.is_being_asked, peer.asked_at) = (true, Some(now));
             let question = Question {
                 failing: asked.clone(),
+                owned: serving
+                    .yielded_to
+                    .keys()
+                    .filter(|it| inner.state_of(it) == Some(State::Active))
+                    .cloned()
+                    .collect(),
                 unreachable: unreachable.clone(),
                 yielded: serving
                     .yielded_to
@@ -66,6 +75,26 @@ pub(super) fn follow(inner: &Arc<Inner>, serving: &mut Serving, now: Instant) ->
         }
     }
     has_gone_silent
+}
+
+/// An owner that serves nobody and cannot ask the others advertises the lowest priority, which a node in maintenance has too.
+/// That node takes the group, and keeps it until the cluster connection is back.
+pub(super) fn note_abandoned(inner: &Inner, serving: &mut Serving, config: &Config, now: Instant) {
+    let before = std::mem::take(&mut serving.rescued);
+    let silent = || serving.peers.values().filter(|it| !it.is_heard);
+    if !is_in_maintenance(config, &inner.node_name) || silent().next().is_none() {
+        return;
+    }
+    let published = inner.published.load();
+    let rescued = published.groups.iter().filter(|group| match &group.heard {
+        _ if group.view.state == State::Active => before.contains(&group.name),
+        Some((owner, LEAVING_PRIORITY)) => {
+            silent().any(|it| it.name == *owner) && !is_in_maintenance(config, owner)
+        }
+        _ => false,
+    });
+    serving.rescued = rescued.map(|it| it.name.clone()).collect();
+    serving.needed_at.extend(serving.rescued.iter().map(|it| (it.clone(), now)));
 }
 
 async fn ask(inner: Arc<Inner>, id: u64, question: Question) {
@@ -128,19 +157,19 @@ pub(crate) async fn respond(
         served.extend(works.then_some(need));
     }
     let groups = &snapshot.state.config.traffic_groups;
-    let yielded =
-        question.yielded.into_iter().filter(|it| !served.is_empty() && groups.get(it).is_some());
+    let mut yielded = question.yielded;
+    yielded.retain(|it| !served.is_empty() && groups.get(it).is_some());
+    serving.chosen_at.extend(yielded.intersection(&question.owned).map(|it| (it.clone(), now)));
     let unreachable = serving.inbound.hindrances(&inner);
     let is_better_here = |it: &String| groups.get(it).is_some() && !unreachable.contains_key(it);
-    let needed = yielded.chain(question.unreachable.into_iter().filter(is_better_here));
+    let needed = yielded.into_iter().chain(question.unreachable.into_iter().filter(is_better_here));
     serving.needed_at.extend(needed.map(|group| (group, now)));
     if is_news {
         let needs = serving.needs(snapshot.index, &snapshot.state.config);
         needs.sample().for_each(|pool| serving.probes.doubt(pool));
     }
     let (published, judgements) = (inner.published.load(), inner.judgements.load());
-    let own = snapshot.state.config.nodes.get(&inner.node_name);
-    let is_in_maintenance = own.is_some_and(|it| it.spec.availability == Availability::Maintenance);
+    let is_in_maintenance = is_in_maintenance(&snapshot.state.config, &inner.node_name);
     let able = published.groups.iter().filter(|group| {
         group.view.state != State::Initialize
             && !group.layout.is_impaired()

@@ -16,6 +16,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const SLOW_PAUSE: Duration = Duration::from_secs(5);
 /// A node has stopped asking about a pool if it has not done so for this long.
 const ASKED_LIFE: Duration = Duration::from_secs(3);
+/// A pool is idle after this long without a client.
+pub(super) const IDLE_TIME: Duration = Duration::from_secs(30);
 const RUNNING_MAX_COUNT: usize = 32;
 
 /// What the data plane knows of a pool.
@@ -25,6 +27,8 @@ pub struct PoolSight {
     pub is_down: bool,
     /// Requests and connections that were sent to its members.
     pub requests_total: u64,
+    /// Whether some of them are in progress.
+    pub is_busy: bool,
     /// When a member last responded, in ms since the Unix epoch.
     pub responded_at_ms: u64,
 }
@@ -39,6 +43,8 @@ pub(super) struct Probes {
 struct Watch {
     sight: PoolSight,
     round: u64,
+    /// When it last had a request or an open connection.
+    used_at: Option<Instant>,
     /// Since when requests have had no response.
     waiting_since: Option<Instant>,
     is_doubted: bool,
@@ -89,6 +95,9 @@ impl Probes {
                 None => self.pools.entry(name.to_owned()).or_default(),
             };
             let before = std::mem::replace(&mut watch.sight, sight);
+            if sight.is_busy || sight.requests_total != before.requests_total {
+                watch.used_at = Some(now);
+            }
             if sight.responded_at_ms > before.responded_at_ms {
                 watch.verify(now);
             } else if sight.requests_total > before.requests_total {
@@ -138,6 +147,10 @@ impl Probes {
             Some(false) => watch.failed_count = watch.failed_count.saturating_add(1),
             _ => watch.verify(now),
         }
+    }
+
+    pub(super) fn is_idle(&self, pool: &str, now: Instant) -> bool {
+        self.pools.get(pool).and_then(|it| it.used_at).is_none_or(|at| now - at >= IDLE_TIME)
     }
 
     pub(super) fn is_unreachable(&self, pool: &str) -> bool {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ballast_model::Config;
 use ballast_model::diagnostic::Hindrance;
 use ballast_model::ha::TrackedKind;
-use ballast_netlink::{Netlink, Route};
+use ballast_netlink::{Device, Netlink, Route};
 use tokio::time::sleep;
 
 use super::needs::Need;
@@ -172,15 +172,22 @@ impl Inner {
 
     /// The gateway of a default route, with its interface as the scope of an IPv6 address.
     pub(super) fn default_gateway(&self, is_ipv6: bool) -> Option<SocketAddr> {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let target = seen.routes[usize::from(is_ipv6)].gateway.as_ref()?;
-        let mut address = SocketAddr::new(target.gateway, 0);
+        let mut address = SocketAddr::new(self.gateway_target(is_ipv6)?.gateway, 0);
         if let SocketAddr::V6(address) = &mut address {
-            address.set_scope_id(
-                self.published.load().devices.iter().find(|it| it.name == target.device)?.index,
-            );
+            address.set_scope_id(self.gateway_device(is_ipv6)?.index);
         }
         Some(address)
+    }
+
+    /// The interface that leads to the gateway of a default route.
+    pub(super) fn gateway_device(&self, is_ipv6: bool) -> Option<Device> {
+        let name = self.gateway_target(is_ipv6)?.device;
+        self.published.load().devices.iter().find(|it| it.name == name).cloned()
+    }
+
+    fn gateway_target(&self, is_ipv6: bool) -> Option<Target> {
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.routes[usize::from(is_ipv6)].gateway.clone()
     }
 
     /// The gateway of the default route, if a rule selects that route for replies from the floating addresses.

@@ -25,6 +25,7 @@ fn well() -> Observed {
         held_down: None,
         data_plane: Forwarding::Well,
         is_behind: false,
+        is_joining: false,
         has_just_caught_up: false,
         contact: Contact::There,
         owned: Vec::new(),
@@ -188,6 +189,23 @@ fn a_node_whose_configuration_may_be_old_takes_nothing_from_one_that_serves() {
     let judgement = judged(&config, &behind);
     assert_eq!(judgement.standing.unable, None, "where nobody serves it does");
     assert!(judgement.standing.priority < PRIORITY_HEALTHY_MIN);
+}
+
+#[test]
+fn a_joining_node_leaves_the_group_to_an_owner_in_maintenance() {
+    let mut other = NodeSpec::new(2, NodeRole::Traffic, "192.0.2.2:7400", Vec::new());
+    other.availability = Availability::Maintenance;
+    let own = NodeSpec::new(1, NodeRole::Traffic, "192.0.2.1:7400", Vec::new());
+    let group = TrafficGroupSpec::new(7, ["192.0.2.10".parse().unwrap()]);
+    let config = testing::config([
+        Edit::put(AnyDraft::Node(Draft::new("node-1", own)), "a"),
+        Edit::put(AnyDraft::Node(Draft::new("node-2", other)), "b"),
+        Edit::put(AnyDraft::TrafficGroup(Draft::new("web", group)), "c"),
+    ]);
+    let joining = Observed { is_behind: true, is_joining: true, ..well() };
+    assert_eq!(judged(&config, &joining).standing.priority, LEAVING_PRIORITY);
+    let needed = Observed { needed: ["web".to_owned()].into(), ..joining };
+    assert!(judged(&config, &needed).standing.priority > LEAVING_PRIORITY);
 }
 
 #[test]

@@ -21,6 +21,7 @@ const ICMPV6: u8 = 58;
 const NEIGHBOUR_SOLICITATION: u8 = 135;
 const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
 const SOURCE_LINK_LAYER_ADDRESS: u8 = 1;
+const TARGET_LINK_LAYER_ADDRESS: u8 = 2;
 /// With one option: 24 bytes and 8.
 const SOLICITATION_BYTES: u8 = 32;
 const HOP_LIMIT: u8 = 255;
@@ -55,6 +56,36 @@ pub(super) fn question(device: &Device, neighbour: IpAddr) -> Result<Vec<u8>, St
             Ok(solicitation(device.mac, source, v6))
         }
     }
+}
+
+/// Like [`question`], but for IPv4 without a sender address (RFC 5227 §2.1.1). Only a host that has the address replies to
+/// that, and proxy ARP does not.
+pub(crate) fn probe(device: &Device, neighbor: IpAddr) -> Result<Vec<u8>, String> {
+    let mut frame = question(device, neighbor)?;
+    if neighbor.is_ipv4() {
+        frame[28..32].fill(0);
+    }
+    Ok(frame)
+}
+
+/// An ARP reply or a neighbor advertisement.
+pub(crate) struct Reply {
+    pub(crate) mac: MacAddress,
+    /// Whether it is the reply to an ARP probe, as opposed to an ordinary request.
+    pub(crate) is_for_probe: bool,
+}
+
+/// Reads a frame, if it is a reply for `neighbor`.
+pub(crate) fn reply(frame: &[u8], neighbor: IpAddr) -> Option<Reply> {
+    let frame = Some(frame).filter(|it| is_answer(it, neighbor))?;
+    // A switch that replies on behalf of a host names that host in the ARP header, or in the option of an advertisement.
+    let mac_at = match neighbor {
+        IpAddr::V4(_) => 22,
+        IpAddr::V6(_) if frame.get(78..80) == Some(&[TARGET_LINK_LAYER_ADDRESS, 1]) => 80,
+        IpAddr::V6(_) => 6,
+    };
+    let is_for_probe = neighbor.is_ipv4() && frame[38..42] == [0; 4];
+    Some(Reply { mac: *frame[mac_at..].first_chunk()?, is_for_probe })
 }
 
 /// Whether a frame is the answer of `neighbour`.

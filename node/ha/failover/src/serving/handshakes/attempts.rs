@@ -86,6 +86,10 @@ impl Attempts {
         self.served.contains_key(&ClientSample::identify(client))
     }
 
+    pub(super) fn was_served_within(&self, client: IpAddr, time: Duration, now: Instant) -> bool {
+        self.served.get(&ClientSample::identify(client)).is_some_and(|at| now - *at <= time)
+    }
+
     pub(super) fn knows_any(&self) -> bool {
         !self.served.is_empty()
     }
@@ -146,10 +150,21 @@ impl Attempts {
 
     /// Whether these attempts come from more clients than have been served since the first of them.
     pub(super) fn are_most(&self, syns: &[Syn]) -> bool {
+        let (waiting_count, served_count) = self.client_counts(syns);
+        waiting_count > served_count
+    }
+
+    /// Whether they come from at least three clients, and from a fifth of all since the first of them.
+    pub(super) fn are_many(&self, syns: &[Syn]) -> bool {
+        let (waiting_count, served_count) = self.client_counts(syns);
+        waiting_count >= 3 && waiting_count * 4 >= served_count
+    }
+
+    fn client_counts(&self, syns: &[Syn]) -> (usize, usize) {
         let since = syns.iter().filter_map(|it| self.open.get(it)).map(|it| it.first_at).min();
         let clients: BTreeSet<_> =
             syns.iter().map(|it| ClientSample::identify(it.client.ip())).collect();
-        clients.len() > self.served.values().filter(|at| Some(**at) > since).count()
+        (clients.len(), self.served.values().filter(|at| Some(**at) > since).count())
     }
 
     fn known(&self, matches: impl Fn(&Attempt) -> bool) -> Vec<Syn> {

@@ -207,3 +207,19 @@ async fn a_firewall_that_drops_a_minority_of_the_clients_is_a_warning() -> Resul
     warned.await?;
     world.expect_sole_holder(&[vip.into()], 0).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_default_route_is_still_reported_after_a_restart() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, _probe) = serve_remote_client(&world).await?;
+    for node in &world.cluster.nodes[..2] {
+        node.host().ip_command("route delete default").await?;
+    }
+    expect_problem(&world, "group_clients_failing", "no IPv4 default route").await?;
+    for index in [1, 0] {
+        world.cluster.nodes[index].sigkill()?;
+    }
+    world.cluster.nodes[0].start()?;
+    world.wait_for_holder(vip, 0).await?;
+    expect_problem(&world, "group_clients_failing", "node-1: the node has no IPv4 default").await
+}

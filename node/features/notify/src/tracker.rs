@@ -174,7 +174,7 @@ impl Tracker {
                 self.alerts.insert(key, theirs);
             }
         }
-        // One side has resolved what the other still sees, so the receiver must be told again.
+        // One side has resolved what the other still sees, so the problem is sent again.
         for (at_ms, key) in self.recovered.iter().chain(&other.recovered) {
             if let Some(alert) = self.alerts.get_mut(key) {
                 alert.sent_at_ms.take_if(|sent_at_ms| *sent_at_ms < *at_ms);

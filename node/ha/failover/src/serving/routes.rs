@@ -15,6 +15,10 @@ use super::{GRACE, Serving};
 use crate::Inner;
 use crate::tracking::{Seen, Sighting, Target};
 
+mod memory;
+
+use memory::Memory;
+
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Addresses that only a default route leads to (RFC 7600, RFC 9637). They are looked up, and nothing is sent to them.
 const FAR_AWAY: [IpAddr; 2] = [
@@ -31,6 +35,8 @@ pub(crate) struct DefaultRoute {
     pub(crate) gateway: Option<Target>,
     /// Whether it has worked since the process started.
     has_worked: bool,
+    /// Whether it had worked before that.
+    is_expected: bool,
     /// Whether it is in a table that a rule selects for replies from a floating address.
     is_by_source: bool,
     /// The interface and gateway of the last route that was found.
@@ -41,6 +47,7 @@ pub(crate) struct DefaultRoute {
 
 /// Looks the routes up for the address families that traffic groups use, until the node stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
+    let mut memories = [Memory::load(&inner, "ipv4").await, Memory::load(&inner, "ipv6").await];
     while inner.stop.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
         let floating = [false, true].map(|is_ipv6| {
             let snapshot = inner.snapshot.load();
@@ -61,6 +68,12 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             netlink.routes_to(&FAR_AWAY).map(|it| it.into_iter().zip(by_source))
         });
         let Some(Ok(Ok(found))) = inner.stop.run_until_cancelled(lookup).await else { continue };
+        let mut are_expected = [false; 2];
+        for family in [0, 1].into_iter().filter(|it| is_used[*it]) {
+            let has_worked =
+                inner.seen.lock().unwrap_or_else(PoisonError::into_inner).routes[family].has_worked;
+            are_expected[family] = memories[family].update(&inner, has_worked).await;
+        }
         let devices = Arc::clone(&inner.published.load().devices);
         let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
         for (family, (main, by_source)) in found.enumerate() {
@@ -97,6 +110,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 exists: Some(route.is_some()),
                 gateway,
                 has_worked,
+                is_expected: are_expected[family],
                 is_by_source,
                 way_out,
                 rule_lost_at,
@@ -167,7 +181,8 @@ impl Inner {
     /// What is wrong with a default route that has worked before.
     pub(super) fn lost_route(&self, is_ipv6: bool) -> Option<Hindrance> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        fault(&seen, is_ipv6).filter(|_| seen.routes[usize::from(is_ipv6)].has_worked)
+        let route = &seen.routes[usize::from(is_ipv6)];
+        fault(&seen, is_ipv6).filter(|_| route.has_worked || route.is_expected)
     }
 
     /// The gateway of a default route, with its interface as the scope of an IPv6 address.

@@ -57,7 +57,7 @@ fn has_handed_over(status: &NodeStatus) -> bool {
         .is_some_and(|it| it.abs_diff(ballast_clock::now_ms()) < HANDED_OVER_MS)
 }
 
-/// Tells whether outcomes hold only the failures that had made a group leave this node, which now has the group again.
+/// After a failback, tests whether outcomes hold only the failures that had caused the failover.
 pub(super) fn past_failures(status: &NodeStatus) -> impl Fn(&Outcomes) -> bool + use<> {
     let groups = status.ha.iter().flat_map(|it| &it.groups);
     // It has started, become the owner, and given the group up before.

@@ -106,7 +106,7 @@ pub(crate) struct Serving {
     needed_at: BTreeMap<String, Instant>,
     /// The groups that it takes despite its maintenance, because a silent owner has given them up.
     rescued: BTreeSet<String>,
-    /// By group: when its owner last did so.
+    /// By group: when its owner last asked this node to take it.
     chosen_at: BTreeMap<String, Instant>,
     /// By group: when this node last owned or announced it.
     attracted_at: BTreeMap<String, Instant>,

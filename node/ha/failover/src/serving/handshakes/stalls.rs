@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 
 const INTERVAL: Duration = Duration::from_millis(900);
 const WINDOW: Duration = Duration::from_secs(15);
-/// Connections must have kept stalling for this long, and the last one no longer ago than this.
+/// Connections must keep stalling for this long. The fault ends when none has stalled for as long.
 const SPAN: Duration = Duration::from_secs(6);
 /// Stalled connections in the window that make a fault, if they are at least one in [`SHARE`] of those that were opened.
 const FALL_COUNT: usize = 5;

@@ -1,7 +1,7 @@
 //! The thread that speaks VRRP: sockets and kernel on one side, a machine per group on the other.
 //!
 //! ```text
-//! commands (channel + eventfd) ─┐                     ┌─► netlink: addresses, leased
+//! commands (mailbox + eventfd) ─┐                     ┌─► netlink: addresses, leased
 //! raw sockets, drained first ───┼─► machines ─ effects┼─► raw sockets: advertisements
 //! netlink monitor, upkeep ──────┤   (ballast-vrrp)    ├─► frames: gratuitous ARP, NA
 //! earliest deadline ────────────┘                     └─► reports (channel, never waits)
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender};
+use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -26,6 +26,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc;
 
 use crate::kernel::{self, Device, FrameSocket, Netlink, VrrpSocket};
+use crate::mailbox::Receiver;
 use crate::pulse::Pulse;
 use crate::wanted::Hints;
 
@@ -144,7 +145,7 @@ pub(crate) enum Command {
     Panic,
     /// Hangs until the other end is dropped.
     #[cfg(test)]
-    Hang(Receiver<()>),
+    Hang(std::sync::mpsc::Receiver<()>),
 }
 
 /// What the thread says of itself, for readers that may not disturb it.

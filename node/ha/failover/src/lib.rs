@@ -24,6 +24,7 @@ mod finishing;
 mod handover;
 mod heartbeat;
 mod leaving;
+mod mailbox;
 mod management;
 mod pulse;
 mod serving;
@@ -42,7 +43,6 @@ use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -206,7 +206,7 @@ pub(crate) struct Inner {
     attached: ArcSwapOption<Attached>,
     /// Cancelled once this process speaks for the node.
     is_live: CancellationToken,
-    commands: SyncSender<Command>,
+    commands: mailbox::Sender<Command>,
     pulse: Arc<Pulse>,
     /// Commands that the thread did not take since it last took one.
     refused_count: AtomicU64,
@@ -248,7 +248,7 @@ impl Ha {
             rustix::event::EventfdFlags::NONBLOCK | rustix::event::EventfdFlags::CLOEXEC,
         )
         .map_err(|error| HaError::Thread(error.into()))?;
-        let (commands, receiver) = std::sync::mpsc::sync_channel(COMMAND_MAX_COUNT);
+        let (commands, receiver) = mailbox::new(COMMAND_MAX_COUNT);
         let (reports, report_receiver) = mpsc::channel(REPORT_MAX_COUNT);
         let (recordings, recording_receiver) = mpsc::channel(recordings::WAITING_MAX_COUNT);
         let published = Arc::new(ArcSwap::from_pointee(Published::default()));

@@ -21,6 +21,7 @@ use ballast_vrrp::Time;
 
 use super::{LEASE, PUBLISH_INTERVAL};
 use crate::kernel::{self, Device, Monitor, Netlink};
+use crate::mailbox;
 use crate::pulse::Pulse;
 
 /// How often addresses are renewed.
@@ -61,7 +62,7 @@ pub(crate) struct Upkeep {
     monitor: Monitor,
     /// None once it is to end.
     tasks: Option<SyncSender<Task>>,
-    outcomes: Receiver<Outcome>,
+    outcomes: mailbox::Receiver<Outcome>,
     thread: Option<JoinHandle<()>>,
     renewal: Turn,
     list: Turn,
@@ -83,7 +84,7 @@ impl Upkeep {
         let (monitor, netlink) = (Monitor::open()?, Netlink::open()?);
         let wake = wake.try_clone()?;
         let (tasks, task_receiver) = sync_channel(TASK_MAX_COUNT);
-        let (outcome_sender, outcomes) = sync_channel(TASK_MAX_COUNT);
+        let (outcome_sender, outcomes) = mailbox::new(TASK_MAX_COUNT);
         let thread = std::thread::Builder::new()
             .name("vrrp-upkeep".to_owned())
             .spawn(move || work(netlink, &task_receiver, &outcome_sender, &pulse, &wake))?;
@@ -220,7 +221,7 @@ impl Turn {
 fn work(
     mut netlink: Netlink,
     tasks: &Receiver<Task>,
-    outcomes: &SyncSender<Outcome>,
+    outcomes: &mailbox::Sender<Outcome>,
     pulse: &Pulse,
     wake: &OwnedFd,
 ) {

@@ -34,6 +34,8 @@ echo again >&3; read -r word <&3 && [ "$word" = again ]"#;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_edge_cases_are_forwarded_correctly() -> Result<()> {
     let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
+    // This comes first, because it must work as soon as the node reports that it is ready.
+    expired_flows(&world).await.context("clients that were silent for too long")?;
     let datagrams = world.server(Mode::Nat, Protocol::Udp, (GATEWAY, PORT), "members")?;
     world.declare("datagrams", datagrams).await?;
     let direct = world.server(Mode::Dr, Protocol::Udp, (DIRECT, DIRECT_PORTS[0]), "members")?;
@@ -47,7 +49,6 @@ async fn client_edge_cases_are_forwarded_correctly() -> Result<()> {
     tiny_fragments(&world).await?;
     fixed_source_ports(&world).await.context("sockets that outlive their member")?;
     hairpin(&world).await?;
-    expired_flows(&world).await.context("clients that were silent for too long")?;
     link_flap(&world).await.context("after the node's cable was pulled")
 }
 
@@ -80,7 +81,8 @@ async fn expired_flows(world: &PacketWorld) -> Result<()> {
     std::fs::write(go_on, "")?;
     for (name, end, client) in &mut clients {
         let status = client.wait(LIMIT).await?;
-        ensure!(status.code() == Some(*end), "{name}: {status}");
+        let log = std::fs::read_to_string(client.log())?;
+        ensure!(status.code() == Some(*end), "{name}: {status}: {log}");
     }
     Ok(())
 }

@@ -298,7 +298,7 @@ impl Forwarding {
         let counters = Counters { services: &services, members: &members };
         let mut runtime_states =
             self.watch.update_states(&self.image, &self.tally, counters, now_ms);
-        if !self.is_fully_loaded && !self.has_predecessor {
+        if !self.program.is_ready() && !self.has_predecessor {
             // The programs for SYN cookies are not loaded yet.
             runtime_states
                 .values_mut()

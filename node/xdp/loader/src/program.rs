@@ -1,8 +1,10 @@
 //! Loads the XDP programs, reusing another process's maps if they are pinned.
 //!
-//! The verifier takes seconds to check all programs, so they are loaded in the order of need: first the entry program
-//! and the slow path, which handle ordinary packets, then the programs for fragments and errors, and finally those for
-//! SYN cookies.
+//! The verifier takes seconds to check all programs. The entry program and the slow path, which handle ordinary packets,
+//! are loaded first, and the others in the background.
+//!
+//! Invariant: a node is ready only when every tail call program is loaded. A packet that needs a missing one goes to the
+//! host's TCP stack, which resets its connection.
 
 use std::error::Error;
 use std::fs;
@@ -17,8 +19,7 @@ use aya::maps::{MapData, ProgramArray, RingBuf};
 use aya::programs::{ProgramError, ProgramFd, Xdp};
 use aya::{Ebpf, EbpfLoader, TestRun, TestRunOptions};
 use ballast_l4_packet::layout::program::{
-    CLIENTS, COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, FRAMES, GATE_PROGRAMS, RECEIVE, TAIL_PROGRAMS,
-    TAILS, tail,
+    CLIENTS, ENTRY, EVENTS, EXPLAIN, FRAMES, GATE_PROGRAMS, RECEIVE, TAIL_PROGRAMS, TAILS, tail,
 };
 
 use crate::frames::FrameSender;
@@ -51,7 +52,7 @@ pub(crate) struct Program {
 /// The tail call programs and the dry-run program.
 struct Parts {
     loaded: Mutex<(Ebpf, ProgramArray<MapData>)>,
-    /// Whether all tail call programs are loaded, except those for SYN cookies.
+    /// Whether all tail call programs are loaded.
     is_ready: AtomicBool,
     /// The final result of loading.
     end: OnceLock<Result<(), String>>,
@@ -108,7 +109,7 @@ impl Program {
         Ok((Self { entry, parts, loading, tails_name, _frames: frames }, maps, events))
     }
 
-    /// Whether everything that virtual servers need is loaded, except SYN cookies.
+    /// Whether everything that virtual servers need is loaded.
     pub(crate) fn is_ready(&self) -> bool {
         self.parts.is_ready.load(Ordering::Relaxed)
     }
@@ -178,17 +179,11 @@ impl Parts {
     /// Loads the programs one at a time, because verification is slow and the workers need the CPU too.
     fn load(&self) -> Result<(), String> {
         signals::block_all();
-        // `SPLICED` cannot wait: it also resets connections, and forwards those that began with a cookie on another node.
-        let is_for_cookies = |index: u32| COOKIE_TAILS.contains(&index) && index != tail::SPLICED;
-        for (index, name) in TAIL_PROGRAMS.iter().filter(|(index, _)| !is_for_cookies(*index)) {
+        for (index, name) in TAIL_PROGRAMS {
             self.enter(*index, name)?;
         }
         self.is_ready.store(true, Ordering::Relaxed);
-        loaded(&mut self.lock()?.0, EXPLAIN)?;
-        for (index, name) in TAIL_PROGRAMS.iter().filter(|(index, _)| is_for_cookies(*index)) {
-            self.enter(*index, name)?;
-        }
-        Ok(())
+        loaded(&mut self.lock()?.0, EXPLAIN).map(drop)
     }
 
     fn enter(&self, index: u32, name: &str) -> Result<(), String> {

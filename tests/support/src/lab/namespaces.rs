@@ -44,6 +44,10 @@ flush chain bridge lab forward
 add rule bridge lab forward iifname . oifname @apart drop
 ";
 
+/// How long the switch remembers a silent MAC address: a day, in centiseconds. It does not flood unknown unicast, so forgetting
+/// an address cuts its host off. With direct server return, the router only receives on the members' network.
+const MAC_AGEING_CS: u32 = 8_640_000;
+
 impl Network {
     /// Makes the switch, a bridge for each segment.
     pub(super) fn create(id: &str, segments: &[Segment]) -> Result<Self> {
@@ -58,7 +62,8 @@ impl Network {
             .map(|segment| {
                 // Nobody on it asks for groups: a snooping switch would have to guess.
                 let bridge = bridge(*segment);
-                format!("link add {bridge} type bridge mcast_snooping 0\nlink set {bridge} up\n")
+                let options = format!("mcast_snooping 0 ageing_time {MAC_AGEING_CS}");
+                format!("link add {bridge} type bridge {options}\nlink set {bridge} up\n")
             })
             .collect();
         let result = network.batch(&network.switch, &lines.concat());

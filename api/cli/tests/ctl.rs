@@ -24,6 +24,8 @@ use tokio_util::sync::CancellationToken;
 
 #[path = "ctl/import.rs"]
 mod import;
+#[path = "ctl/manual.rs"]
+mod manual;
 #[path = "ctl/mistakes.rs"]
 mod mistakes;
 #[path = "ctl/newer_server.rs"]

@@ -1,12 +1,14 @@
 //! Resource limits: traffic leaves enough file descriptors for the control plane, and unused memory is released.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
 use ballast_model::{Draft, PlanOptions, PoolSpec};
-use ballast_test_support::{Cluster, Lab, wait_for};
+use ballast_test_support::{Cluster, Lab, Origin, wait_for};
 use serde_json::json;
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -18,13 +20,15 @@ const FIRST_PORT: usize = 20_000;
 async fn listeners_and_clients_leave_file_descriptors_for_configuration_changes() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut cluster = Cluster::one_node(&lab).await?;
+    let origin = Origin::start(&lab.host("origin", 21)?).await?;
+    let member = json!({ "address": origin.tcp().ip(), "port": origin.tcp().port() });
     let site = |port: usize| {
         json!({ "name": format!("site-{port}"), "spec": {
             "addresses": ["0.0.0.0"], "protocol": "tcp", "ports": [port], "pool": "web" } })
     };
     let ports = FIRST_PORT..=FIRST_PORT + DESCRIPTOR_COUNT;
     let sites = json!({
-        "pools": [{ "name": "web", "spec": {} }],
+        "pools": [{ "name": "web", "spec": { "members": [member] } }],
         "virtual_servers": ports.map(site).collect::<Vec<_>>(),
     });
     cluster.client().apply(&sites, &PlanOptions::default(), &WriteOptions::new()).await?;
@@ -42,13 +46,14 @@ async fn listeners_and_clients_leave_file_descriptors_for_configuration_changes(
     })
     .await?;
 
-    // Open idle connections to a port that is listening.
+    // Open connections through a port that is listening, until the node has no descriptor left for traffic.
     let address = cluster.nodes[0].host().socket(u16::try_from(FIRST_PORT)?);
-    let mut clients = Vec::new();
-    for _ in 0..DESCRIPTOR_COUNT {
-        clients.extend(TcpStream::connect(address).await);
+    let first = tokio::time::timeout(LIMIT, connect_through(address)).await?;
+    let mut clients = vec![first.with_context(|| format!("connecting through {address}"))?];
+    while let Ok(Ok(client)) = tokio::time::timeout(LIMIT, connect_through(address)).await {
+        clients.push(client);
+        ensure!(clients.len() < DESCRIPTOR_COUNT, "the node's descriptor limit is not in effect");
     }
-    ensure!(!clients.is_empty(), "nobody listens on {address}");
     for number in 0..20 {
         let pool = Draft::new(format!("new-{number}"), PoolSpec::default());
         cluster.client().put(&pool, &WriteOptions::new()).await?;
@@ -80,6 +85,13 @@ async fn memory_is_released_after_a_large_configuration_is_deleted() -> Result<(
         resident_kib(pid).is_ok_and(|now| now < before + (full - before) / 2)
     })
     .await
+}
+
+/// Opens a connection, and waits for the first byte of the member's greeting.
+async fn connect_through(address: SocketAddr) -> Result<TcpStream> {
+    let mut client = TcpStream::connect(address).await?;
+    client.read_u8().await?;
+    Ok(client)
 }
 
 /// The resident set size of a process.

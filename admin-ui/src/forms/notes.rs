@@ -11,6 +11,8 @@ use crate::i18n::Localized;
 pub(super) struct Notes {
     /// `field | label`. An empty label is derived from the field name.
     labels: BTreeMap<String, String>,
+    /// `Type.field | label | hint`: replaces the description in the OpenAPI document.
+    hints: BTreeMap<String, String>,
     /// `order Type: field …`: the primary fields, in display order.
     order: BTreeMap<String, Vec<String>>,
     /// `hide Type: field …`: fields that are never edited by hand.
@@ -38,7 +40,11 @@ impl Notes {
     }
 
     fn note(&mut self, line: &str) {
-        if let Some((key, label)) = line.split_once('|') {
+        if let Some((key, texts)) = line.split_once('|') {
+            let (label, hint) = texts.split_once('|').unwrap_or((texts, ""));
+            if !hint.is_empty() {
+                self.hints.insert(key.trim().to_owned(), hint.trim().to_owned());
+            }
             self.labels.insert(key.trim().to_owned(), label.trim().to_owned());
             return;
         }
@@ -72,6 +78,11 @@ impl Notes {
     pub(super) fn label(&self, owner: &str, field: &str) -> Option<String> {
         let own = self.labels.get(&format!("{owner}.{field}"));
         own.or_else(|| self.labels.get(field)).filter(|label| !label.is_empty()).cloned()
+    }
+
+    /// The English hint of a field, unless the form shows the API's description.
+    pub(super) fn hint(&self, owner: &str, field: &str) -> Option<String> {
+        self.hints.get(&format!("{owner}.{field}")).cloned()
     }
 
     /// The label of an enum value.

@@ -107,7 +107,7 @@ impl Reader<'_> {
         // A nullable field has its description on the non-null alternative.
         let inner = options.into_iter().flatten().find_map(|it| it["description"].as_str());
         let help = schema["description"].as_str().or(inner).unwrap_or_default();
-        let help = help.replace('\n', " ");
+        let help = self.notes.hint(owner, name).unwrap_or_else(|| help.replace('\n', " "));
         let (stem, unit) = unit_of(name);
         let label = self.notes.label(owner, name).unwrap_or_else(|| readable(stem));
         let keys = [format!("{owner}.{name}"), name.to_owned()];

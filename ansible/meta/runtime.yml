@@ -36,8 +36,11 @@ action_groups:
     - pool
     - pool_member
     - region
+    - request_info
     - resource_info
     - script
+    - server
+    - server_info
     - simulation_info
     - site
     - team

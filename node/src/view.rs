@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ballast_api::{
-    Applied, AuditExport, Features, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest, TailFeed,
-    TokenUses, WebAnswer, WebRequest,
+    Applied, AuditExport, Features, MonitorTest, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest,
+    TailFeed, TokenUses, WebAnswer, WebRequest,
 };
 use ballast_clock::now_ms;
 use ballast_ha::Ha;
@@ -18,6 +18,7 @@ use ballast_model::cache::{CacheStats, PurgeRequest};
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::ha::{HaTransition, MoveReport};
+use ballast_model::monitor_test::MemberCheck;
 use ballast_model::packets::connections::{Connection, ConnectionFilter};
 use ballast_model::packets::{FiveTuple, PacketSample, PacketVerdict};
 use ballast_model::server_test::ServerTestReport;
@@ -25,7 +26,7 @@ use ballast_model::status::{NodeStatus, PlaneStatus, RaftStatus, UnavailableRoot
 use ballast_model::tail::TailFilter;
 use ballast_raft_store::{Identity, Store};
 use ballast_telemetry::process::write_process;
-use ballast_telemetry::{Metrics, TailReader};
+use ballast_telemetry::{FoundRequest, Metrics, RecentQuery, TailReader};
 use ballast_timeline::{Ask, Measured};
 use ballastd_exports::audit_syslog::ExportStatus;
 use ballastd_process::logging;
@@ -370,6 +371,15 @@ impl NodeView for View {
             }
             Ok(server_test::run(test).await)
         })
+    }
+
+    fn recent_requests(&self, query: &RecentQuery) -> Option<Vec<FoundRequest>> {
+        Some(self.traffic.as_ref()?.records.tail.recent()?.search(query))
+    }
+
+    fn test_monitor(&self, test: MonitorTest) -> BoxFuture<'static, Option<Vec<MemberCheck>>> {
+        let traffic = self.traffic.clone();
+        Box::pin(async move { traffic?.test_monitor(&test.pool, test.monitor).await })
     }
 
     fn tail(&self, filter: TailFilter) -> Result<Box<dyn TailFeed>, String> {

@@ -42,6 +42,31 @@
       register: change
       failed_when: change.code | default('') != 'not_found'
 
+    - name: Disable a machine in all its pools, twice
+      ballast.lb.server: {address: 192.0.2.23, state: disabled}
+      loop: [true, false]
+      register: taken
+      failed_when: taken.changed != item or taken.server.state != 'idle'
+
+    - name: Enable the members that were in service
+      ballast.lb.server:
+        address: 192.0.2.23
+        state: enabled
+        members: "{{ taken.results[0].taken_out }}"
+        wait: false
+      register: change
+      failed_when: "change.previous_states != {'web/192.0.2.23:8080': 'disabled'}"
+
+    - name: Read the machine's state
+      ballast.lb.server_info: {address: 192.0.2.23}
+      register: listed
+      failed_when: listed.servers[0].state != 'in_service'
+
+    - name: Search for a request that was never sent
+      ballast.lb.request_info: {request_id: unknown, status: 5xx}
+      register: listed
+      failed_when: listed.requests != [] or listed.is_truncated
+
     - name: Add a member that has a name
       ballast.lb.pool_member: {pool: web, member: spare, address: 192.0.2.24, port: 8080, state: drained}
 

@@ -33,10 +33,12 @@ mod mesh;
 mod node;
 mod notifier;
 mod region;
+mod requests;
 mod restore;
 mod schema;
 mod script;
 mod security;
+mod server;
 mod simulate;
 mod site;
 mod status;
@@ -144,6 +146,8 @@ enum Command {
     #[command(subcommand)]
     Member(member::Member),
     #[command(subcommand)]
+    Server(server::Server),
+    #[command(subcommand)]
     Mesh(mesh::Mesh),
     #[command(subcommand)]
     Node(node::Node),
@@ -169,6 +173,7 @@ enum Command {
     Status(status::Status),
     SupportBundle(support_bundle::SupportBundle),
     Tail(tail::Tail),
+    Requests(requests::Requests),
     #[command(subcommand)]
     Token(token::Token),
     #[command(subcommand)]
@@ -274,6 +279,8 @@ impl Cli {
             Command::Site(command) => command.run(&context).await,
             Command::Status(command) => command.run(&context).await,
             Command::SupportBundle(command) => command.run(&context).await,
+            Command::Requests(command) => command.run(&context).await,
+            Command::Server(command) => command.run(&context).await,
             Command::Tail(command) => command.run(&context).await,
             Command::Token(command) => command.run(&context).await,
             Command::Totp(command) => command.run(&context).await,

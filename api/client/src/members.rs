@@ -1,6 +1,7 @@
 //! What operators do with a pool's members.
 
 use ballast_model::api::DrainRequest;
+use ballast_model::monitor_test::MonitorTestReport;
 use ballast_model::{Kind, MemberSpec, PoolSpec, Resource};
 use http::Method;
 use serde::de::DeserializeOwned;
@@ -101,6 +102,20 @@ impl Client {
             request = request.json(&DrainRequest { deadline_s })?;
         }
         self.send(&request.options(options)).await?.written()
+    }
+
+    /// Runs a monitor once against the members of a pool, on every traffic node. `monitor` is a resource document, and
+    /// is not saved.
+    ///
+    /// # Errors
+    /// There is no such pool (`not_found`), the monitor is invalid, or the call fails.
+    pub async fn test_monitor(
+        &self,
+        pool: &str,
+        monitor: &Value,
+    ) -> Result<MonitorTestReport, ClientError> {
+        let request = Request::api(Method::POST, [Kind::Pool.plural(), pool, "test-monitor"]);
+        self.send(&request.json(monitor)?).await?.json()
     }
 
     /// Changes part of a member (RFC 7396); answers the pool.

@@ -80,6 +80,15 @@ impl Client {
 }
 
 fn query(filter: &TailFilter, node: Option<&str>) -> Request {
+    let request = filtered(Request::api(Method::GET, ["tail"]), filter)
+        .queries(node.map(|node| ("node", node.to_owned())).into_iter().collect());
+    request
+        .query("min_duration_ms", filter.min_duration_ms.to_string())
+        .query("rate_max_per_s", filter.rate_max_per_s.to_string())
+}
+
+/// Adds the conditions of `filter`, except for its numbers.
+pub(crate) fn filtered(mut request: Request, filter: &TailFilter) -> Request {
     let optional = [
         ("virtual_server", filter.virtual_server.clone()),
         ("pool", filter.pool.clone()),
@@ -89,17 +98,13 @@ fn query(filter: &TailFilter, node: Option<&str>) -> Request {
         ("site", filter.site.clone()),
         ("path_prefix", filter.path_prefix.clone()),
         ("client", filter.client.map(|client| client.to_string())),
-        ("node", node.map(str::to_owned)),
     ];
-    let mut request = Request::api(Method::GET, ["tail"]);
     for (name, value) in optional {
         if let Some(value) = value {
             request = request.query(name, value);
         }
     }
     request
-        .query("min_duration_ms", filter.min_duration_ms.to_string())
-        .query("rate_max_per_s", filter.rate_max_per_s.to_string())
 }
 
 #[cfg(not(target_arch = "wasm32"))]

@@ -20,8 +20,11 @@ pub mod history;
 #[cfg(feature = "openapi")]
 pub(crate) mod kind_schemas;
 pub mod member_wait;
+pub mod monitor_test;
 pub mod problem;
+pub mod requests;
 pub mod server_test;
+pub mod servers;
 pub mod sign_in;
 mod steps;
 pub mod tail;

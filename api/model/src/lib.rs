@@ -30,6 +30,7 @@ pub mod state;
 pub mod testing;
 
 pub use api::{backup, event, history, member_wait, problem, server_test, sign_in, tail};
+pub use api::{monitor_test, requests, servers};
 pub use base::{catalog, limits, message, resource, validate, words};
 pub use config::defaults;
 pub use encoding::{diff, hex, pem, yaml};

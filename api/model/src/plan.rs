@@ -40,6 +40,7 @@ mod sign_in;
 mod sites;
 mod variables;
 mod warning;
+mod wildcards;
 
 pub use conversion::{SiteConversion, convert_to_sites};
 pub use declaration::Declaration;
@@ -112,6 +113,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
         items.push(plan_item(config, &complete));
         warnings.extend(draft_warnings(config, &complete));
         warnings.extend(cache::warnings(&complete));
+        warnings.extend(wildcards::warnings(&complete));
         warnings.extend(ignored::warnings(&complete));
         warnings.extend(incident::warning(config, &complete));
         warnings.extend(monitors::warnings(&complete));

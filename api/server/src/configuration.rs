@@ -9,4 +9,5 @@ pub(crate) mod list;
 pub mod members;
 pub mod regions;
 pub mod resources;
+pub(crate) mod servers;
 pub(crate) mod unconfirmed;

@@ -34,7 +34,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 pub use crate::base::node::{
-    Applied, AuditExport, NodeView, ServerTest, TailFeed, WebAnswer, WebRequest,
+    Applied, AuditExport, MonitorTest, NodeView, ServerTest, TailFeed, WebAnswer, WebRequest,
 };
 pub use crate::base::rule_hits::{NodeRuleHits, RuleHitsQuery};
 pub use crate::base::tasks::TaskGroup;

@@ -153,6 +153,7 @@ fn node_config(
         log_format: LogFormat::Text,
         log_level: arguments.log_level.clone(),
         access_log: access_log_to(&arguments.access_log),
+        recent_request_count: 4_096,
         otlp: None,
         audit_syslog: None,
         backup: None,

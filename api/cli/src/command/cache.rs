@@ -59,6 +59,12 @@ impl Cache {
                 if !report.is_configured {
                     note("no cache filter is configured");
                 }
+                if let Some(obstacle) = report.main_obstacle() {
+                    note(&format!(
+                        "note: most responses are not stored because of {}",
+                        safe(obstacle)
+                    ));
+                }
                 for (node, why) in &report.unreachable {
                     note(&format!("warning: node {} is missing: {}", safe(node), safe(why)));
                 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use ballast_client::{ClientError, TailEvent};
+use ballast_client::{Client, ClientError, TailEvent};
 use ballast_model::Kind;
 use ballast_model::spec::policy::Cidr;
 use ballast_model::tail::{RATE_DEFAULT_PER_S, StatusFilter, TailFilter};
@@ -14,9 +14,9 @@ use crate::failure::Failure;
 use crate::output::{self, Tone};
 use crate::text::safe;
 
-/// Stream requests from all traffic nodes until interrupted with Ctrl-C
+/// The filters that `tail` and `requests` share.
 #[derive(Debug, Args)]
-pub(crate) struct Tail {
+pub(super) struct Filters {
     /// Filter by virtual server
     #[arg(long, value_name = "NAME")]
     virtual_server: Option<String>,
@@ -44,6 +44,13 @@ pub(crate) struct Tail {
     /// Show only requests that took at least this many milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0)]
     min_duration_ms: u64,
+}
+
+/// Stream requests from all traffic nodes until interrupted with Ctrl-C
+#[derive(Debug, Args)]
+pub(crate) struct Tail {
+    #[command(flatten)]
+    filters: Filters,
     /// Maximum requests shown per node per second, 1 to 1000; the rest are only counted
     #[arg(long, value_name = "COUNT", default_value_t = RATE_DEFAULT_PER_S)]
     rate: u32,
@@ -52,8 +59,9 @@ pub(crate) struct Tail {
     node: Option<String>,
 }
 
-impl Tail {
-    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+impl Filters {
+    /// Builds the filter, and warns about names that do not exist.
+    pub(super) async fn resolve(self, client: &Client) -> TailFilter {
         let filter = TailFilter {
             virtual_server: self.virtual_server,
             site: self.site,
@@ -64,12 +72,20 @@ impl Tail {
             path_prefix: self.path,
             client: self.client,
             min_duration_ms: self.min_duration_ms,
-            rate_max_per_s: self.rate,
+            ..TailFilter::default()
         };
+        warn_if_missing(client, Kind::VirtualServer, filter.virtual_server.as_deref()).await;
+        warn_if_missing(client, Kind::Site, filter.site.as_deref()).await;
+        warn_if_missing(client, Kind::Pool, filter.pool.as_deref()).await;
+        filter
+    }
+}
+
+impl Tail {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
-        warn_if_missing(&client, Kind::VirtualServer, filter.virtual_server.as_deref()).await;
-        warn_if_missing(&client, Kind::Site, filter.site.as_deref()).await;
-        warn_if_missing(&client, Kind::Pool, filter.pool.as_deref()).await;
+        let filter =
+            TailFilter { rate_max_per_s: self.rate, ..self.filters.resolve(&client).await };
         let mut stream = client.tail(&filter, self.node.as_deref()).await?;
         loop {
             let event = match stream.next().await {

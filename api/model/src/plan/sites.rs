@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::{Warning, auth, cache, combinations, rules, scripts};
+use super::{Warning, auth, cache, combinations, rules, scripts, wildcards};
 use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::base::resource::Resource;
@@ -113,6 +113,7 @@ fn of_rules(config: &Config, site: &Resource<SiteSpec>) -> Vec<Warning> {
     found.extend(auth::warnings(&alone, &drafts));
     found.extend(scripts::warnings(&alone, &drafts));
     found.extend(cache::warnings(&drafts[0]));
+    found.extend(wildcards::warnings(&drafts[0]));
     found.iter().filter_map(|warning| warning.moved_to(Kind::Site, &site.name)).collect()
 }
 

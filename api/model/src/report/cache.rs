@@ -139,6 +139,22 @@ pub struct CacheStats {
     pub eviction_count: u64,
     /// Requests by result: `hit`, `stale`, `revalidated`, `miss`, `expired` or `bypass`.
     pub requests: BTreeMap<String, u64>,
+    /// Responses that could not be stored, by the `detail` of their `Cache-Status` header, such as `no-lifetime`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub not_stored: BTreeMap<String, u64>,
+}
+
+impl CacheReport {
+    /// The most common reason why responses were not stored, if more were refused than were served from the cache.
+    pub fn main_obstacle(&self) -> Option<&str> {
+        let mut counts = BTreeMap::<&str, u64>::new();
+        for (reason, count) in self.nodes.values().flat_map(|node| &node.not_stored) {
+            *counts.entry(reason).or_default() += count;
+        }
+        let hits = self.nodes.values().filter_map(|node| node.requests.get("hit"));
+        let (reason, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+        (count > hits.sum()).then_some(reason)
+    }
 }
 
 /// Of the requests that were looked up, the share (0 to 1) that got a stored response. `None` if there were none.

@@ -465,6 +465,9 @@ pub struct MemberStatus {
     pub requests_total: u64,
     /// Requests or connections that failed because of the member.
     pub failures_total: u64,
+    /// The responses that this node has received from the member. Absent if there were none.
+    #[serde(default, skip_serializing_if = "MemberResponses::is_empty")]
+    pub responses: MemberResponses,
     /// The current number of consecutive failures.
     #[serde(default)]
     pub failures_in_row: u64,
@@ -482,6 +485,27 @@ impl MemberStatus {
     /// another member does. An example is a replica in a pool that follows the primary.
     pub fn is_standby(&self) -> bool {
         self.health == Health::Down && self.diagnostic.as_ref().is_some_and(|it| it.is_standby())
+    }
+}
+
+/// Counters of a member's responses on one node. For TCP, an established connection counts as a response.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MemberResponses {
+    /// The number of responses.
+    pub count: u64,
+    /// The number of responses with a 5xx status. They are not included in `failures_total`.
+    pub error_count: u64,
+    /// The time until the first byte of each response, added up, in µs.
+    pub time_us: u64,
+}
+
+impl MemberResponses {
+    /// Whether nothing has been counted.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
     }
 }
 

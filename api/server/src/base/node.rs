@@ -4,17 +4,19 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::http::Request;
-use ballast_model::ResourceRef;
 use ballast_model::backup::KeptBackups;
 use ballast_model::cache::{CacheStats, PurgeRequest};
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::ha::{HaTransition, MoveReport};
+use ballast_model::monitor_test::MemberCheck;
 use ballast_model::packets::connections::{Connection, ConnectionFilter};
 use ballast_model::packets::{FiveTuple, PacketSample, PacketVerdict};
 use ballast_model::server_test::ServerTestReport;
 use ballast_model::status::{NodeStatus, PlaneStatus};
 use ballast_model::tail::TailFilter;
+use ballast_model::{MonitorSpec, ResourceRef};
+use ballast_telemetry::{FoundRequest, RecentQuery};
 use ballast_timeline::{Ask, Measured};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -57,6 +59,15 @@ pub struct ServerTest {
     pub host: String,
     /// What is sent, complete.
     pub request: Request<()>,
+}
+
+/// A monitor that is not saved, and the pool to try it on.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MonitorTest {
+    /// The pool's name.
+    pub pool: String,
+    /// The monitor. It has no password, and runs no program.
+    pub monitor: MonitorSpec,
 }
 
 /// What the API needs to know of the node that it runs on.
@@ -182,6 +193,16 @@ pub trait NodeView: Send + Sync + 'static {
     /// # Errors
     /// Why there can be none, in a sentence.
     fn tail(&self, filter: TailFilter) -> Result<Box<dyn TailFeed>, String>;
+
+    /// Searches the failed, denied and slow requests that this node has kept. `None` if it keeps none.
+    fn recent_requests(&self, _query: &RecentQuery) -> Option<Vec<FoundRequest>> {
+        None
+    }
+
+    /// Runs a monitor once against the members of a pool. Resolves to `None` if this node does not serve the pool.
+    fn test_monitor(&self, _test: MonitorTest) -> BoxFuture<'static, Option<Vec<MemberCheck>>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// Follows what this node sees happen: health, and whatever else is no change of the
     /// configuration.

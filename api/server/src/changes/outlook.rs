@@ -234,6 +234,7 @@ fn expected_member(
         in_flight: 0,
         requests_total: 0,
         failures_total: 0,
+        responses: ballast_model::status::MemberResponses::default(),
         failures_in_row: 0,
         last_error: None,
         agent: known.and_then(|known| known.agent.clone()),

@@ -78,14 +78,15 @@ pub(crate) async fn edit(call: &Call, edits: Vec<Edit>, faults: Vec<FieldError>)
     {
         return Ok(done);
     }
-    let pool = pending::member_edit(&edits).map(|(pool, ..)| pool.to_owned());
+    let of_members = edits.iter().filter(|it| matches!(it.action, EditAction::SetMember { .. }));
+    let pools: BTreeSet<_> = of_members.map(|it| it.name.clone()).collect();
     let done = commit(call, CommandBody::Edit { edits }, faults).await?;
-    if let Some(pool) = pool
-        && done.not_applied.iter().any(|entry| entry.ends_with("=unreachable"))
-    {
+    if !pools.is_empty() && done.not_applied.iter().any(|entry| entry.ends_with("=unreachable")) {
         let config = &done.state.config;
         let reports = reports(&call.app, config).await;
-        owners::check_updated(config, &pool, &reports, |_| true)?;
+        pools
+            .iter()
+            .try_for_each(|pool| owners::check_updated(config, pool, &reports, |_| true))?;
     }
     Ok(done)
 }

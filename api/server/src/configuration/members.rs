@@ -17,7 +17,7 @@ use crate::configuration::resources::{self, merge};
 use crate::context::call::{self, Call};
 
 mod dns;
-mod guard;
+pub(super) mod guard;
 pub(crate) mod parameters;
 mod wait;
 
@@ -239,7 +239,7 @@ fn member_mut<'a>(call: &Call, pool: &'a mut PoolSpec) -> Result<&'a mut MemberS
     pool.member_mut(&name).ok_or_else(|| Failure::missing_member(call.name(), &name))
 }
 
-fn drain_until_ms(request: DrainRequest) -> Answer<Option<u64>> {
+pub(super) fn drain_until_ms(request: DrainRequest) -> Answer<Option<u64>> {
     let Some(deadline_s) = request.deadline_s else { return Ok(None) };
     let mut errors = FieldErrors::default();
     errors.range("deadline_s", deadline_s, 0, DRAIN_MAX_S);

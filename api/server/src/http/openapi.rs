@@ -30,10 +30,13 @@ use ballast_model::limits::{
     CONFIRM_WITHIN_MAX_MS, CONFIRM_WITHIN_MIN_MS, IDEMPOTENCY_KEY_MAX_BYTES, NOTE_MAX_BYTES,
 };
 use ballast_model::measurements::Measurements;
+use ballast_model::monitor_test::MonitorTestReport;
 use ballast_model::packets::connections::ConnectionList;
 use ballast_model::packets::{PacketQuestion, PacketReport};
 use ballast_model::plan::SiteConversion;
+use ballast_model::requests::RecentRequests;
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
+use ballast_model::servers::{ServerActionReport, ServerActionRequest, ServerList};
 use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, TicketRequest,
 };
@@ -104,6 +107,11 @@ use text::DocumentText;
     ResourceIndex,
     RollbackRequest,
     CacheReport,
+    MonitorTestReport,
+    RecentRequests,
+    ServerActionReport,
+    ServerActionRequest,
+    ServerList,
     PurgeReport,
     SiteConversion,
     TeamUsage,

@@ -50,6 +50,8 @@ pub fn peer_router(node: Arc<dyn NodeView>, features: &Features) -> Router {
         .route(&format!("/{PACKETS}"), post(copies))
         .route(&format!("/{VERIFY_MEMBER}"), post(verify_member))
         .merge(packets::peer::router())
+        .merge(crate::observation::monitor_test::peer_router())
+        .merge(crate::observation::requests::peer_router())
         .merge(crate::operations::cache::peer_router())
         .with_state(Arc::clone(&node))
         .merge(

@@ -10,9 +10,11 @@ use crate::base::constants::{DECLARATION_MAX_BYTES, NOTE, PUBLIC_BODY_MAX_BYTES,
 use crate::base::schema::{schema, schema_of};
 use crate::configuration::{backup, declaration, history, members, resources, unconfirmed};
 use crate::context::feature::Features;
-use crate::context::route::{Access, Route};
+use crate::context::route::{Access, ParameterText, Route};
 use crate::http::openapi::{self, tail_parameter, timeline_parameter};
-use crate::observation::{events, explain, measurements, packets, server_test, support, tail};
+use crate::observation::{
+    events, explain, measurements, monitor_test, packets, requests, server_test, support, tail,
+};
 use crate::operations::{cluster, ha, incident, nodes};
 use crate::status;
 
@@ -38,6 +40,7 @@ pub fn routes(features: &Features) -> Vec<Route> {
         ("observation", observation()),
         ("observation", vec![measurements::route()]),
         ("observation", packets::routes()),
+        ("observation", vec![requests::route(request_parameter)]),
         ("declarations", declarations()),
         ("declarations", unconfirmed::routes(WRITE)),
         ("declarations", vec![crate::configuration::import::route()]),
@@ -54,6 +57,8 @@ pub fn routes(features: &Features) -> Vec<Route> {
         ("sign-in", identity::routes()),
         ("account", account::routes()),
         (Kind::Pool.plural(), of_members()),
+        (Kind::Pool.plural(), vec![monitor_test::route()]),
+        ("servers", crate::configuration::servers::routes()),
         ("high-availability", high_availability()),
         ("incident-actions", incident::routes()),
     ];
@@ -158,6 +163,10 @@ fn observation() -> Vec<Route> {
         .takes(schema("ExplainRequest"))
         .answers("200", "The explanation", schema("ExplainReport")),
     ]
+}
+
+fn request_parameter(name: &str) -> Option<ParameterText> {
+    requests::own_parameter(name).or_else(|| Some(tail_parameter(name)))
 }
 
 fn declarations() -> Vec<Route> {

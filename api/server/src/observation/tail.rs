@@ -131,15 +131,20 @@ pub(crate) fn stream(call: &Call) -> Answer {
     Ok((headers, body).into_response())
 }
 
-fn filter(call: &Call) -> Answer<TailFilter> {
-    let text = |name: &str| match call.parameter(name) {
+/// A parameter that is compared with a field of a record.
+pub(super) fn text(call: &Call, name: &str) -> Answer<Option<String>> {
+    match call.parameter(name) {
         None | Some("") => Ok(None),
         Some(text) if text.len() <= TEXT_MAX_BYTES => Ok(Some(text.to_owned())),
         Some(_) => Err(Failure::parameter(
             name,
             message!("api.too_long", "must not exceed {max} bytes", max = TEXT_MAX_BYTES),
         )),
-    };
+    }
+}
+
+pub(super) fn filter(call: &Call) -> Answer<TailFilter> {
+    let text = |name: &str| text(call, name);
     let status = text("status")?.map(|text| text.parse()).transpose();
     let reason = text("reason")?;
     if let Some(value) = reason.as_deref().filter(|it| *it != ANY_REASON)

@@ -89,6 +89,7 @@ pub(super) fn down(reason: &str) -> MemberStatus {
         in_flight: 0,
         requests_total: 0,
         failures_total: 0,
+        responses: ballast_model::status::MemberResponses::default(),
         failures_in_row: 0,
         last_error: None,
         agent: None,

@@ -32,6 +32,7 @@ mod routes;
 mod scope;
 mod secrets;
 mod server_test;
+mod servers;
 mod serving;
 mod support;
 mod tail;

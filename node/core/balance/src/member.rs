@@ -120,6 +120,7 @@ impl Member {
             in_flight: state.traffic.in_flight(),
             requests_total: state.traffic.requests_total(),
             failures_total: state.traffic.failures_total(),
+            responses: state.traffic.responses(),
             failures_in_row: state.traffic.failures_in_row(),
             last_error: state.notes.last_error(),
             agent: state.notes.agent(),

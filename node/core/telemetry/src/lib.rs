@@ -40,4 +40,4 @@ pub use prometheus::{MetricKind, Metrics};
 pub use reason::{FailureReason, is_shortage};
 pub use registry::CounterRegistry;
 pub use site::SiteCounters;
-pub use tail::{Tail, TailReader};
+pub use tail::{FoundRequest, RecentQuery, RecentRequests, Tail, TailReader};

@@ -32,6 +32,7 @@ pub struct SiteShard {
     pub outcomes: OutcomeCounters,
     received_bytes: Counter,
     sent_bytes: Counter,
+    compressed: Counter,
     latency: HistogramShard,
     failures: OnceLock<Box<[Counter; FailureReason::COUNT]>>,
     memory: MemoryUse,
@@ -59,6 +60,11 @@ impl SiteShard {
         self.latency.record(total_us);
         self.received_bytes.add(received_bytes);
         self.sent_bytes.add(sent_bytes);
+    }
+
+    /// Counts a response that was compressed.
+    pub fn compressed(&self) {
+        self.compressed.add(1);
     }
 
     /// Counts why a request failed.
@@ -123,6 +129,7 @@ impl SiteCounters {
         status.failures_total = totals.failures.iter().sum();
         status.received_bytes_total = totals.received_bytes_total;
         status.sent_bytes_total = totals.sent_bytes_total;
+        status.compressed_total = self.used_shards().map(|shard| shard.compressed.value()).sum();
         status.recent = self.recent.until(self.outcomes());
         status.is_short_of_memory = self.used_shards().any(|shard| shard.memory.is_short());
         status

@@ -18,6 +18,9 @@ use tokio::sync::mpsc;
 use crate::access_log::{AccessRecord, RecordWriter, SecondText};
 
 mod mask;
+mod recent;
+
+pub use recent::{FoundRequest, RecentQuery, RecentRequests};
 
 /// Most readers at once on a node.
 pub const READER_MAX_COUNT: usize = 16;
@@ -28,6 +31,7 @@ pub const BEHIND_MAX_COUNT: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     shared: Arc<Shared>,
+    recent: Option<Arc<RecentRequests>>,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +58,29 @@ const COUNT_BITS: u32 = 16;
 pub struct TooManyReaders;
 
 impl Tail {
+    /// A tail that also keeps up to `max_count` recent failed, denied and slow requests, divided among the workers.
+    pub fn keeping(max_count: usize, worker_count: usize) -> Self {
+        let recent = (max_count > 0).then(|| RecentRequests::new(max_count, worker_count).into());
+        Self { shared: Arc::default(), recent }
+    }
+
+    /// The recent requests, if this node keeps any.
+    #[inline]
+    pub fn recent(&self) -> Option<&RecentRequests> {
+        self.recent.as_deref()
+    }
+
+    /// Passes a record that `worker` has finished at `now_ms` to the readers and to the recent requests.
+    #[inline]
+    pub fn publish(&self, worker: usize, record: &AccessRecord<'_>, now_ms: u64) {
+        if self.is_on() {
+            self.offer(record, now_ms);
+        }
+        if let Some(recent) = self.recent() {
+            recent.offer(worker, record, now_ms);
+        }
+    }
+
     /// Whether anybody watches.
     pub fn is_on(&self) -> bool {
         self.shared.reader_count.load(Relaxed) > 0

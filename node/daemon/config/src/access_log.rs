@@ -7,6 +7,8 @@ use ballastd_process::access_log::sink;
 
 use super::LogSection;
 
+/// The most recent requests that a node can keep.
+const RECENT_MAX_COUNT: usize = 65_536;
 /// Largest size at which a file is put aside, in MiB (1 TiB).
 const MAX_MIB_MAX: u64 = 1_048_576;
 /// Most files that are kept.
@@ -40,6 +42,9 @@ impl LogSection {
         }
         if self.access_log_kept_count > KEPT_MAX_COUNT {
             faults.push(format!("log.access_log_kept_count: must be at most {KEPT_MAX_COUNT}"));
+        }
+        if self.recent_request_count > RECENT_MAX_COUNT {
+            faults.push(format!("log.recent_request_count: must be at most {RECENT_MAX_COUNT}"));
         }
         if !faults.is_empty() {
             return Err(faults);

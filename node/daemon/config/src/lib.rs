@@ -147,6 +147,7 @@ struct LogSection {
     access_log_max_mib: u64,
     access_log_kept_count: u32,
     access_log_facility: String,
+    recent_request_count: usize,
 }
 
 /// What the node works with.
@@ -208,6 +209,8 @@ pub struct NodeConfig {
     pub log_level: String,
     /// Where requests are logged, and how.
     pub access_log: AccessLogOptions,
+    /// How many recent failed, denied and slow requests are kept in memory.
+    pub recent_request_count: usize,
     /// Where spans of requests go, if anywhere.
     pub otlp: Option<OtlpConfig>,
     /// Where the audit trail goes, if anywhere.
@@ -412,6 +415,7 @@ impl NodeFile {
             log_format: self.log.format,
             log_level: self.log.level,
             access_log,
+            recent_request_count: self.log.recent_request_count,
             otlp: self.tracing.resolve(),
             audit_syslog: self.audit.receiver(),
             name: self.name,
@@ -458,6 +462,7 @@ impl Default for LogSection {
             access_log_max_mib: 0,
             access_log_kept_count: 5,
             access_log_facility: "local0".to_owned(),
+            recent_request_count: 4_096,
         }
     }
 }

@@ -45,6 +45,7 @@ mod measure;
 pub mod measuring;
 mod members;
 mod metrics;
+mod monitor_test;
 pub mod old_processes;
 pub mod purges;
 mod readiness;

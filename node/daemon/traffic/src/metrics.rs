@@ -26,6 +26,8 @@ impl Traffic {
         prometheus::write_certificates(metrics, &status.certificates);
         write_dns(metrics, &status.dns);
         prometheus::write_access_log(metrics, &self.records.access_log);
+        let skipped_total = self.records.tail.recent().map_or(0, |recent| recent.skipped_total());
+        metrics.single(families::RECENT_REQUESTS_SKIPPED_TOTAL, skipped_total);
         prometheus::write_spans(metrics, self.records.span_totals());
         share::write_metrics(metrics, &pools, &self.kernel, &self.sharing);
         let kernel = status.kernel.as_ref();

@@ -47,7 +47,7 @@ impl Records {
             AccessLog::start_with(config.access_log.clone()).context("log.access_log")?;
         // The old process rotates it until it has handed over.
         access_log.follow(is_log_held);
-        let tail = Tail::default();
+        let tail = Tail::keeping(config.recent_request_count, config.workers);
         let quic = Arc::new(QuicNode::new(node_id));
         let http = HttpHandlers::new(access_log.clone())
             .with_quic(Arc::clone(&quic))

@@ -17,6 +17,7 @@ pub mod environment;
 pub mod probe;
 pub mod prober;
 pub mod targets;
+pub mod trial;
 
 mod scheduler;
 

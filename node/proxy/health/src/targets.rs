@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ballast_balance::Pool;
+use ballast_balance::{Member, Pool};
 use ballast_model::config::Table;
 use ballast_model::{
     Config, DnsRecord, Kind, MonitorKind, MonitorSpec, PoolSetting, ProxyProtocolVersion, Resource,
@@ -28,6 +28,20 @@ pub struct TargetKey {
     pub monitor: String,
     /// The header of the PROXY protocol that the member wants first.
     pub proxy_protocol: Option<ProxyProtocolVersion>,
+}
+
+impl TargetKey {
+    /// The key of `member` as the monitor `name` checks it.
+    pub(crate) fn new(pool: &Pool, member: &Member, name: &str, monitor: &MonitorSpec) -> Self {
+        Self {
+            member: Arc::clone(&member.name),
+            address: member.address,
+            monitor: name.to_owned(),
+            proxy_protocol: pool
+                .proxy_protocol_for(member)
+                .filter(|_| is_of_the_member(member.address, monitor)),
+        }
+    }
 }
 
 /// The targets of a pool, and the monitor that each is probed by.
@@ -51,15 +65,7 @@ pub fn targets_of(pool: &Pool, monitors: &Table<MonitorSpec>) -> Targets {
     let monitored = pool.members().iter().filter(|member| member.uses(PoolSetting::Monitors));
     let each = monitored.flat_map(|member| {
         monitors.iter().map(|monitor| {
-            let key = TargetKey {
-                member: Arc::clone(&member.name),
-                address: member.address,
-                monitor: monitor.name.clone(),
-                proxy_protocol: pool
-                    .proxy_protocol_for(member)
-                    .filter(|_| is_of_the_member(member.address, &monitor.spec)),
-            };
-            (key, Arc::clone(monitor))
+            (TargetKey::new(pool, member, &monitor.name, &monitor.spec), Arc::clone(monitor))
         })
     });
     each.collect()

@@ -308,6 +308,7 @@ impl Session {
                     let took_us = context.clock.now_us().saturating_sub(begin_us);
                     record.connect_us = Some(took_us);
                     self.worker.observe(&pool, &chosen.member, took_us, false);
+                    chosen.member.state.traffic.count_response(self.worker.context.index, took_us);
                     let Chosen { member, mut in_flight } = chosen;
                     in_flight.responded(0, context.clock.coarse_unix_ms());
                     record.awaited = pool.learns().then_some((in_flight.basis, begin_us + took_us));

@@ -181,9 +181,7 @@ impl TcpWorker {
     /// Writes a record down.
     pub(crate) fn log(&self, record: &AccessRecord<'_>) {
         self.access_log.borrow_mut().record(record);
-        if self.tail.is_on() {
-            self.tail.offer(record, self.context.clock.coarse_unix_ms());
-        }
+        self.tail.publish(self.context.index, record, self.context.clock.coarse_unix_ms());
     }
 }
 

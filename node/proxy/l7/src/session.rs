@@ -319,6 +319,11 @@ impl Session {
         self.server.http.access_log.enabled && self.worker.keeps_log() || self.worker.tail.is_on()
     }
 
+    /// Whether a request is recorded if it fails. Its method, target and host must then be kept in advance.
+    pub(crate) fn records_failures(&self) -> bool {
+        self.worker.tail.recent().is_some() || self.is_observed()
+    }
+
     /// Counts a request and writes it down.
     pub(crate) fn finish(&self, record: &mut Record) {
         record.finish(self);

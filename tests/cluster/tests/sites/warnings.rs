@@ -47,6 +47,20 @@ async fn the_plan_names_the_sites_that_lose_a_certificate() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_plan_warns_that_a_star_in_a_path_is_no_wildcard() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let World { web, .. } = &World::start(&lab).await?;
+    for (prefix, is_warned) in [("/private/*", true), ("/private", false)] {
+        let mut shop = site("web", "shop", "a.web.test");
+        shop["spec"]["protections"] =
+            json!([{"name": "private", "when": {"path": {"prefix": prefix}}, "deny": true}]);
+        let report = apply(web, json!({"sites": [shop]})).await.unwrap();
+        ensure!(report.contains("path_wildcard") == is_warned, "{report}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_plan_warns_of_settings_that_do_not_work_together() -> Result<()> {
     let lab = Lab::loopback()?;
     let World { cluster, .. } = &World::start(&lab).await?;

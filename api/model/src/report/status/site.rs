@@ -18,6 +18,8 @@ pub struct SiteStatus {
     pub received_bytes_total: u64,
     /// Bytes sent to clients.
     pub sent_bytes_total: u64,
+    /// Responses that Ballast compressed.
+    pub compressed_total: u64,
     /// What its clients got.
     pub recent: super::Outcomes,
     /// Whether a request has failed within the last minute because buffering memory was short.

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pool, the member and its new state, if `edits` do nothing but set that.
-pub(super) fn member_edit(edits: &[Edit]) -> Option<(&str, &str, MemberState)> {
+fn member_edit(edits: &[Edit]) -> Option<(&str, &str, MemberState)> {
     match edits {
         [Edit { name, action: EditAction::SetMember { member, state }, .. }] => {
             Some((name, member, *state))

@@ -9,9 +9,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use ballast_model::limits::POOL_MEMBER_MAX_COUNT;
-use ballast_model::status::{Health, MemberStatus};
+use ballast_model::status::{Health, MemberStatus, NodeReport};
 use ballast_model::{
-    Action, AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Spec, message,
+    Action, AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Resource, Spec,
+    message,
 };
 use tokio::time::Instant;
 
@@ -130,6 +131,33 @@ impl Guard {
         };
         Failure::new(409, "too_few_healthy_members", "Too few healthy members would remain", detail)
     }
+}
+
+/// Whether the pool is in use, and would have no healthy member on some node once all members in `leaving` are drained.
+pub(crate) fn would_be_empty(
+    config: &Config,
+    pool: &Resource<PoolSpec>,
+    leaving: &[String],
+    nodes: &[NodeReport],
+) -> bool {
+    let nodes = nodes.iter().filter(|node| node.role == NodeRole::Traffic);
+    let mut views: Vec<Vec<MemberStatus>> = nodes
+        .filter_map(|node| node.status.as_ref())
+        .map(|node| node.members.iter().filter(|it| it.pool == pool.name).cloned().collect())
+        .collect();
+    if views.is_empty() {
+        views.push(Vec::new());
+    }
+    let is_last = |name: &String| {
+        let mut spec = pool.spec.clone();
+        for other in &mut spec.members {
+            if other.name() != *name && leaving.iter().any(|it| *it == other.name()) {
+                other.admin_state = AdminState::Draining;
+            }
+        }
+        views.iter().any(|seen| remaining_count(&spec, name, seen) == Some(0))
+    };
+    leaving.iter().any(is_last) && !servers_of(config, &pool.name).is_empty()
 }
 
 /// Whether the configuration gives the member new clients.

@@ -1,6 +1,6 @@
 //! What one worker counts of a member.
 //!
-//! Invariant: a request that goes well writes two counters and a time only. Failures in a row are worked out where a request
+//! Invariant: a request that goes well writes only its counters and times. Failures in a row are worked out where a request
 //! fails.
 
 use std::sync::atomic::Ordering::Relaxed;
@@ -15,7 +15,10 @@ pub(super) struct Shard {
     pub(super) requests_total: AtomicU64,
     pub(super) failures_total: AtomicU64,
     /// Requests that got a 5xx status from the member. They are not in `failures_total`, but count toward a row.
-    errors_total: AtomicU64,
+    pub(super) errors_total: AtomicU64,
+    /// Responses, and the time until their first byte, added up, in µs.
+    pub(super) responses_total: AtomicU64,
+    pub(super) response_time_us: AtomicU64,
     /// When the member last responded or accepted a TCP connection, in ms since the Unix epoch.
     pub(super) responded_at_ms: AtomicU64,
     /// Failures since the last request that did not fail, and how many had not failed at the last failure.

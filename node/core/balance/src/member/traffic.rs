@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use ballast_model::Algorithm;
+use ballast_model::status::MemberResponses;
 
 use super::in_flight::{InFlight, Slot};
 use super::shard::Shard;
@@ -59,6 +60,26 @@ impl MemberTraffic {
     /// Those that there are.
     fn shards(&self) -> impl Iterator<Item = &Shard> {
         self.shards.iter().filter_map(OnceLock::get).map(|shard| &shard.0)
+    }
+
+    /// Counts a response whose first byte arrived after `took_us`. Only `worker` itself may call this.
+    #[inline]
+    pub fn count_response(&self, worker: usize, took_us: u64) {
+        let shard = self.shard(worker);
+        for (counter, more) in [(&shard.responses_total, 1), (&shard.response_time_us, took_us)] {
+            counter.store(counter.load(Relaxed).wrapping_add(more), Relaxed);
+        }
+    }
+
+    /// The responses that all workers have received.
+    pub fn responses(&self) -> MemberResponses {
+        let mut sum = MemberResponses::default();
+        for shard in self.shards() {
+            sum.count += shard.responses_total.load(Relaxed);
+            sum.error_count += shard.errors_total.load(Relaxed);
+            sum.time_us = sum.time_us.wrapping_add(shard.response_time_us.load(Relaxed));
+        }
+        sum
     }
 
     /// Requests or connections in flight, of all workers.

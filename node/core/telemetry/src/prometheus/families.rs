@@ -566,6 +566,8 @@ families! {
         ACCESS_LOG_RECORDS_TOTAL = Counter "ballast_access_log_records_total" [];
         /// Access log records dropped because writing failed or could not keep up.
         ACCESS_LOG_DROPPED_TOTAL = Counter "ballast_access_log_dropped_total" [];
+        /// Failed, denied and slow requests that were not kept for searching, because too many arrived in one second.
+        RECENT_REQUESTS_SKIPPED_TOTAL = Counter "ballast_recent_requests_skipped_total" [];
         /// Node log lines dropped because the reader could not keep up.
         LOG_DROPPED_TOTAL = Counter "ballast_log_dropped_total" [];
         /// Trace spans accepted by the collector.

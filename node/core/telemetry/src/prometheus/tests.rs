@@ -102,6 +102,7 @@ fn every_family_stands_once_with_help_and_type() {
         in_flight: 3,
         requests_total: 4,
         failures_total: 5,
+        responses: ballast_model::status::MemberResponses::default(),
         failures_in_row: 0,
         last_error: None,
         agent: None,

@@ -20,6 +20,21 @@ const STATUSES: [u16; 12] = [200, 203, 204, 300, 301, 302, 303, 307, 308, 404, 4
 /// Statuses that respond to a request's range or preconditions, and not to its URL.
 const NEVER_STORED: [u16; 4] = [206, 304, 412, 416];
 
+/// Every reason for which [`Entry::admit`] refuses a response.
+pub(super) const OBSTACLES: [&str; 11] = [
+    "authenticated",
+    "cookies",
+    "no-lifetime",
+    "no-store",
+    "private",
+    "redirect",
+    "set-cookie",
+    "status",
+    "stream",
+    "vary",
+    "x-accel-expires",
+];
+
 /// The most header names in `Vary`.
 const VARY_MAX_COUNT: usize = 32;
 

@@ -319,5 +319,6 @@ impl Fetch {
         let origin =
             Origin { headers: &self.request.headers, facts: &self.facts, sent_ms: self.sent_ms };
         Entry::admit(&self.settings, origin, response, now_ms)
+            .inspect_err(|obstacle| self.partition.count_not_stored(obstacle))
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_model::cache::CacheStats;
 
-use super::entry::Entry;
+use super::entry::{Entry, OBSTACLES};
 use super::purge::Purge;
 use super::quota::Quota;
 
@@ -62,6 +62,8 @@ pub(super) struct Partition {
     used_bytes: AtomicUsize,
     node_used_bytes: Arc<AtomicUsize>,
     results: [Stripe; STRIPE_COUNT],
+    /// Responses that were not stored, in the order of [`OBSTACLES`].
+    not_stored: [AtomicU64; OBSTACLES.len()],
     purges: ArcSwap<Purges>,
     pub(super) quota: ArcSwapOption<Quota>,
     /// The shard and the last key that an eviction for the quota has passed.
@@ -89,6 +91,7 @@ impl Partition {
             used_bytes: AtomicUsize::new(0),
             node_used_bytes: Arc::clone(node_used_bytes),
             results: Default::default(),
+            not_stored: Default::default(),
             purges: ArcSwap::default(),
             quota: ArcSwapOption::empty(),
             hand: Mutex::default(),
@@ -115,7 +118,17 @@ impl Partition {
         stats.used_bytes = self.used_bytes.load(Relaxed) as u64;
         stats.eviction_count = self.eviction_count.load(Relaxed);
         stats.requests = CacheResult::ALL.map(|it| (it.as_str().to_owned(), self.total(it))).into();
+        let counts = OBSTACLES.iter().zip(&self.not_stored);
+        let counts = counts.map(|(obstacle, count)| ((*obstacle).to_owned(), count.load(Relaxed)));
+        stats.not_stored = counts.filter(|(_, count)| *count > 0).collect();
         stats
+    }
+
+    /// Counts a response that [`Entry::admit`] has refused.
+    pub(super) fn count_not_stored(&self, obstacle: &str) {
+        if let Some(index) = OBSTACLES.iter().position(|it| *it == obstacle) {
+            self.not_stored[index].fetch_add(1, Relaxed);
+        }
     }
 
     /// The number of purges so far.

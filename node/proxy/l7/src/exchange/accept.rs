@@ -139,7 +139,7 @@ pub(crate) fn accept<'a>(
         session.guard.set_limit_ms(parsed.grpc_timeout_ms);
     }
     record.identify(session, raw, fields);
-    if session.is_observed() || record.is_traced(session) || server.guard.is_watching() {
+    if session.records_failures() || record.is_traced(session) || server.guard.is_watching() {
         record.describe(session, raw, &parsed, fields);
     }
     if let Some(reason) = session.exceeded_limit() {

@@ -199,6 +199,10 @@ impl Exchange<'_> {
             response.status,
         );
         chosen.observe(&worker.context, sent_us, Some(response.status));
+        if let Some(first_byte_us) = self.record.first_byte_us {
+            let took_us = (self.record.head_us + first_byte_us).saturating_sub(sent_us);
+            chosen.member.state.traffic.count_response(worker.context.index, took_us);
+        }
         if relay.is_sent() {
             relay.body.release(&worker.buffers);
             request.hold = None;

@@ -62,7 +62,10 @@ impl Exchange<'_> {
                     attempts.begin_round();
                     continue;
                 }
-                Err(why) => self.wait_for_member(request, why, attempts.last_failure()).await?,
+                Err(why) => {
+                    self.record.awaited_pool = Some(request.pool.clone());
+                    self.wait_for_member(request, why, attempts.last_failure()).await?
+                }
             };
             if let Some(head) = &request.head {
                 chosen.follow_host(head);

@@ -38,7 +38,7 @@ pub(crate) fn words(worker: &HttpWorker, refused: &Refused, may_tell: bool) -> O
     let answer = (has_words && may_tell)
         .then(|| encode(failure.response(&refused.server.http.error_pages, Headers::new()), false));
     let is_logged = refused.server.http.access_log.enabled && worker.keeps_log();
-    if is_logged || worker.tail.is_on() {
+    if is_logged || worker.tail.is_on() || worker.tail.recent().is_some() {
         let now_ms = worker.context.clock.coarse_unix_ms();
         let record = AccessRecord {
             status: if answer.is_some() { failure.status } else { 0 },
@@ -49,9 +49,7 @@ pub(crate) fn words(worker: &HttpWorker, refused: &Refused, may_tell: bool) -> O
         if is_logged {
             worker.log(&record);
         }
-        if worker.tail.is_on() {
-            worker.tail.offer(&record, now_ms);
-        }
+        worker.tail.publish(worker.context.index, &record, now_ms);
     }
     answer
 }

@@ -2,6 +2,7 @@
 //!
 //! Invariant: every request that was understood, or refused, is finished exactly once.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_balance::Permit;
@@ -11,7 +12,7 @@ use ballast_model::AccessLogSettings;
 use ballast_telemetry::otlp::{Attempt, RequestSpans};
 use ballast_telemetry::trace::uuid_text;
 use ballast_telemetry::{
-    AccessRecord, FailureReason, HeaderValues, Outcome, Phase, Phases, RetryKind,
+    AccessRecord, FailureReason, HeaderValues, Outcome, Phase, Phases, RecentRequests, RetryKind,
 };
 
 use crate::codec::Rule;
@@ -20,7 +21,7 @@ use crate::session::failure::Failure;
 use crate::session::identity::{self, Identity, OwnId, RequestId, RequestTrace, is_in_sample};
 use crate::session::secrets;
 use crate::session::{Session, Version};
-use crate::upstream::Chosen;
+use crate::upstream::{Chosen, WorkerPool};
 
 /// Maximum length of a JWT's subject in the access log.
 const USER_MAX_CHARS: usize = 256;
@@ -47,11 +48,14 @@ pub(crate) struct Record {
     pub(crate) reason: Option<FailureReason>,
     /// Whether its client gave up waiting. Its outcome was counted at that moment.
     pub(crate) is_abandoned: bool,
+    is_compressed: bool,
     /// The rule that client or member have broken, where that is the reason.
     rule: Option<Rule>,
     /// What filters added, if there were any.
     filters: Option<Box<LogFields>>,
     pub(crate) chosen: Option<Chosen>,
+    /// The pool that had no member available, so that the log can name it even if none was chosen.
+    pub(crate) awaited_pool: Option<Rc<WorkerPool>>,
     pub(crate) attempt_count: u32,
     /// Those of them that only found out that a kept connection was closed: nobody failed.
     pub(crate) stale_count: u32,
@@ -141,6 +145,7 @@ impl Record {
         if let Some(earlier) = self.filters.take().filter(|_| fields.user.is_empty()) {
             fields.user = earlier.user;
         }
+        self.is_compressed = !fields.compression.is_empty();
         // A filter that closes the connection may know a better reason.
         let is_closed = self.reason == Some(FailureReason::PolicyClosed);
         self.reason =
@@ -158,7 +163,7 @@ impl Record {
         HeadersRef { bytes: raw, fields }: HeadersRef<'_>,
     ) {
         self.identify(session, raw, fields);
-        if !session.is_observed() && !self.is_traced(session) {
+        if !session.records_failures() && !self.is_traced(session) {
             return;
         }
         let protocol = match version {
@@ -350,6 +355,9 @@ impl Record {
             counters.request_of_site(self.status, self.reason);
             site.request(self.status, total_us, self.received_bytes, self.sent_bytes);
             self.reason.into_iter().for_each(|reason| site.failure(reason));
+            if self.is_compressed {
+                site.compressed();
+            }
         }
         if self.reason.is_some() || session.server.guard.bans_automatically() {
             self.notify_guard(session);
@@ -361,7 +369,16 @@ impl Record {
         counters.phases(&phases);
         // Nothing was kept of a request that began before the live tail did.
         let is_worth_showing = || self.is_described() || self.reason.is_some();
-        if session.is_observed() && is_worth_showing() || self.access_log == Some(true) {
+        let waited_us = self.first_byte_us.unwrap_or(total_us);
+        let is_kept = worker.tail.recent().is_some()
+            && RecentRequests::keeps(
+                self.status,
+                self.grpc_status,
+                self.reason.is_some(),
+                waited_us,
+            );
+        if (is_kept || session.is_observed()) && is_worth_showing() || self.access_log == Some(true)
+        {
             self.tell(session, phases, total_us, self.rule.map_or("", |rule| *rule.0));
         }
         if self.is_traced(session) && self.is_described() {
@@ -389,7 +406,7 @@ impl Record {
     /// Counts the failure of a whole connection of HTTP/2, which is no request's, and writes it down like one.
     pub(crate) fn connection_failed(session: &Session, reason: FailureReason, detail: &str) {
         session.counters.failure(reason);
-        if session.is_observed() {
+        if session.records_failures() {
             let now_us = session.worker.context.clock.now_us();
             let protocol = protocol_name(session, "");
             let record = Self { protocol, reason: Some(reason), ..Self::new(now_us, now_us) };
@@ -406,7 +423,7 @@ impl Record {
         (reason, detail): (FailureReason, &str),
     ) {
         session.counters.failure(reason);
-        if session.is_observed() {
+        if session.records_failures() {
             let total_us = session.worker.context.clock.now_us().saturating_sub(start_us);
             let mut record = Self { reason: Some(reason), ..Self::new(start_us, start_us) };
             record.keep_line(session, "", [b"", b"", server_name.as_bytes()]);
@@ -443,6 +460,8 @@ impl Record {
         let start_ms = worker.context.clock.coarse_unix_ms().saturating_sub(total_us / 1_000);
         let none = LogFields::default();
         let filters = self.filters.as_deref().unwrap_or(&none);
+        let awaited_pool = self.awaited_pool.as_ref().map(|pool| pool.name());
+        let awaited_pool = awaited_pool.as_deref().unwrap_or_default();
         let record = AccessRecord {
             request_id,
             trace_id: self.identity.trace.map_or(0, |trace| trace.context.trace_id),
@@ -461,7 +480,7 @@ impl Record {
             compression: filters.compression,
             // Names of rules are text.
             rule: std::str::from_utf8(self.part(5)).unwrap_or_default(),
-            pool: self.chosen.as_ref().map_or("", |chosen| chosen.pool.name()),
+            pool: self.chosen.as_ref().map_or(awaited_pool, |chosen| chosen.pool.name()),
             member: self.chosen.as_ref().map(|chosen| &*chosen.member.name),
             attempts: self.attempt_count,
             received_bytes: self.received_bytes,
@@ -485,9 +504,7 @@ impl Record {
         {
             worker.log(&record);
         }
-        if worker.tail.is_on() {
-            worker.tail.offer(&record, worker.context.clock.coarse_unix_ms());
-        }
+        worker.tail.publish(worker.context.index, &record, worker.context.clock.coarse_unix_ms());
     }
 
     fn part(&self, index: usize) -> &[u8] {

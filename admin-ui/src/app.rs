@@ -1,10 +1,10 @@
 //! The page's frame: language, session, navigation, and which page is shown.
 
+mod sidebar;
 mod theme;
 
 use ballast_client::{Client, Method, Request};
 use ballast_model::status::ClusterStatus;
-use ballast_model::{Kind, Role};
 use futures_util::future::join;
 use leptos::mount::mount_to_body;
 use leptos::prelude::*;
@@ -13,20 +13,20 @@ use leptos_router::components::{A, Router};
 use leptos_router::hooks::use_location;
 
 use crate::components::{
-    Badge, Button, Failure, Icon, Loading, Look, Symbol, Toaster, Toasts, Tone, Why, focus_first,
-    is_focus_lost, symbol_of,
+    Badge, Button, Failure, Help, Icon, Loading, Look, Symbol, Toaster, Toasts, Tone, Why,
+    focus_first, is_focus_lost,
 };
 use crate::drafts::Drafts;
 use crate::editor::{Editor, EditorDialogs};
 use crate::format;
 use crate::i18n::{self, Language, say, tr};
-use crate::kind;
 use crate::live::{Link, Live};
+use crate::navigation;
 use crate::pages::{MustEnrol, Palette, PendingNotices, SetUp, SignIn, SignInAgain, SiteForm};
 use crate::parts;
 use crate::route::Page;
 use crate::session::{Session, Stage};
-use theme::ThemeSwitch;
+use sidebar::Sidebar;
 
 /// Where the browser keeps the language that was chosen.
 const LANGUAGE_KEY: &str = "ballast.language";
@@ -147,6 +147,8 @@ fn Shell() -> impl IntoView {
     parts::prefetch_chunks(live);
     let cluster = move || live.status.with(|s| s.as_ref().map(|s| s.cluster_name.clone()));
     let user = move || session.user();
+    let path = use_location().pathname;
+    let part = Signal::derive(move || navigation::manual_for(&path.read()).to_owned());
     view! {
         <a class="skip" href="#main">
             {tr!("Skip to content")}
@@ -160,6 +162,7 @@ fn Shell() -> impl IntoView {
                 <span class="cluster-name">{cluster}</span>
                 <span class="spacer"></span>
                 <Palette />
+                <Help part />
                 <LinkBadge />
                 <LanguageSwitch />
                 <A href="/account" attr:class="user" attr:title=tr!("Signed in" @ "user")>
@@ -173,7 +176,7 @@ fn Shell() -> impl IntoView {
                     press=move || session.sign_out(toasts)
                 />
             </header>
-            <Navigation />
+            <Sidebar />
             <main id="main" tabindex="-1">
                 <StaleNotice />
                 <NoQuorumNotice />
@@ -185,56 +188,6 @@ fn Shell() -> impl IntoView {
         <MustEnrol />
         <Toaster />
     }
-}
-
-/// Where everything is, in groups.
-#[component]
-fn Navigation() -> impl IntoView {
-    let session = Session::here();
-    let overview = link("/".to_owned(), Symbol::Overview, tr!("Overview"));
-    let all = |kinds: &[Kind]| {
-        let of_kind =
-            |kind: &Kind| link(kind::list_path(*kind), symbol_of(*kind), kind::many(*kind));
-        kinds.iter().map(of_kind).collect_view()
-    };
-    view! {
-        <nav class="sidebar" aria-label=tr!("Main")>
-            {overview}
-            {link("/measurements".to_owned(), Symbol::Measurements, tr!("Metrics"))}
-            <Show when=move || session.may(Role::Operator)>
-                {link("/security".to_owned(), Symbol::Security, tr!("Security"))}
-            </Show>
-            {link("/sites".to_owned(), Symbol::Language, tr!("Sites"))}
-            {all(kind::TRAFFIC)}
-            {link("/mesh".to_owned(), Symbol::Mesh, tr!("Service mesh"))}
-            {link("/map".to_owned(), Symbol::Map, tr!("Map"))}
-            <p class="nav-head">{tr!("Cluster")}</p>
-            {link("/ha".to_owned(), Symbol::HighAvailability, tr!("High availability"))}
-            {link("/global-dns".to_owned(), Symbol::Regions, tr!("Global DNS"))}
-            {link("/nodes".to_owned(), Symbol::Nodes, tr!("Nodes"))}
-            {all(&[Kind::Notifier])}
-            {link("/changes".to_owned(), Symbol::Waiting, tr!("Changes"))}
-            {link("/audit".to_owned(), Symbol::Audit, tr!("Audit trail"))}
-            <Show when=move || session.may(Role::Admin)>
-                <p class="nav-head">{tr!("Access")}</p>
-                {all(kind::ACCESS)}
-                {link("/settings".to_owned(), Symbol::Settings, tr!("Settings"))}
-            </Show>
-            {link("/account".to_owned(), Symbol::Account, tr!("My account"))}
-            <ThemeSwitch />
-        </nav>
-    }
-}
-
-fn link(href: String, symbol: Symbol, text: &'static str) -> AnyView {
-    let exact = href == "/";
-    view! {
-        <A href exact attr:title=text>
-            <Icon symbol />
-            <span>{text}</span>
-        </A>
-    }
-    .into_any()
 }
 
 /// The mark: a hull, level because of what it carries.

@@ -10,11 +10,13 @@ mod dialog;
 mod field;
 mod files;
 mod finder;
+mod help;
 mod icon;
 mod list;
 mod object;
 mod recall;
 mod state;
+mod switch;
 mod toast;
 
 pub(crate) use badge::{Badge, ConditionBadge, HealthBadge, Tone};
@@ -28,13 +30,15 @@ pub(crate) use field::{
 };
 pub(crate) use files::{FileButton, TextOrFiles};
 pub(crate) use finder::Finder;
+pub(crate) use help::Help;
 pub(crate) use icon::Icon;
-pub(crate) use list::{BulkAction, Column, List, RowActions};
+pub(crate) use list::{BulkAction, Column, List, RowActions, state_badge};
 pub(crate) use object::{Copyable, ObjectLink, Snippets, UsedBy, Uses};
 pub(crate) use recall::recalled;
 pub(crate) use state::{
     Concerns, Empty, EnglishDetail, Failure, Foreign, Loading, Said, Table, Why,
 };
+pub(crate) use switch::Switch;
 pub(crate) use toast::{Toaster, Toasts, Undo};
 
 pub(crate) use crate::kind::symbol_of;

@@ -22,6 +22,18 @@ pub(crate) struct Declared {
     pub(crate) traffic_groups: Vec<Resource<TrafficGroupSpec>>,
 }
 
+impl Declared {
+    /// The other pools in which a member with the same address and port as `member` is enabled.
+    pub(crate) fn also_enabled_in(&self, pool: &str, member: &MemberSpec) -> Vec<String> {
+        let is_same = |it: &MemberSpec| {
+            it.admin_state == AdminState::Enabled
+                && (it.socket_address(), &it.path) == (member.socket_address(), &member.path)
+        };
+        let others = self.pools.iter().filter(|it| it.name != pool);
+        others.filter(|it| it.spec.members.iter().any(is_same)).map(|it| it.name.clone()).collect()
+    }
+}
+
 /// The displayed fields of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]

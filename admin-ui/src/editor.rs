@@ -7,6 +7,7 @@ mod code;
 mod conflicts;
 mod delete_dialog;
 mod dialog;
+mod entry;
 mod fields;
 mod inputs;
 mod lists;
@@ -15,6 +16,7 @@ mod rule_files;
 mod rule_form;
 mod rule_table;
 mod script_test;
+mod settings;
 mod state;
 
 use std::sync::OnceLock;
@@ -33,10 +35,17 @@ use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
 use crate::session::{Session, explain};
+use crate::site::unused_name;
 use state::FormState;
 
 pub(crate) use dialog::{EditorDialogs, Form};
+pub(crate) use entry::Entry;
 pub(crate) use policy::PolicyRules;
+pub(crate) use rule_table::spans;
+pub(crate) use settings::settings_tab;
+
+/// How much of its owner's name a supporting resource gets.
+const SUPPORTING_STEM_MAX_CHARS: usize = 44;
 
 /// The handle through which pages open the editor. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -69,6 +78,8 @@ pub(crate) struct FormRequest {
     editor: Editor,
     /// Receives the name of the resource once it is saved.
     created: Option<Callback<String>>,
+    /// The only list entry that the form shows. Without it, the form shows the whole resource.
+    entry: Option<Entry>,
 }
 
 #[derive(Clone)]
@@ -105,6 +116,12 @@ enum Origin {
     },
     Copy(String),
     There(String),
+}
+
+impl FormRequest {
+    fn new(editor: Editor, kind: Kind, title: String, origin: Origin) -> Self {
+        Self { kind, title, origin, editor, created: None, entry: None }
+    }
 }
 
 impl Editor {
@@ -153,6 +170,12 @@ impl Editor {
         self.open(kind, kind::new_text(kind), Origin::Blank);
     }
 
+    /// Opens the form for a new resource, and passes its name to `created` once it is saved.
+    pub(crate) fn create_then(self, kind: Kind, created: Callback<String>) {
+        let request = FormRequest::new(self, kind, kind::new_text(kind), Origin::Blank);
+        self.opened.set(Some(FormRequest { created: Some(created), ..request }));
+    }
+
     /// Creates a resource with an empty spec, such as a pool without members.
     pub(crate) fn create_empty(self, kind: Kind) {
         self.open(kind, kind::new_text(kind), Origin::Empty);
@@ -182,20 +205,37 @@ impl Editor {
     }
 
     fn open(self, kind: Kind, title: String, origin: Origin) {
-        self.opened.set(Some(FormRequest { kind, title, origin, editor: self, created: None }));
+        self.opened.set(Some(FormRequest::new(self, kind, title, origin)));
+    }
+
+    /// Opens the form for one entry of a resource's list, such as a route or a member.
+    pub(crate) fn edit_entry(self, kind: Kind, name: &str, title: String, entry: Entry) {
+        let request = FormRequest::new(self, kind, title, Origin::There(name.to_owned()));
+        self.opened.set(Some(FormRequest { entry: Some(entry), ..request }));
+    }
+
+    /// The document of a new resource that supports `owner`. It has the owner's labels, and an unused name.
+    pub(crate) fn supporting(
+        self,
+        owner: &ResourceRef,
+        kind: Kind,
+        suffix: &str,
+        spec: Value,
+    ) -> Value {
+        let index = self.live.index.read_untracked();
+        let stem: String = owner.name.chars().take(SUPPORTING_STEM_MAX_CHARS).collect();
+        let name =
+            unused_name(&format!("{stem}-{suffix}"), |name| index.find(kind, name).is_some());
+        let labels = json!(index.find(owner.kind, &owner.name).map(|it| &it.labels));
+        self.labeled(kind, json!({ "name": name, "spec": spec }), labels)
     }
 
     /// Creates a resource in a second dialog, leaving the current form as it is.
     fn create_related(self, kind: Kind, name: String, labels: Value, created: Callback<String>) {
         let Some(editor) = self.related.get_value() else { return };
         let (title, origin) = (kind::new_text(kind), Origin::Related { name, labels });
-        editor.opened.set(Some(FormRequest {
-            kind,
-            title,
-            origin,
-            editor,
-            created: Some(created),
-        }));
+        let request = FormRequest::new(editor, kind, title, origin);
+        editor.opened.set(Some(FormRequest { created: Some(created), ..request }));
     }
 
     /// Loads the document for the form.

@@ -9,6 +9,7 @@ mod notes;
 mod pointers;
 pub(crate) mod rules;
 mod schema;
+pub(crate) mod sections;
 
 use std::collections::BTreeMap;
 
@@ -157,6 +158,11 @@ impl Forms {
 }
 
 impl Field {
+    /// The help text as it is shown, without backticks.
+    pub(crate) fn hint(&self) -> String {
+        self.help.chosen().replace('`', "")
+    }
+
     /// Whether the field applies, given the values of its siblings in `parent`.
     pub(crate) fn applies(&self, parent: &Value) -> bool {
         let Some((sibling, words)) = &self.when else { return true };
@@ -201,15 +207,6 @@ impl Variant {
             Form::Wrapped(_) => value.get(word).is_some(),
         }
     }
-}
-
-/// Splits a help text into its first sentence and the rest, and removes the backticks.
-pub(crate) fn split_help(text: &str) -> (String, String) {
-    let text = text.replace('`', "");
-    let end =
-        text.find(". ").map(|at| at + 1).or_else(|| text.find('。').map(|at| at + '。'.len_utf8()));
-    let (first, rest) = text.split_at(end.unwrap_or(text.len()));
-    (first.to_owned(), rest.trim().to_owned())
 }
 
 /// The name of the type of a kind's `spec`.

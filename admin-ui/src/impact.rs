@@ -5,6 +5,9 @@ use ballast_model::{Diagnostic, Plan};
 
 use crate::i18n::say;
 
+/// The codes of the warnings about rules that do not do what they seem to.
+const RULE_WARNINGS: [&str; 3] = ["guard_bypassed", "path_wildcard", "rule_unreachable"];
+
 /// The possibly unintended consequences of a change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Impact {
@@ -20,6 +23,12 @@ impl Impact {
         }
         concerns.sort_by_key(|concern| concern.severity != Severity::Critical);
         Self { concerns }
+    }
+
+    /// The warnings about rules that are bypassed or never match.
+    pub(crate) fn about_rules(&self) -> impl Iterator<Item = &Diagnostic> {
+        let about = |code: &'static str| self.concerns.iter().filter(move |it| it.code == code);
+        RULE_WARNINGS.into_iter().flat_map(about)
     }
 
     /// Whether the change would cause an outage for clients that are currently served.

@@ -49,6 +49,11 @@ impl Index {
         of_kind.map(|(resource, _)| resource.name.clone()).collect()
     }
 
+    /// Whether there is a resource of this kind.
+    pub(crate) fn has_any(&self, kind: Kind) -> bool {
+        self.items.range(reference(kind, "")..).next().is_some_and(|(it, _)| it.kind == kind)
+    }
+
     /// Looks up a resource.
     pub(crate) fn find(&self, kind: Kind, name: &str) -> Option<&IndexedResource> {
         self.items.get(&reference(kind, name))

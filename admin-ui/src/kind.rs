@@ -5,23 +5,6 @@ use ballast_model::{Kind, Role};
 use crate::i18n::{self, say, tr};
 use crate::symbol::Symbol;
 
-/// The kinds that handle traffic, in the order of the navigation.
-pub(crate) const TRAFFIC: &[Kind] = &[
-    Kind::VirtualServer,
-    Kind::Pool,
-    Kind::Monitor,
-    Kind::Policy,
-    Kind::Script,
-    Kind::WafRuleSet,
-    Kind::Certificate,
-    Kind::AcmeAccount,
-    Kind::Region,
-    Kind::JwtProvider,
-    Kind::CredentialSet,
-];
-/// The kinds under "Access".
-pub(crate) const ACCESS: &[Kind] = &[Kind::User, Kind::Team, Kind::Token, Kind::IdentityProvider];
-
 /// The singular name for use in a sentence, the plural name for headings, a description of the purpose, and the symbol.
 #[expect(clippy::too_many_lines, reason = "a table")]
 fn describe(kind: Kind) -> (&'static str, &'static str, &'static str, Symbol) {

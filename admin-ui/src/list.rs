@@ -36,6 +36,8 @@ pub(crate) struct Row {
 pub(crate) enum Cell {
     /// Members by condition.
     Counts(Counts),
+    /// A whole number that can be changed in place, and the label of its input.
+    Editable(u16, String),
     /// A member's condition, the reason for it, and the monitor that failed.
     Member(Condition, String, Option<String>),
     /// The text and target of a link.
@@ -158,6 +160,9 @@ pub(crate) fn range<'a>(order: &'a [String], anchor: &str, name: &str) -> Option
 fn compare(a: &Cell, b: &Cell) -> Ordering {
     match (a, b) {
         (Cell::Number(a, _), Cell::Number(b, _)) => a.total_cmp(b),
+        (Cell::Number(a, _), Cell::Editable(b, _)) => a.total_cmp(&f64::from(*b)),
+        (Cell::Editable(a, _), Cell::Number(b, _)) => f64::from(*a).total_cmp(b),
+        (Cell::Editable(a, _), Cell::Editable(b, _)) => a.cmp(b),
         (Cell::State { rank: a, .. }, Cell::State { rank: b, .. }) => a.cmp(b),
         (Cell::Member(a, ..), Cell::Member(b, ..)) => urgency(*a).cmp(&urgency(*b)),
         (Cell::Link(a, _), Cell::Link(b, _)) | (Cell::Text(a), Cell::Text(b)) => natural(a, b),
@@ -178,7 +183,7 @@ fn urgency(condition: Condition) -> u8 {
         Condition::Partial => 1,
         Condition::Checking => 2,
         Condition::Draining => 3,
-        Condition::Disabled => 4,
+        Condition::Drained | Condition::Disabled => 4,
         Condition::Offline => 5,
         Condition::Standby => 6,
         Condition::Unmonitored => 7,

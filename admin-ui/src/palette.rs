@@ -9,12 +9,12 @@ use ballast_model::status::ClusterStatus;
 use ballast_model::{Kind, MemberSpec, ResourceRef};
 
 use crate::declared::Declared;
-use crate::i18n::{sentence, tr};
+use crate::i18n::{say, sentence, tr};
 use crate::index::{Index, reference};
-use crate::kind;
 use crate::site::hosts::{is_subdomain, searched, shown};
 use crate::site::listing::Listed;
 use crate::summary::unserved;
+use crate::{forms, kind, manual, request_search};
 
 /// Maximum number of results. The user can narrow the search to find the others.
 pub(crate) const SHOWN_MAX_COUNT: usize = 50;
@@ -24,6 +24,8 @@ const PROBLEM_MAX_COUNT: usize = 8;
 /// The destination of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PaletteTarget {
+    /// A part of the manual.
+    Manual(&'static str),
     /// The form for a new resource.
     New(Kind),
     /// The page at this URL path.
@@ -62,6 +64,7 @@ impl PaletteTarget {
     /// A short label for the kind of destination.
     pub(crate) fn what(&self) -> &'static str {
         match self {
+            Self::Manual(_) => tr!("manual"),
             Self::New(_) => tr!("new"),
             Self::Page(_) => tr!("page"),
             Self::Resource(resource) => kind::one(resource.kind),
@@ -72,6 +75,7 @@ impl PaletteTarget {
     /// The URL path of its page. `None` for a resource that does not exist yet.
     pub(crate) fn path(&self) -> Option<String> {
         match self {
+            Self::Manual(part) => Some(manual::url(part)),
             Self::New(_) => None,
             Self::Page(path) => Some(path.clone()),
             // A traffic group's owner and its failover action are on the list page.
@@ -158,6 +162,8 @@ fn tasks(path: &str) -> &'static str {
         "/security" => tr!(
             "Look up a WAF block ID\nBan or unban a client\nWAF exclusions and browser challenge"
         ),
+        "/requests" => tr!("Look up a request ID\nRecent failed, denied and slow requests"),
+        "/servers" => tr!("Take a machine out of all its pools for patching"),
         "/sites" => tr!("List domains\nDelete a site"),
         "/nodes" => tr!("Join, replace or remove a node\nRestore quorum"),
         "/policies" => {
@@ -210,6 +216,52 @@ pub(crate) fn entries(
         }
     }
     entries
+}
+
+/// The features and groups of settings, each of which leads to its part of the manual.
+pub(crate) fn features() -> Vec<Entry> {
+    let entry = |part, title: &str, others: &str| {
+        Entry::new(PaletteTarget::Manual(part), title.to_owned(), "", others.to_owned())
+    };
+    let topics = manual::topics().into_iter().map(|(part, text)| {
+        let (title, others) = text.split_once('\n').unwrap_or((text, ""));
+        entry(part, title, others)
+    });
+    let settings = Kind::ALL.iter().flat_map(|&kind| {
+        forms::sections::of(kind).into_iter().map(move |section| {
+            let title = say!(
+                "{section} ({kind} settings)",
+                section = section.title,
+                kind = kind::one(kind)
+            );
+            let fields = section.fields.replace('_', " ").replace("http/", "");
+            entry(section.manual, &title, &format!("{}\n{fields}", section.hint))
+        })
+    });
+    topics.chain(settings).collect()
+}
+
+/// The result that looks up what was typed as a request ID, if it looks like one.
+pub(crate) fn request_lookup(typed: &str) -> Option<SearchResult> {
+    let id = request_search::pasted_id(typed)?;
+    let goal = PaletteTarget::Page(format!("/requests?q={id}"));
+    Some(SearchResult {
+        goal,
+        title: tr!("Find a request").to_owned(),
+        note: id.to_owned(),
+        is_wrong: false,
+    })
+}
+
+/// The result that leads to the Servers page, if an IP address was typed.
+pub(crate) fn server_lookup(typed: &str) -> Option<SearchResult> {
+    let address = typed.trim().parse::<std::net::IpAddr>().ok()?;
+    Some(SearchResult {
+        goal: PaletteTarget::Page(format!("/servers?q={address}")),
+        title: tr!("Servers").to_owned(),
+        note: address.to_string(),
+        is_wrong: false,
+    })
 }
 
 /// Adds an entry for each domain of the sites, and makes their pools searchable by domain.
@@ -278,6 +330,7 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<SearchResult>, usize)
             PaletteTarget::Page(_) => 0,
             PaletteTarget::Resource(_) | PaletteTarget::Site(_) => 1,
             PaletteTarget::New(_) => 2,
+            PaletteTarget::Manual(_) => 3,
         };
         Some(((rank, order, entry.title.len(), place), line))
     };

@@ -16,7 +16,8 @@ use crate::live::Live;
 use crate::pages::{
     Account, Audit, Change, Changes, Enrol, GlobalDns, HighAvailability, Import, Map, Mesh,
     Metrics, NewSite, Nodes, Object, Objects, OfflineDomains, PaletteSearch, PaletteState, Pool,
-    Pools, Security, Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
+    Pools, Requests, Security, Servers, Settings, Sites, Tokens, User, Users, VirtualServer,
+    VirtualServers,
 };
 
 /// A view that is rendered by a lazily loaded chunk.
@@ -67,6 +68,8 @@ pub(crate) enum TrafficPage {
     Objects,
     Pool,
     Pools,
+    Requests,
+    Servers,
     Sites,
     VirtualServer,
     VirtualServers,
@@ -124,6 +127,8 @@ fn traffic(page: TrafficPage) -> ChunkView {
         TrafficPage::Objects => view! { <Objects /> }.into_any(),
         TrafficPage::Pool => view! { <Pool /> }.into_any(),
         TrafficPage::Pools => view! { <Pools /> }.into_any(),
+        TrafficPage::Requests => view! { <Requests /> }.into_any(),
+        TrafficPage::Servers => view! { <Servers /> }.into_any(),
         TrafficPage::Sites => view! { <Sites /> }.into_any(),
         TrafficPage::VirtualServer => view! { <VirtualServer /> }.into_any(),
         TrafficPage::VirtualServers => view! { <VirtualServers /> }.into_any(),

@@ -6,7 +6,6 @@ use leptos::prelude::*;
 use leptos_router::hooks::use_url;
 use leptos_router::location::{BrowserUrl, LocationProvider as _};
 use leptos_router::params::ParamsMap;
-use web_sys::{ScrollIntoViewOptions, ScrollLogicalPosition};
 
 use crate::components::{focus_first, is_focus_lost};
 use crate::pages::{NotFound, Overview};
@@ -37,7 +36,6 @@ pub(crate) fn Page() -> impl IntoView {
         let is_first_page = is_first.get_value();
         is_first.set_value(false);
         request_animation_frame(move || {
-            reveal_current_link();
             match (is_focus_lost(), is_first_page) {
                 (false, _) => {}
                 (true, true) => reset_focus(),
@@ -55,17 +53,6 @@ fn focus_main() {
     let (x, y) = (window().scroll_x().unwrap_or_default(), window().scroll_y().unwrap_or_default());
     focus_first("#main");
     window().scroll_to_with_x_and_y(x, y);
-}
-
-/// Scrolls the current page's link into view. On a phone, the navigation bar is wider than the screen.
-fn reveal_current_link() {
-    let link = document().query_selector(".sidebar [aria-current='page']").ok().flatten();
-    if let Some(link) = link {
-        let options = ScrollIntoViewOptions::new();
-        options.set_block(ScrollLogicalPosition::Nearest);
-        options.set_inline(ScrollLogicalPosition::Nearest);
-        link.scroll_into_view_with_scroll_into_view_options(&options);
-    }
 }
 
 /// Makes the first Tab press reach the first link. Otherwise, browsers continue from the position of the sign-in form,
@@ -105,7 +92,9 @@ fn page_at(path: &str) -> AnyView {
         ["nodes"] => LazyView::Cluster(ClusterPage::Nodes),
         ["pools"] => LazyView::Traffic(TrafficPage::Pools),
         ["pools", _] => LazyView::Traffic(TrafficPage::Pool),
+        ["requests"] => LazyView::Traffic(TrafficPage::Requests),
         ["security"] => LazyView::Cluster(ClusterPage::Security),
+        ["servers"] => LazyView::Traffic(TrafficPage::Servers),
         ["settings"] => LazyView::Cluster(ClusterPage::Settings),
         ["sites"] => LazyView::Traffic(TrafficPage::Sites),
         ["tokens"] => LazyView::Cluster(ClusterPage::Tokens),

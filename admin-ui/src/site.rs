@@ -1,5 +1,6 @@
 //! The new site form: its input, and the single configuration document with all resources that the site needs.
 
+pub(crate) mod edits;
 pub(crate) mod hosts;
 pub(crate) mod listing;
 pub(crate) mod removal;
@@ -270,7 +271,7 @@ fn free_name(index: &Index, kind: Kind, wanted: &str) -> String {
     unused_name(wanted, |name| index.find(kind, name).is_some())
 }
 
-fn unused_name(wanted: &str, is_used: impl Fn(&str) -> bool) -> String {
+pub(crate) fn unused_name(wanted: &str, is_used: impl Fn(&str) -> bool) -> String {
     let numbered = (2_u32..).map(|number| format!("{wanted}-{number}"));
     let mut names = std::iter::once(wanted.to_owned()).chain(numbered);
     names.find(|name| !is_used(name)).unwrap_or_default()

@@ -283,6 +283,8 @@ pub(crate) enum Condition {
     Checking,
     /// The operator draws its load away.
     Draining,
+    /// Its drain has reached the deadline, and nothing is in flight.
+    Drained,
     /// The operator took it out of new load.
     Disabled,
     /// The operator took it out of all load.
@@ -308,11 +310,6 @@ impl MemberRow {
     /// Requests or connections in flight, on all nodes.
     pub(crate) fn in_flight(&self) -> u64 {
         self.seen.iter().map(|seen| seen.status.in_flight).sum()
-    }
-
-    /// Requests of all nodes that failed on its side.
-    pub(crate) fn failures_total(&self) -> u64 {
-        self.seen.iter().map(|seen| seen.status.failures_total).sum()
     }
 }
 
@@ -386,6 +383,17 @@ pub(crate) struct HostName {
     pub(crate) addresses: BTreeSet<String>,
     /// Nodes that can't resolve it now, and why.
     pub(crate) faults: Vec<(String, String)>,
+}
+
+/// Marks the members whose drain is finished at `now_ms`.
+pub(crate) fn with_finished_drains(mut rows: Vec<MemberRow>, now_ms: u64) -> Vec<MemberRow> {
+    for row in rows.iter_mut().filter(|row| row.condition == Condition::Draining) {
+        let is_due = row.spec.drain_until_ms.is_some_and(|until_ms| until_ms <= now_ms);
+        if is_due && row.lagging.is_empty() && row.in_flight() == 0 {
+            row.condition = Condition::Drained;
+        }
+    }
+    rows
 }
 
 /// Counts members by condition.

@@ -16,11 +16,13 @@ pub(crate) enum Symbol {
     Down,
     Draining,
     Edit,
+    Help,
     HighAvailability,
     Language,
     Leader,
     Map,
     Measurements,
+    Menu,
     Mesh,
     Move,
     Nodes,
@@ -76,6 +78,10 @@ impl Symbol {
             Self::Account => {
                 "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M8 4.25a2.1 2.1 0 1 0 0 4.2 2.1 2.1 0 0 0 0-4.2M3.9 12.6a4.5 4.5 0 0 1 8.2 0"
             }
+            Self::Help => {
+                "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M6.1 6.4a1.95 1.95 0 1 1 2.8 1.75c-.6.3-.9.6-.9 1.1M8 11.4h.01"
+            }
+            Self::Menu => "M2.5 4h11M2.5 8h11M2.5 12h11",
             Self::Add => "M8 3v10M3 8h10",
             Self::ArrowDown => "M8 3v10M4 9.25 8 13l4-3.75",
             Self::ArrowUp => "M8 13V3M4 6.75 8 3l4 3.75",

@@ -8,6 +8,7 @@ mod bulk;
 mod members;
 mod mesh;
 mod nodes;
+mod servers;
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ import { type APIRequestContext, expect, type Locator, type Page, request, test 
 
 import { type Api, Appliance, PASSWORD, USER, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
-import { clicks, editor, shot, signIn } from "./support/console";
+import { clicks, editor, go, shot, signIn } from "./support/console";
 import { Origin, spread } from "./support/origin";
 
 const [BLUE, GREEN] = ["blue", "green"].map((name) => new Origin(name));
@@ -133,7 +133,7 @@ test("drafts from several pages are applied together as a confirmed commit", asy
   await made.getByRole("button", { name: "Keep as draft" }).click();
   await expect(made).toBeHidden();
 
-  await page.getByRole("link", { name: "Virtual servers", exact: true }).click();
+  await go(page, "Virtual servers");
   await page.getByRole("link", { name: "shop", exact: true }).click();
   await page.getByRole("button", { name: "Edit", exact: true }).click();
   const changed = await editor(page, "Edit virtual server shop");

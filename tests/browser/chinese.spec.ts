@@ -4,7 +4,7 @@ import { expect, type Locator, type Page, test } from "@playwright/test";
 
 import { type Api, Appliance, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
-import { shot, signIn } from "./support/console";
+import { go, shot, signIn } from "./support/console";
 import { Origin } from "./support/origin";
 
 const PASSPHRASE = "a staple for the horse";
@@ -130,7 +130,7 @@ test("the history and the audit trail", async ({ page }) => {
   await open(page, "/changes");
   const lines = page.locator(".past > li").filter({ hasText: "slow" });
   await expect(lines.first()).toContainText("检查间隔 5000 → 6000");
-  await page.getByRole("navigation").getByRole("link", { name: "审计日志" }).click();
+  await go(page, "审计日志");
   await expect(page.getByRole("heading", { name: "审计日志", exact: true })).toBeVisible();
   await expect(lines.last()).toContainText("创建了");
 });
@@ -160,7 +160,7 @@ test("a port that is in use, and keys that cannot be fetched", async ({ page }) 
   await page.getByRole("dialog").getByLabel("端口", { exact: true }).fill(`${origin.port}`);
   await page.getByRole("dialog").getByRole("button", { name: "保存" }).click();
   await expect(page.locator(".toast.bad")).toContainText("应用失败，原因见概览");
-  await page.getByRole("link", { name: "节点", exact: true }).click();
+  await go(page, "节点");
   await expect(page.getByRole("table")).toContainText(`虚拟服务器 taken：127.0.0.1:${origin.port} 已被其他进程占用`);
   await page.getByRole("link", { name: "概览" }).click();
   await expect(page.getByLabel("集群健康状况")).toContainText("代理模块出现错误：虚拟服务器 taken：");

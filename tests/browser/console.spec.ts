@@ -6,7 +6,7 @@ import { expect, type Locator, type Page, test } from "@playwright/test";
 
 import { type Api, Appliance, PASSWORD, USER, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
-import { clicks, editor, row, shot, signIn as signInAt } from "./support/console";
+import { clicks, editor, go, row, shot, signIn as signInAt } from "./support/console";
 import { Origin, spread } from "./support/origin";
 
 const ORIGINS = ["web-1", "web-2", "web-3"].map((name) => new Origin(name));
@@ -267,7 +267,7 @@ test("who would turn clients away is told first, and can go back", async ({ page
   await expect(state(page, "only")).toContainText("Disabled");
   await expect.poll(() => spread(lonePort, 3)).toEqual({ "status 503": 3 });
 
-  await page.getByRole("link", { name: "Virtual servers" }).first().click();
+  await go(page, "Virtual servers");
   await expect(row(page, "blog"), "its badge is red, with the reason").toContainText("Unavailable");
   await shot(page, "virtual-servers");
   await page.getByRole("button", { name: "Undo" }).click();
@@ -317,7 +317,7 @@ test("every kind is made in the same way", async ({ page }) => {
   await expect(row(page, "slower")).toBeVisible();
   await expect(page.getByRole("link", { name: "slow", exact: true })).toHaveCount(0);
 
-  await page.getByRole("link", { name: "Tokens" }).click();
+  await go(page, "Tokens");
   await page.getByRole("button", { name: "New token" }).click();
   const token = await editor(page, "New token");
   await token.getByLabel("Name", { exact: true }).fill("ci");

@@ -15,7 +15,7 @@ import { expect, type Locator, type Page, test } from "@playwright/test";
 import { type Api, Appliance, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
 import { certificate } from "./support/certificate";
-import { row, shot, signIn } from "./support/console";
+import { go, row, shot, signIn } from "./support/console";
 import { Operator } from "./support/operator";
 import { Origin } from "./support/origin";
 import { Pebble } from "./support/pebble";
@@ -90,7 +90,7 @@ test("a second HTTPS site on the same port gets an ACME certificate in at most 8
   await put("acme-accounts", "pebble", { directory_url: pebble.directoryUrl, ca_pem: pebble.apiPem, terms_of_service_agreed: true });
   await signIn(page, appliance.url);
   const operator = new Operator(page, "mouse");
-  await operator.press(page.getByRole("navigation").getByRole("link", { name: "Virtual servers" }));
+  await go(page, "Virtual servers", (it) => operator.press(it));
   await operator.press(page.getByRole("link", { name: "New site" }));
   await operator.choose(choice(page, "Protocol"), "HTTPS");
   // The test must not depend on port 80 of this machine.

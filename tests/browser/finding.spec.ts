@@ -9,7 +9,7 @@ import { expect, type Locator, type Page, request, test } from "@playwright/test
 
 import { type Api, Appliance, PASSWORD, USER, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
-import { clicks, editor, row, shot, signIn } from "./support/console";
+import { clicks, editor, go, row, shot, signIn } from "./support/console";
 
 const SITE_COUNT = 300;
 const PASSPHRASE = "a staple for the horse";
@@ -77,7 +77,7 @@ test("one of 300 virtual servers is found without a click", async ({ page }) => 
 
 test("an empty search suggests unhealthy resources, then recently viewed ones", async ({ page }) => {
   await signIn(page, `${appliance.url}/pools/web`);
-  await page.getByRole("link", { name: "Map", exact: true }).click();
+  await go(page, "Map");
   await page.getByRole("button", { name: /^Search everything/ }).click();
   const options = found(page);
   await expect(options.first()).toContainText("blog");
@@ -109,10 +109,10 @@ test("the map starts with unhealthy sites, and finds a site by its members", asy
   await expect(page.locator(".map-way.pointed"), "the same pool is lit everywhere").toHaveCount(10);
 });
 
-test("a user and a token are created with four clicks", async ({ page }) => {
+test("a user and a token are created with five clicks", async ({ page }) => {
   await signIn(page, appliance.url);
   const count = await clicks(page, async () => {
-    await page.getByRole("link", { name: "Users", exact: true }).click();
+    await go(page, "Users");
     await page.getByRole("button", { name: "New user" }).click();
     const dialog = await editor(page, "New user");
     await dialog.getByLabel("Name", { exact: true }).fill(NEWCOMER);
@@ -125,8 +125,8 @@ test("a user and a token are created with four clicks", async ({ page }) => {
     await page.keyboard.press("Enter");
     await page.getByRole("dialog", { name: "Secret for token ci" }).getByRole("button", { name: "Close" }).click();
   });
-  expect(count).toBe(4);
-  await page.getByRole("link", { name: "Tokens", exact: true }).click();
+  expect(count).toBe(5);
+  await go(page, "Tokens");
   await expect(row(page, "ci")).toContainText("Never expires");
 });
 

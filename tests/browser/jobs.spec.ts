@@ -14,7 +14,7 @@ import { expect, type Locator, type Page, test } from "@playwright/test";
 import { type Api, Appliance, PASSWORD, USER } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
 import { certificate } from "./support/certificate";
-import { editor, row, signIn } from "./support/console";
+import { editor, go, row, signIn } from "./support/console";
 import { Operator, type InputMethod } from "./support/operator";
 import { Lab } from "./support/lab";
 
@@ -72,7 +72,7 @@ const JOBS: Job[] = [
     name: "create a site with a pool, two members and a monitor",
     maxClicks: 3,
     async do(operator) {
-      await operator.press(navigation("Virtual servers"));
+      await operator.press(navigation("Sites"));
       await operator.press(page.getByRole("link", { name: "New site" }));
       await operator.write(text("Name"), "kiosk");
       await operator.write(text("Port"), "8090");
@@ -86,7 +86,7 @@ const JOBS: Job[] = [
     name: "serve a site over HTTPS with a certificate",
     maxClicks: 5,
     async do(operator) {
-      await operator.press(navigation("Virtual servers"));
+      await operator.press(navigation("Sites"));
       await operator.press(page.getByRole("link", { name: "New site" }));
       await operator.write(text("Name"), "secure");
       await operator.choose(page.getByRole("combobox", { name: "Protocol", exact: true }), "HTTPS");
@@ -160,10 +160,10 @@ const JOBS: Job[] = [
   },
   {
     name: "create a user and a token",
-    maxClicks: 4,
+    maxClicks: 5,
     async do(operator) {
       const name = `made-by-${operator.input}`;
-      await operator.press(navigation("Users"));
+      await go(page, "Users", (it) => operator.press(it));
       await operator.press(page.getByRole("button", { name: "New user" }));
       const user = await editor(page, "New user");
       await operator.write(user.getByLabel("Name", { exact: true }), name);
@@ -246,16 +246,17 @@ test("every page is accessible and fits the screen on a phone, in Chinese", asyn
   test.setTimeout(180_000);
   await page.goto(lab.url("node-1"));
   await page.getByRole("button", { name: "简体中文" }).click();
-  const links = page.getByRole("navigation", { name: "主导航" }).getByRole("link");
+  const links = page.locator(".sidebar a[title]");
   await expect(links.first()).toHaveText("概览");
-  expect(await links.count()).toBeGreaterThan(15);
-  // Make the viewport as tall as the page, or axe reports targets behind the bottom bar as too small.
-  await page.setViewportSize({ width: 390, height: 6_000 });
-  for (const link of await links.all()) {
-    await link.click();
+  const titles = await links.evaluateAll((all) => all.map((link) => link.getAttribute("title")!));
+  expect(titles.length).toBeGreaterThan(25);
+  await page.setViewportSize({ width: 390, height: 844 });
+  for (const title of titles) {
+    await go(page, title);
+    await expect(page.locator(".sidebar")).not.toHaveClass(/open/);
     await expectFitting();
   }
-  for (const path of ["/virtual-servers/shop", "/pools/web", "/policies/routing", "/traffic-groups/blue"]) {
+  for (const path of ["/account", "/virtual-servers/shop", "/pools/web", "/policies/routing", "/traffic-groups/blue"]) {
     await page.goto(lab.url("node-1") + path);
     await expectFitting();
   }

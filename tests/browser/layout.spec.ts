@@ -43,15 +43,16 @@ test("an empty cluster leads to the first site", async ({ page }) => {
   await expect(page).toHaveURL(/\/new-site$/);
 });
 
-test("the sidebar fits 900 px with four more pages", async ({ page }) => {
+test("the sidebar has ten entries, and folds away the features that are not in use", async ({ page }) => {
   await signIn(page, appliance.url);
-  await expect(page.getByRole("link", { name: "Settings" })).toBeVisible();
-  const overflow = await page.locator(".sidebar").evaluate((sidebar) => {
-    const link = sidebar.querySelector("a")!;
-    link.after(...[1, 2, 3, 4].map(() => link.cloneNode(true)));
-    return sidebar.scrollHeight - sidebar.clientHeight;
-  });
-  expect(overflow).toBe(0);
+  const links = page.getByRole("navigation", { name: "Main" }).getByRole("link");
+  await expect(links).toHaveCount(10);
+  await links.getByText("High availability").click();
+  await expect(links.getByText("Nodes")).toBeVisible();
+  await expect(page.getByRole("link", { name: "Service mesh" })).toHaveCount(0);
+  await page.getByRole("button", { name: "Show more" }).click();
+  await page.getByRole("link", { name: "Service mesh" }).click();
+  await expect(page).toHaveURL(/\/mesh$/);
   await expect(page.getByRole("button", { name: "Dark theme" })).toBeInViewport({ ratio: 1 });
 });
 

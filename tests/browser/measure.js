@@ -3,6 +3,7 @@
 //
 //   load    the first load with nothing kept from before: bytes as they come, and when the first field can be typed in
 //   list    a key in the search of a list of virtual servers, until the rows that are left are painted
+//   pages   with 500 pools and 1,000 sites, a click on a link to each of the main pages, until its content is painted
 //   watch   the overview stays open
 
 const { chromium } = require("@playwright/test");
@@ -14,7 +15,19 @@ const TYPED = "site-0421";
 /** Longest wait for a page, in ms: thousands of resources take a while. */
 const TIMEOUT_MS = 60_000;
 
-const tasks = { load, list, watch };
+/** The main pages, each with a text that appears only when its data has arrived. */
+const PAGES = {
+  "/sites": "site-0.example.com",
+  "/sites/site-500": "site-500.example.com",
+  "/pools": "pool-0",
+  "/pools/pool-250": "member-49",
+  "/pools/pool-250?tab=settings": "Retries and overload",
+  "/servers": "127.1.0.1",
+  "/virtual-servers/http": "site-0",
+  "/": "Members up",
+};
+
+const tasks = { load, list, pages, watch };
 
 async function main() {
   const browser = await chromium.launch(launchOptions);
@@ -84,6 +97,35 @@ async function list(browser) {
     times_ms.push(...round_ms);
   }
   return { bytes: 0, times_ms };
+}
+
+async function pages(browser) {
+  const page = await signIn(browser, "/requests");
+  await page.getByText("Live", { exact: true }).waitFor();
+  const times_ms = [];
+  for (let round = 0; round < Number(rounds); round += 1) {
+    for (const [path, text] of Object.entries(PAGES)) {
+      const time_ms = await page.evaluate(visit, { path, text, timeout_ms: TIMEOUT_MS });
+      console.error(`${path}: ${Math.round(time_ms)} ms`);
+      times_ms.push(time_ms);
+    }
+  }
+  return { bytes: 0, times_ms };
+}
+
+/** Runs in the browser. Follows a link to `path`, and returns the time until `text` is painted. */
+async function visit({ path, text, timeout_ms }) {
+  const link = Object.assign(document.createElement("a"), { href: path });
+  const started = performance.now();
+  document.body.appendChild(link).click();
+  link.remove();
+  do {
+    if (performance.now() - started > timeout_ms) {
+      throw new Error(`${path} did not show ${text}`);
+    }
+    await new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+  } while (!document.querySelector("main").textContent.includes(text));
+  return performance.now() - started;
 }
 
 async function watch(browser) {

@@ -7,7 +7,7 @@ import path from "node:path";
 import { expect, test } from "@playwright/test";
 
 import { Appliance, freePort } from "./support/appliance";
-import { signIn } from "./support/console";
+import { go, signIn } from "./support/console";
 import { Origin, spread } from "./support/origin";
 
 const SITES = ["shop", "api", "checkout", "images"];
@@ -52,7 +52,7 @@ test("the overview of a busy cluster", async ({ page }) => {
     // Reload the charts with a history that ends near the current rate.
     const shown = await page.locator(".tile-value").first().innerText();
     rate = parseFloat(shown) * (shown.endsWith("k") ? 1_000 : 1);
-    await page.getByRole("link", { name: "Nodes", exact: true }).click();
+    await go(page, "Nodes");
     await page.getByRole("link", { name: "Overview" }).click();
     await expect(page.getByRole("figure")).toHaveCount(3);
     await page.screenshot({ path: path.join(__dirname, "screenshots/readme.png") });

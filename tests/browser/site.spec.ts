@@ -10,7 +10,7 @@ import { expect, type Locator, type Page, request, test } from "@playwright/test
 
 import { type Api, Appliance, PASSWORD, USER, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
-import { clicks, shot, signIn } from "./support/console";
+import { clicks, go, shot, signIn } from "./support/console";
 import { Origin, spread } from "./support/origin";
 
 const API_COUNT = 12;
@@ -76,8 +76,8 @@ test.afterAll(async () => {
 test("the cause of a site's 503 responses is two clicks away", async ({ page }) => {
   await signIn(page, appliance.url);
   const count = await clicks(page, async () => {
-    await page.getByRole("navigation").getByRole("link", { name: "Virtual servers" }).click();
-    await page.getByRole("table").getByRole("link", { name: "shop" }).click();
+    await go(page, "Sites");
+    await page.getByRole("table").getByRole("link", { name: "shop" }).first().click();
     await expect(part(page, "State")).toContainText("Service unavailable");
   });
   expect(count).toBeLessThanOrEqual(2);

@@ -18,8 +18,8 @@ macro_rules! specs {
 }
 
 specs! {
-    autopilot changes chinese console domains filters finding global ground ha import jobs
-    layout making mesh numbers policy readme scope scripts security site sites
+    autopilot changes chinese console daily domains filters finding global ground ha import jobs
+    layout making manual mesh numbers policy readme scope scripts security site sites tutorial
 }
 
 #[test]

@@ -56,6 +56,7 @@ impl Condition {
             Self::Down => (Symbol::Down, Tone::Bad, tr!("Down")),
             Self::Checking => (Symbol::Checking, Tone::Neutral, tr!("Checking")),
             Self::Draining => (Symbol::Draining, Tone::Accent, tr!("Draining")),
+            Self::Drained => (Symbol::Disabled, Tone::Neutral, tr!("Drained")),
             Self::Disabled => (Symbol::Disabled, Tone::Neutral, tr!("Disabled")),
             Self::Offline => (Symbol::Offline, Tone::Neutral, tr!("Forced offline")),
         }

@@ -169,6 +169,9 @@ pub(crate) fn List(
     /// Without these, each name links to the row's page.
     #[prop(optional)]
     row_actions: Option<RowActions>,
+    /// Receives the name of a row, and the text that was entered in its editable cell.
+    #[prop(optional)]
+    edit: Option<Callback<(String, String)>>,
 ) -> impl IntoView {
     let view = View::new(rows, Sort { column: first, is_descending: false }, &actions);
     let can_select = !actions.is_empty();
@@ -187,7 +190,7 @@ pub(crate) fn List(
     };
     let row = move |name: String| {
         let (classes, own) = (Arc::clone(&classes), row_actions.clone());
-        view! { <ListRow view name classes can_select own /> }
+        view! { <ListRow view name classes can_select own edit /> }
     };
     let label = caption.clone();
     let is_worth_searching = move || {
@@ -324,15 +327,18 @@ fn ListRow(
     classes: Arc<[&'static str]>,
     can_select: bool,
     own: Option<RowActions>,
+    edit: Option<Callback<(String, String)>>,
 ) -> impl IntoView {
     let wanted = name.clone();
     let row = Memo::new(move |_| view.rows.with(|rows| list::row(rows, &wanted).cloned()));
-    let cells = move || {
-        row.with(|row| {
-            let cells = row.iter().flat_map(|row| &row.cells).zip(classes.iter().copied());
-            cells.map(|(cell, class)| draw(cell, class)).collect_view()
-        })
-    };
+    let row_name = name.clone();
+    let edit = edit.map(|edit| Callback::new(move |text| edit.run((row_name.clone(), text))));
+    // Each cell is redrawn on its own, so that a new rate does not disturb typing in another cell.
+    let cells = classes.iter().copied().enumerate().map(|(at, class)| {
+        let cell = Memo::new(move |_| row.with(|row| row.as_ref()?.cells.get(at).cloned()));
+        move || cell.with(|cell| cell.as_ref().map(|cell| draw(cell, class, edit)))
+    });
+    let cells = cells.collect_view();
     let note = move || {
         let note = row.with(|row| row.as_ref().map(|row| row.note.clone()));
         note.filter(|note| !note.is_empty())
@@ -414,8 +420,25 @@ fn RowCheckbox(view: View, name: String) -> impl IntoView {
     }
 }
 
-fn draw(cell: &Cell, class: &'static str) -> AnyView {
+fn draw(cell: &Cell, class: &'static str, edit: Option<Callback<String>>) -> AnyView {
     match cell {
+        Cell::Editable(value, label) => {
+            let stored = value.to_string();
+            let shown = stored.clone();
+            let change = move |event: leptos::ev::Event| {
+                let input = event_target::<HtmlInputElement>(&event);
+                let typed = input.value();
+                // The cell shows the new value once it is stored.
+                input.set_value(&stored);
+                edit.inspect(|edit| edit.run(typed));
+            };
+            view! {
+                <td class=class>
+                    <input class="in-place" inputmode="numeric" aria-label=label.clone() prop:value=shown on:change=change />
+                </td>
+            }
+            .into_any()
+        }
         Cell::Counts(counts) => {
             view! { <td class=class><HealthBar counts=counts.clone() /></td> }.into_any()
         }
@@ -450,12 +473,11 @@ fn draw(cell: &Cell, class: &'static str) -> AnyView {
             view! { <td class=class>{text.clone()}</td> }.into_any()
         }
         Cell::State { state, text, reason, .. } => {
-            let (tone, symbol) = look(*state);
             let reason = (!reason.is_empty())
                 .then(|| view! { <p class="reason note">{with_code(reason)}</p> });
             view! {
                 <td class=class>
-                    <Badge tone symbol text=text.clone() />
+                    {state_badge(*state, text)}
                     {reason}
                 </td>
             }
@@ -464,14 +486,16 @@ fn draw(cell: &Cell, class: &'static str) -> AnyView {
     }
 }
 
-fn look(state: State) -> (Tone, Symbol) {
-    match state {
+/// The badge for a status.
+pub(crate) fn state_badge(state: State, text: &str) -> AnyView {
+    let (tone, symbol) = match state {
         State::Bad => (Tone::Bad, Symbol::Down),
         State::Good => (Tone::Good, Symbol::Up),
         State::Off => (Tone::Neutral, Symbol::Disabled),
         State::Waiting => (Tone::Neutral, Symbol::Checking),
         State::Warning => (Tone::Warning, Symbol::Partial),
-    }
+    };
+    view! { <Badge tone symbol text /> }.into_any()
 }
 
 /// The bar with the bulk actions, shown while any row is selected.

@@ -6,7 +6,7 @@ use ballast_model::{Diagnostic, Kind, Message, Problem};
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use super::{Icon, Symbol};
+use super::{Help, Icon, Symbol};
 use crate::format;
 use crate::i18n::{self, Told, say, tr};
 use crate::impact::{Impact, reworded};
@@ -47,6 +47,10 @@ pub(crate) fn Empty(
 #[component]
 pub(crate) fn Failure(#[prop(into)] title: String, problem: Problem) -> impl IntoView {
     let told = i18n::told(&problem);
+    // Errors that the console finds itself have no status.
+    let help = (problem.status != 0).then(|| {
+        view! { <Help part=format!("errors#{}", problem.code) about=tr!("this error") /> }
+    });
     let request = (!problem.request_id.is_empty())
         .then(|| view! { <p class="quiet small">{tr!("Request ID")} " " <code>{problem.request_id}</code></p> });
     view! {
@@ -57,6 +61,7 @@ pub(crate) fn Failure(#[prop(into)] title: String, problem: Problem) -> impl Int
                 <Why told />
                 {request}
             </div>
+            {help}
         </div>
     }
 }

@@ -1,13 +1,15 @@
-//! Messages that come and go: good news leaves by itself, bad news stays until it is dismissed.
+//! Toast messages. Successes disappear after a delay, warnings when the page changes, and errors when they are dismissed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ballast_model::Problem;
 use gloo_timers::future::TimeoutFuture;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
+use leptos_router::hooks::use_location;
 
-use super::{Button, Icon, Look, Symbol, Why};
+use super::{Button, Icon, Look, Symbol, Tone, Why};
 use crate::i18n::{self, Told, say, tr};
 
 /// How long good news stays, in ms.
@@ -25,12 +27,14 @@ pub(crate) type Undo = Arc<dyn Fn() + Send + Sync>;
 pub(crate) struct Toasts {
     list: RwSignal<Vec<Toast>>,
     next: StoredValue<usize>,
+    /// The warnings that have been shown, so that later saves do not repeat them.
+    warned: StoredValue<BTreeSet<String>>,
 }
 
 #[derive(Clone)]
 struct Toast {
     key: usize,
-    good: bool,
+    tone: Tone,
     title: String,
     detail: Told,
     undo: Option<Undo>,
@@ -39,7 +43,11 @@ struct Toast {
 impl Toasts {
     /// None yet.
     pub(crate) fn new() -> Self {
-        Self { list: RwSignal::new(Vec::new()), next: StoredValue::new(0) }
+        Self {
+            list: RwSignal::default(),
+            next: StoredValue::new(0),
+            warned: StoredValue::default(),
+        }
     }
 
     /// The page's messages.
@@ -49,14 +57,14 @@ impl Toasts {
 
     /// Something went well.
     pub(crate) fn good(self, title: impl Into<String>) {
-        let key = self.push(true, title.into(), Told::default(), None);
+        let key = self.push(Tone::Good, title.into(), Told::default(), None);
         self.dismiss_after(key, GOOD_NEWS_MS);
     }
 
     /// A change was taken, and `undo` takes it back; these nodes don't carry it out yet.
     pub(crate) fn undoable(self, title: impl Into<String>, not_applied: &[String], undo: Undo) {
-        let is_good = !not_applied.iter().any(|entry| has_failed(entry));
-        let key = self.push(is_good, title.into(), not_yet_on(not_applied), Some(undo));
+        let key =
+            self.push(tone_of(not_applied), title.into(), not_yet_on(not_applied), Some(undo));
         self.dismiss_after(key, UNDOABLE_MS);
     }
 
@@ -65,25 +73,37 @@ impl Toasts {
         match not_applied {
             [] => self.good(title),
             nodes => {
-                let is_good = !nodes.iter().any(|entry| has_failed(entry));
-                self.push(is_good, title.into(), not_yet_on(nodes), None);
+                self.push(tone_of(nodes), title.into(), not_yet_on(nodes), None);
             }
         }
     }
 
     /// Something went wrong.
     pub(crate) fn bad(self, title: impl Into<String>, problem: &Problem) {
-        self.push(false, title.into(), i18n::told(problem), None);
+        self.push(Tone::Bad, title.into(), i18n::told(problem), None);
     }
 
-    fn push(self, good: bool, title: String, detail: Told, undo: Option<Undo>) -> usize {
+    /// A change was saved despite `warnings`. Those that were shown before are left out.
+    pub(crate) fn warn(self, mut warnings: Vec<String>) {
+        self.warned.update_value(|warned| warnings.retain(|it| warned.insert(it.clone())));
+        let title = match warnings.len() {
+            0 => return,
+            1 => say!("Saved with a warning"),
+            count => say!("Saved with {count} warnings. The first:", count),
+        };
+        let problem = Problem::new(0, "warning", "", warnings.swap_remove(0));
+        let key = self.push(Tone::Warning, title, i18n::told(&problem), None);
+        self.dismiss_after(key, UNDOABLE_MS);
+    }
+
+    fn push(self, tone: Tone, title: String, detail: Told, undo: Option<Undo>) -> usize {
         let key = self.next.get_value();
         self.next.set_value(key + 1);
         self.list.update(|list| {
             if list.len() >= TOAST_MAX_COUNT {
                 list.remove(0);
             }
-            list.push(Toast { key, good, title, detail, undo });
+            list.push(Toast { key, tone, title, detail, undo });
         });
         key
     }
@@ -101,9 +121,10 @@ impl Toasts {
     }
 }
 
-/// Whether an entry of `not_applied` names a node that tried to apply the change and failed, so that waiting is no use.
-fn has_failed(entry: &str) -> bool {
-    matches!(entry.split_once('='), Some((_, "disk_full" | "error")))
+/// Bad if `not_applied` names a node that tried to apply the change and failed, so that waiting is no use.
+fn tone_of(not_applied: &[String]) -> Tone {
+    let has_failed = |it: &String| matches!(it.split_once('='), Some((_, "disk_full" | "error")));
+    if not_applied.iter().any(has_failed) { Tone::Bad } else { Tone::Good }
 }
 
 /// Says which nodes don't carry a change out yet.
@@ -130,9 +151,14 @@ fn not_yet_on(nodes: &[String]) -> Told {
 #[component]
 pub(crate) fn Toaster() -> impl IntoView {
     let toasts = Toasts::here();
+    let path = use_location().pathname;
+    let leave = move |_: &String, _: Option<&String>, _: Option<()>| {
+        toasts.list.update(|list| list.retain(|toast| toast.tone != Tone::Warning));
+    };
+    Effect::watch(move || path.get(), leave, false);
     let show = move |toast: Toast| {
-        let (class, symbol) =
-            if toast.good { ("toast good", Symbol::Up) } else { ("toast bad", Symbol::Warning) };
+        let class = format!("toast {}", toast.tone.class());
+        let symbol = if toast.tone == Tone::Good { Symbol::Up } else { Symbol::Warning };
         let told = toast.detail;
         let detail = (told != Told::default()).then(|| view! { <Why told /> });
         let undo = toast.undo.map(|undo| {

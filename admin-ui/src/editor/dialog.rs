@@ -10,8 +10,9 @@ use super::delete_dialog::DeleteDialog;
 use super::fields::fields;
 use super::policy::InlineRules;
 use super::script_test;
+use super::settings::InlineSettings;
 use super::state::{FormState, Merged};
-use super::{Content, Editor, FormRequest, Subject};
+use super::{Content, Editor, Entry, FormRequest, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
 use crate::forms::ENVELOPE;
 use crate::i18n::{self, say, tr};
@@ -53,7 +54,7 @@ fn FormDialog(editor: Editor) -> impl IntoView {
 /// Loads the document, then shows its form.
 #[component]
 pub(crate) fn Form(opened: FormRequest) -> impl IntoView {
-    let FormRequest { kind, origin, editor, .. } = opened;
+    let FormRequest { kind, origin, editor, entry, .. } = opened;
     let content = RwSignal::new(Content::Loading);
     spawn_local(async move {
         let read = editor.content(kind, origin).await;
@@ -65,16 +66,22 @@ pub(crate) fn Form(opened: FormRequest) -> impl IntoView {
         Content::Failed(problem) => {
             view! { <Failure title=tr!("Could not open the editor") problem /> }.into_any()
         }
-        Content::Ready(subject) if editor.is_inline => {
+        Content::Ready(subject) if editor.is_inline && kind == Kind::Policy => {
             view! { <InlineRules editor subject /> }.into_any()
         }
-        Content::Ready(subject) => view! { <Fields editor kind subject /> }.into_any(),
+        Content::Ready(subject) if editor.is_inline => {
+            view! { <InlineSettings editor kind subject /> }.into_any()
+        }
+        Content::Ready(subject) => {
+            view! { <Fields editor kind subject entry=entry.clone() /> }.into_any()
+        }
     }
 }
 
 #[component]
-fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
-    let forms = subject.forms;
+fn Fields(editor: Editor, kind: Kind, subject: Subject, entry: Option<Entry>) -> impl IntoView {
+    let (forms, mut subject) = (subject.forms, subject);
+    let entry = entry.and_then(|entry| entry.locate(forms, &mut subject.document));
     let state = FormState::new(editor, kind, subject);
     editor.form.set_value(Some(state));
     on_cleanup(move || {
@@ -86,7 +93,10 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
     };
     let on_key = move |event: KeyboardEvent| save_by_key(state, &event);
     let (whole, spec) = (Signal::derive(String::new), Signal::derive(|| "/spec".to_owned()));
-    let fields = fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)]);
+    let fields = match entry {
+        Some((own, pointer)) => fields(state, &[(own, Signal::stored(pointer))]),
+        None => fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)]),
+    };
     view! {
         <form class="editor" novalidate=true on:submit=save on:keydown=on_key>
             {if kind == Kind::Script { script_test::beside(state, fields) } else { fields }}

@@ -18,7 +18,7 @@ use super::state::FormState;
 use crate::components::{Fault, fresh_id};
 use crate::document::escaped;
 use crate::forms::rules::conditions;
-use crate::forms::{Field, Form, Shape, Variant, split_help};
+use crate::forms::{Field, Form, Shape, Variant};
 use crate::i18n::{say, tr};
 use crate::typed::InputFormat;
 
@@ -77,7 +77,7 @@ pub(super) fn below(parent: Signal<String>, field: &'static Field) -> Signal<Str
 }
 
 /// Renders a field for as long as it applies, given the values of its siblings.
-fn one(place: Place, parent: Signal<String>) -> AnyView {
+pub(super) fn one(place: Place, parent: Signal<String>) -> AnyView {
     if !place.field.is_conditional() {
         return control(place);
     }
@@ -188,7 +188,7 @@ pub(super) fn one_of(place: Place, variants: &'static [Variant]) -> AnyView {
     let kept = StoredValue::new(BTreeMap::<String, Value>::new());
     let choose = Callback::new(move |word: String| {
         let before = untrack(|| state.read(at, |value| value.cloned()));
-        let typed = before.as_ref().filter(|_| state.kind == Kind::Policy);
+        let typed = before.as_ref().filter(|_| matches!(state.kind, Kind::Policy | Kind::Site));
         if let Some(converted) = typed.and_then(|it| conditions::converted(it, &word)) {
             return state.write(at, Some(converted));
         }
@@ -237,14 +237,8 @@ pub(super) fn group(place: Place, head: AnyView, content: AnyView) -> AnyView {
         }
         _ => false,
     };
-    let (hint, more) = split_help(field.help.chosen());
-    let hint = (!hint.is_empty() && !is_bare).then(|| {
-        view! {
-            <p class="hint">
-                {hint} " " {more}
-            </p>
-        }
-    });
+    let hint = field.hint();
+    let hint = (!hint.is_empty() && !is_bare).then(|| view! { <p class="hint">{hint}</p> });
     view! {
         <fieldset class="group">
             <legend class:visually-hidden=is_bare>{head}</legend>

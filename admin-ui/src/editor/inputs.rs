@@ -14,7 +14,7 @@ use crate::certificate::joined;
 use crate::components::{Button, Fault, FileButton, Labelled, Symbol, fresh_id};
 use crate::drafts::Drafts;
 use crate::format::f64_of;
-use crate::forms::{Word, split_help};
+use crate::forms::Word;
 use crate::i18n::{Localized, tr};
 use crate::kind;
 use crate::live::Live;
@@ -264,14 +264,16 @@ pub(super) fn select(
 
 /// A switch.
 pub(super) fn toggle(place: Place) -> AnyView {
+    const SHORT_HINT_MAX_BYTES: usize = 120;
     let Place { state, at, field, .. } = place;
     let default = field.default.as_ref().and_then(Value::as_bool).unwrap_or_default();
     let is_on = move || state.read(at, |value| value.and_then(Value::as_bool).unwrap_or(default));
-    let (hint, _) = split_help(field.help.chosen());
+    let hint = field.hint();
+    let is_long = hint.len() > SHORT_HINT_MAX_BYTES;
     let (error, error_id) = (state.error(at, false), fresh_id());
     let fault_id = error_id.clone();
     view! {
-        <div class="field switch">
+        <div class="field switch" class:long=is_long>
             <label class="check">
                 <input
                     type="checkbox"
@@ -353,7 +355,7 @@ pub(super) fn framed(
     let has_unit = !unit.is_empty() && !field.is_timestamp();
     let label = if has_unit { format!("{label} ({unit})") } else { label.to_owned() };
     // The container of a bare input already shows the help text.
-    let hint = if bare { String::new() } else { field.help.chosen().replace('`', "") };
+    let hint = if bare { String::new() } else { field.hint() };
     view! {
         <Labelled label id bare hint=Some(hint) error>
             {input}

@@ -98,13 +98,25 @@ pub(super) fn names(place: Place, kind: Kind) -> AnyView {
     let one = kind::one(kind);
     let title = crate::format::spaced(&say!("Add {one}…", one));
     let label = format!("{}: {title}", field.label.chosen());
+    let can_create = state.editor.related.with_value(Option::is_some) && kind::can_be_created(kind);
+    let create = move || {
+        let labels = state.document.with_untracked(|it| it["labels"].clone());
+        let created =
+            Callback::new(move |name: String| state.edit_list(at, |list| list.push(name.into())));
+        state.editor.create_related(kind, String::new(), labels, created);
+    };
+    let create = (can_create && untrack(|| state.editor.may_write(kind))).then(|| {
+        let text = crate::format::spaced(&say!("Create {one}…", one));
+        view! { <Button look=Look::Quiet symbol=Symbol::Add text press=create /> }
+    });
     let content = view! {
         <ol class="names">{items}</ol>
-        <div class="field">
+        <div class="field with-button">
             <select aria-label=label on:change=add>
                 <option value="">{title}</option>
                 {others}
             </select>
+            {create}
         </div>
     };
     group(place, view! { <span>{field.label.chosen()}</span> }.into_any(), content.into_any())

@@ -26,7 +26,7 @@ use crate::subscribe::subscribe;
 pub(crate) fn PolicyRules(#[prop(into)] name: String) -> impl IntoView {
     let editor = Editor { is_inline: true, ..Editor::below(Editor::here().related.get_value()) };
     let (title, origin) = (String::new(), Origin::There(name.clone()));
-    let opened = FormRequest { kind: Kind::Policy, title, origin, editor, created: None };
+    let opened = FormRequest::new(editor, Kind::Policy, title, origin);
     let opened = StoredValue::new(opened);
     // If someone else deletes the policy, edits stay on the page, and saving them creates it again.
     let is_shown = Memo::new(move |_| {
@@ -122,17 +122,17 @@ pub(super) fn InlineRules(editor: Editor, subject: Subject) -> impl IntoView {
     }
 }
 
-/// Shows the latest version of the policy, or its draft, unless the user is working on it.
-fn follow(state: FormState, name: String) {
+/// Shows the latest version of the resource, or its draft, unless the user is working on it.
+pub(super) fn follow(state: FormState, name: String) {
     let editor = state.editor;
-    let resource = reference(Kind::Policy, &name);
+    let resource = reference(state.kind, &name);
     let is_in_use =
         move || state.is_changed() || state.open_rule.get().is_some() || state.drag.get().is_some();
     let version = Memo::new(move |_| {
         let revision = editor
             .live
             .index
-            .with(|index| index.find(Kind::Policy, &resource.name).map(|item| item.revision));
+            .with(|index| index.find(state.kind, &resource.name).map(|item| item.revision));
         let draft = editor.drafts.all().find(&resource).map(|draft| draft.document.clone());
         (revision, draft, is_in_use())
     });
@@ -147,7 +147,7 @@ fn follow(state: FormState, name: String) {
         }
         let origin = Origin::There(name.clone());
         spawn_local(async move {
-            let content = editor.content(Kind::Policy, origin).await;
+            let content = editor.content(state.kind, origin).await;
             // The page reports a policy that can't be read.
             if let Content::Ready(subject) = content
                 && latest.try_get_value() == Some(request)

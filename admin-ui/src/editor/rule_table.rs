@@ -476,7 +476,7 @@ impl Table {
     }
 }
 
-pub(super) fn spans(spans: Vec<Span>) -> AnyView {
+pub(crate) fn spans(spans: Vec<Span>) -> AnyView {
     let span = |span: Span| match span {
         Span::Text(text) => (!text.is_empty()).then_some(text).into_any(),
         Span::Value(value) => view! { <code>{value}</code> }.into_any(),

@@ -36,8 +36,6 @@ pub(super) use merging::{Merged, Newest};
 const PAUSE_MS: u32 = 500;
 /// How long a warning is shown before it can be overridden, in ms. This keeps a double click from overriding it.
 const WARNED_MIN_MS: u32 = 1_000;
-/// The codes of the warnings that are repeated after saving, because nothing else makes the user stop for them.
-const RULE_WARNINGS: [&str; 2] = ["guard_bypassed", "rule_unreachable"];
 
 /// The editor's state; cheap to copy.
 #[derive(Clone, Copy)]
@@ -452,26 +450,17 @@ impl FormState {
         }
     }
 
-    /// Shows the warnings about rules until they are dismissed: those of the plan, or else those of the response.
+    /// Shows the warnings about rules: those of the plan, or else those of the response.
     fn repeat_warnings(self, impact: Option<&Impact>, written: &Value) {
         let warnings: Vec<String> = match impact {
-            Some(impact) => {
-                let about =
-                    |code: &'static str| impact.concerns.iter().filter(move |it| it.code == code);
-                RULE_WARNINGS.into_iter().flat_map(about).map(i18n::sentence).collect()
-            }
+            Some(impact) => impact.about_rules().map(i18n::sentence).collect(),
             None if !matches!(self.kind, Kind::Policy | Kind::VirtualServer) => return,
             None => {
                 let texts = written["warnings"].as_array().into_iter().flatten();
                 texts.filter_map(Value::as_str).map(str::to_owned).collect()
             }
         };
-        let Some(first) = warnings.first() else { return };
-        let title = match warnings.len() {
-            1 => say!("Saved with a warning"),
-            count => say!("Saved with {count} warnings. The first:", count),
-        };
-        self.toasts.bad(title, &Problem::new(0, "warning", "", first.as_str()));
+        self.toasts.warn(warnings);
     }
 }
 

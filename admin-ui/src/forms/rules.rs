@@ -37,11 +37,23 @@ pub(crate) enum Preset {
     Respond,
     RateLimit,
     Jwt,
+    Password,
+    Cache,
+    Headers,
 }
 
 impl Preset {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Forward, Self::Split, Self::Redirect, Self::Respond, Self::RateLimit, Self::Jwt];
+    pub(crate) const ALL: [Self; 9] = [
+        Self::Forward,
+        Self::Split,
+        Self::Redirect,
+        Self::Respond,
+        Self::RateLimit,
+        Self::Jwt,
+        Self::Password,
+        Self::Cache,
+        Self::Headers,
+    ];
 
     pub(crate) fn label(self) -> &'static str {
         match self {
@@ -51,6 +63,9 @@ impl Preset {
             Self::Respond => tr!("Direct response"),
             Self::RateLimit => tr!("Rate limit"),
             Self::Jwt => tr!("Require JWT"),
+            Self::Password => tr!("Require a password"),
+            Self::Cache => tr!("Caching"),
+            Self::Headers => tr!("Modify headers"),
         }
     }
 
@@ -66,6 +81,9 @@ impl Preset {
             Self::Respond => ("respond", "action", json!({ "respond": {} })),
             Self::RateLimit => ("rate-limit", "rate_limits", json!([{ "key": ["address"] }])),
             Self::Jwt => ("jwt", "require_jwt", json!({})),
+            Self::Password => ("password", "filters", json!({ "basic_auth": {} })),
+            Self::Cache => ("cache", "filters", json!({ "cache": {} })),
+            Self::Headers => ("headers", "request_headers", json!({})),
         };
         let when = json!({ "path": { "prefix": "" } });
         json!({ "name": unused_name(rules, stem), "when": when, field: value })

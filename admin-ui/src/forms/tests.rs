@@ -84,6 +84,20 @@ fn every_field_and_enum_value_is_translated() {
     }
 }
 
+/// Forms show labels, so a hint that names another field as the API does cannot be followed.
+#[test]
+fn hints_do_not_use_the_names_of_the_api() {
+    let mut names = BTreeSet::new();
+    let mut hints = Vec::new();
+    walk(&forms(), &mut |owner, field, word| {
+        names.extend(field.map(|it| it.name.clone()).or(word.map(|it| it.value.clone())));
+        hints.extend(field.map(|it| (format!("{owner}.{}", it.name), it.help.english.clone())));
+    });
+    names.retain(|name| name.contains('_'));
+    hints.retain(|(_, hint)| hint.split(['`', '.']).any(|part| names.contains(part)));
+    assert!(hints.is_empty(), "add a hint to assets/fields.txt for:\n{hints:#?}");
+}
+
 #[test]
 fn fields_txt_and_the_catalogs_have_no_unused_lines() {
     let mut known = BTreeSet::new();
@@ -159,16 +173,6 @@ fn initial_value_of_a_variant_matches_exactly_one_variant() {
 fn api_names_become_readable_labels() {
     assert_eq!(notes::readable("http2_limits"), "HTTP/2 limits");
     assert_eq!(notes::readable("round_robin"), "Round robin");
-}
-
-#[test]
-fn help_text_is_split_after_the_first_sentence() {
-    assert_eq!(
-        split_help("Most members, such as 0.5. See `x`."),
-        ("Most members, such as 0.5.".into(), "See x.".into())
-    );
-    assert_eq!(split_help("第一句。第二句。"), ("第一句。".into(), "第二句。".into()));
-    assert_eq!(split_help("One."), ("One.".into(), String::new()));
 }
 
 #[test]

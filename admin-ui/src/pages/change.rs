@@ -2,6 +2,8 @@
 //!
 //! Invariant: the edit is applied to the latest revision, so concurrent changes by other users are preserved.
 
+mod quick;
+
 use std::sync::Arc;
 
 use ballast_model::{FieldError, Kind, Problem};
@@ -20,6 +22,8 @@ use crate::impact::Impact;
 use crate::pasted::server_at;
 use crate::session::{Session, explain, may_be_done};
 use crate::writing::Writer;
+
+pub(crate) use quick::QuickChange;
 
 /// Debounce delay between the last keystroke and the dry run, in ms.
 const DEBOUNCE_MS: u32 = 300;

@@ -18,7 +18,7 @@ use crate::i18n::{self, say, tr};
 use crate::live::Live;
 use crate::summary::{Condition, MemberRow, Seen};
 
-pub(crate) use actions::{Actions, DrainDialog, LastMemberDialog, TakeOutDialog};
+pub(crate) use actions::{Actions, DrainDialog, LastMemberDialog, TakeOutDialog, deadline_field};
 
 /// The buttons of one member.
 #[component]
@@ -115,6 +115,9 @@ fn why(seen: &Seen) -> String {
 pub(crate) fn MemberDialog(
     rows: Memo<Vec<MemberRow>>,
     member: RwSignal<Option<String>>,
+    may_edit: Signal<bool>,
+    /// Opens the form of the member with this name.
+    edit: Callback<String>,
 ) -> impl IntoView {
     let live = Live::here();
     let open = Memo::new(move |_| member.with(Option::is_some));
@@ -129,7 +132,11 @@ pub(crate) fn MemberDialog(
     let content = move || {
         let now_ms = live.now_ms.get();
         let row = row.get()?;
-        let address = row.spec.endpoint();
+        let (address, name) = (row.spec.endpoint(), row.name.clone());
+        let button = (may_edit.get() && !row.is_resolved).then(|| {
+            let press = move || edit.run(name.clone());
+            view! { <div class="dialog-foot"><Button text=tr!("Edit member…") press /></div> }
+        });
         Some(view! {
             <div class="stack">
                 <code>{address}</code>
@@ -137,6 +144,7 @@ pub(crate) fn MemberDialog(
                 <ul class="seen">
                     {row.seen.iter().map(|seen| seen_by(seen, now_ms)).collect_view()}
                 </ul>
+                {button}
             </div>
         })
     };

@@ -20,7 +20,7 @@ use super::certificate::CertificateCard;
 use super::objects::named;
 use super::{NotFound, name_page};
 use crate::components::{
-    Button, Empty, Failure, Icon, Loading, Said, Snippets, Symbol, UsedBy, Uses, symbol_of,
+    Button, Empty, Failure, Help, Icon, Loading, Said, Snippets, Symbol, UsedBy, Uses, symbol_of,
 };
 use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
@@ -84,6 +84,8 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
             let title = crate::format::spaced(&say!("Could not find {title}", title));
             view! { <Empty symbol=symbol_of(kind) title /> }.into_any()
         }
+        // A site has cards of its own.
+        (Some(Read::Loaded(_)), _) if kind == Kind::Site => ().into_any(),
         (Some(Read::Loaded(document)), Some(forms)) => summary(kind, &wanted, forms, &document),
         _ => view! { <Loading /> }.into_any(),
     };
@@ -160,10 +162,12 @@ pub(super) fn problems_where(
     });
     let notice = |diagnostic: Diagnostic| {
         let is_critical = diagnostic.severity == Severity::Critical;
+        let part = format!("problems#{}", diagnostic.code);
         view! {
             <div class=if is_critical { "notice bad" } else { "notice warning" } role="status">
                 <Icon symbol=Symbol::Warning />
                 <p><Said diagnostic /></p>
+                <Help part about=tr!("this problem") />
             </div>
         }
     };

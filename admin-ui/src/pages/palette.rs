@@ -2,13 +2,12 @@
 //!
 //! The focus stays in the input. Screen readers get the selected entry from `aria-activedescendant`.
 
-use ballast_model::Kind;
+use ballast_model::{Kind, Role};
 use leptos::ev::{KeyboardEvent, MouseEvent};
 use leptos::html;
 use leptos::prelude::*;
 use leptos_router::hooks::{use_location, use_navigate};
-use wasm_bindgen::JsCast;
-use web_sys::{Element, Node, ScrollIntoViewOptions, ScrollLogicalPosition};
+use web_sys::{Element, ScrollIntoViewOptions, ScrollLogicalPosition};
 
 use super::objects::named;
 use crate::components::{Icon, Symbol, fresh_id, show_while, symbol_of};
@@ -17,8 +16,10 @@ use crate::i18n::{say, tr};
 use crate::index::reference;
 use crate::kind;
 use crate::live::Live;
+use crate::navigation;
 use crate::palette::{self, Entry, PaletteTarget, SHOWN_MAX_COUNT, SearchResult};
 use crate::parts::{Deferred, LazyView, Tool};
+use crate::session::Session;
 use crate::site::{hosts, listing};
 
 /// Number of recently visited resources to remember.
@@ -91,13 +92,13 @@ impl Search {
     /// Starts an empty search. The entries exist only while the palette is open, as there may be 100,000 members.
     fn new(opener: PaletteState) -> Self {
         let PaletteState { is_open, recent } = opener;
-        let (live, editor) = (Live::here(), Editor::here());
+        let (live, editor, session) = (Live::here(), Editor::here(), Session::here());
         let typed = RwSignal::new(String::new());
         let hosts = hosts::watch();
         let entries = Memo::new(move |_| {
             let is_possible = |kind: &Kind| kind::can_be_created(*kind) && editor.may_write(*kind);
             let can_make: Vec<Kind> = Kind::ALL.iter().copied().filter(is_possible).collect();
-            let pages = pages(editor.may_write(Kind::VirtualServer));
+            let pages = pages(session, editor.may_write(Kind::VirtualServer));
             live.declared.with(|declared| {
                 let declared = declared.as_ref();
                 let mut entries = palette::entries(&live.index.read(), declared, pages, &can_make);
@@ -117,7 +118,12 @@ impl Search {
                     let count = offered.len();
                     return (offered, count);
                 }
-                palette::find(entries, &typed)
+                let (mut shown, count) = palette::find(entries, &typed);
+                let lookup = palette::request_lookup(&typed).filter(|_| count == 0);
+                shown.extend(lookup.filter(|_| session.may(Role::Operator)));
+                shown.extend(palette::server_lookup(&typed));
+                let count = count.max(shown.len());
+                (shown, count)
             })
         });
         Self { editor, is_open, typed, found, chosen: RwSignal::new(0) }
@@ -155,17 +161,12 @@ fn recent() -> RwSignal<Vec<PaletteTarget>> {
     recent
 }
 
-/// The pages in the sidebar, which lists only those available to the user.
-fn pages(can_make_sites: bool) -> Vec<Entry> {
-    let links = document().query_selector_all("nav.sidebar a").ok();
-    let links =
-        links.iter().flat_map(|links| (0..links.length()).filter_map(move |i| links.get(i)));
-    let page = |link: Node| {
-        let title = link.text_content()?;
-        let path = link.dyn_ref::<Element>()?.get_attribute("href")?;
-        Some(Entry::page(&path, title.trim()))
-    };
-    let mut pages: Vec<_> = links.filter_map(page).collect();
+/// The pages that are available to the user, and the features in the manual.
+fn pages(session: Session, can_make_sites: bool) -> Vec<Entry> {
+    let all = navigation::sections(|role| session.may(role)).into_iter().flatten();
+    let mut pages: Vec<_> = all.map(|page| Entry::page(&page.path, page.title)).collect();
+    pages.push(Entry::page("/account", tr!("My account")));
+    pages.extend(palette::features());
     if can_make_sites {
         pages.push(Entry::page("/new-site", tr!("New site")));
         pages.push(Entry::page("/import", tr!("Import")));
@@ -214,6 +215,10 @@ pub(crate) fn PaletteSearch(opener: PaletteState) -> impl IntoView {
                 if is_edited && untrack(|| search.editor.may_change(it.kind, &it.name)) =>
             {
                 search.editor.edit(it.kind, &it.name);
+            }
+            (PaletteTarget::Manual(_), Some(url)) => {
+                // Fails only if the browser blocks new tabs, which it reports itself.
+                let _ = window().open_with_url_and_target(&url, "_blank");
             }
             (_, Some(path)) => {
                 navigate.with_value(|navigate| navigate(&path, Default::default()));
@@ -319,6 +324,7 @@ fn entry(
     let SearchResult { goal, title, note, is_wrong } = shown.clone();
     let symbol = match &goal {
         _ if is_wrong => Symbol::Warning,
+        PaletteTarget::Manual(_) => Symbol::Help,
         PaletteTarget::New(_) => Symbol::Add,
         PaletteTarget::Page(_) => Symbol::Move,
         PaletteTarget::Resource(resource) => symbol_of(resource.kind),

@@ -1,6 +1,7 @@
 //! One pool: its members as they are now, and everything an operator does to them.
 
 mod changes;
+mod health_check;
 mod members;
 
 use ballast_model::{Diagnostic, Kind, Resource};
@@ -17,6 +18,7 @@ use crate::i18n::{say, tr};
 use crate::live::Live;
 use crate::pages::member::{Actions, DrainDialog, LastMemberDialog, TakeOutDialog};
 use crate::summary::{self, Reports};
+use health_check::HealthCheckDialog;
 use members::{Members, troubled};
 
 /// The page.
@@ -66,10 +68,13 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
             let members = |pool: &Resource<PoolView>| {
                 live.status.with(|s| Reports::new(s.as_ref()).members(&pool.name, &pool.spec))
             };
-            pool.as_ref().map(members).unwrap_or_default()
+            summary::with_finished_drains(
+                pool.as_ref().map(members).unwrap_or_default(),
+                live.now_ms.get(),
+            )
         })
     });
-    let editor = Editor::here();
+    let (editor, is_adding_check) = (Editor::here(), RwSignal::new(false));
     let is_unmonitored = Memo::new(move |_| {
         pool.with(|it| it.as_ref().is_some_and(|it| it.spec.monitors.is_empty()))
     });
@@ -95,7 +100,7 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
                     <p>
                         <Button
                             text=tr!("Add a health check…")
-                            press=move || editor.edit(Kind::Pool, &stored.read_value())
+                            press=move || is_adding_check.set(true)
                         />
                     </p>
                 </Show>
@@ -104,6 +109,7 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
                 <Members name=stored.get_value() rows actions />
             </section>
         </ObjectTabs>
+        <HealthCheckDialog pool=stored.get_value() open=is_adding_check />
         <DrainDialog actions />
         <TakeOutDialog actions />
         <LastMemberDialog actions />

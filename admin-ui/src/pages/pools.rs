@@ -1,5 +1,6 @@
 //! Pools: those with members that don't answer come first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ballast_model::{Kind, Resource};
@@ -10,11 +11,12 @@ use crate::components::{Column, Empty, List, Loading, Symbol};
 use crate::declared::PoolView;
 use crate::facts;
 use crate::i18n::tr;
-use crate::index::Index;
+use crate::index::{Index, Served};
 use crate::kind;
 use crate::list::{Cell, Row};
 use crate::live::Live;
-use crate::summary::{Reports, counts};
+use crate::rates::{Meter, Subject};
+use crate::summary::{Reports, counts, with_finished_drains};
 
 /// The page.
 #[component]
@@ -46,10 +48,12 @@ pub(crate) fn Pools() -> impl IntoView {
 fn PoolList() -> impl IntoView {
     let live = Live::here();
     let columns = vec![
-        Column { title: tr!("Members"), class: "wide" },
-        Column { title: tr!("Algorithm"), class: "spare" },
+        Column { title: tr!("Members"), class: "pool-members" },
+        Column { title: tr!("Requests"), class: "number" },
+        Column { title: tr!("Errors" @ "rate"), class: "number spare" },
+        Column { title: tr!("Response time"), class: "number spare" },
         Column { title: tr!("Monitors"), class: "spare" },
-        Column { title: tr!("Used by"), class: "" },
+        Column { title: tr!("Used by"), class: "spare" },
     ];
     let rows = Memo::new(move |_| {
         let rows = live.declared.with(|declared| {
@@ -57,7 +61,11 @@ fn PoolList() -> impl IntoView {
                 live.index.with(|index| {
                     let reports = Reports::new(status.as_ref());
                     let pools = declared.iter().flat_map(|declared| &declared.pools);
-                    pools.map(|pool| row(&reports, index, pool)).collect::<Vec<_>>()
+                    let (meter, now_ms) =
+                        (live.meter.read_untracked(), live.now_ms.get_untracked());
+                    pools
+                        .map(|pool| row(&reports, index, (&meter, now_ms), pool))
+                        .collect::<Vec<_>>()
                 })
             })
         });
@@ -66,25 +74,37 @@ fn PoolList() -> impl IntoView {
     view! { <List caption=tr!("Pools") columns rows actions=deletions(Kind::Pool) first=0 /> }
 }
 
-fn row(reports: &Reports<'_>, index: &Index, pool: &Resource<PoolView>) -> Row {
-    let members = reports.members(&pool.name, &pool.spec);
+fn row(
+    reports: &Reports<'_>,
+    index: &Index,
+    (meter, now_ms): (&Meter, u64),
+    pool: &Resource<PoolView>,
+) -> Row {
+    let members = with_finished_drains(reports.members(&pool.name, &pool.spec), now_ms);
+    let [rate, errors, response_time] = meter.cells(&Subject::Pool(pool.name.clone()));
     let or_none = |names: Vec<String>| {
         if names.is_empty() { "–".to_owned() } else { facts::listed(names.into_iter()) }
     };
-    // A virtual server may reach it through a policy alone.
-    let mut users: Vec<_> =
-        index.serves(Kind::Pool, &pool.name).into_iter().map(|it| it.virtual_server).collect();
-    users.dedup();
-    let sought = users.clone();
+    let served = index.serves(Kind::Pool, &pool.name);
+    let sought: Vec<_> = served.iter().map(|it| it.virtual_server.clone()).collect();
+    // A site says more than the virtual server that it shares with others.
+    let user = |it: Served| match it.through {
+        Some(site) if site.kind == Kind::Site => site.name,
+        _ => it.virtual_server,
+    };
+    let users: BTreeSet<_> = served.into_iter().map(user).collect();
     let cells = vec![
         Cell::Counts(counts(&members)),
-        Cell::Text(algorithm_text(pool.spec.algorithm).to_owned()),
+        rate,
+        errors,
+        response_time,
         Cell::Text(or_none(pool.spec.monitors.clone())),
-        Cell::Text(or_none(users)),
+        Cell::Text(or_none(users.iter().cloned().collect())),
     ];
     let mut others: Vec<String> =
         pool.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    others.extend(sought);
+    others.extend(sought.into_iter().chain(users));
+    others.push(algorithm_text(pool.spec.algorithm).to_owned());
     others.extend(members.iter().map(|member| member.name.clone()));
     others.extend(members.iter().map(|member| member.spec.endpoint()));
     Row::new(&pool.name, kind::path(Kind::Pool, &pool.name), &pool.description, cells)

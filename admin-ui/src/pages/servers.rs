@@ -1,85 +1,181 @@
-//! Feedback on a pasted server list: the servers found, and the lines that could not be parsed.
+//! Servers: each backend machine across all its pools, and whether it is safe to restart.
 
-use ballast_model::MemberProtocol;
+mod dialogs;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ballast_client::MemberAction;
+use ballast_model::Role;
+use ballast_model::servers::{self, PoolMembers, Server, ServerState};
+use ballast_model::status::Health;
 use leptos::prelude::*;
-use serde_json::Value;
 
-use crate::document::member_name;
-use crate::facts::listed;
+use super::name_page;
+use crate::components::{Button, Column, Empty, List, Loading, RowActions, Symbol};
 use crate::i18n::{say, tr};
-use crate::pasted::Pasted;
+use crate::list::{Cell, Row, State};
+use crate::live::Live;
+use crate::session::Session;
+use crate::{facts, format};
 
-/// Maximum number of servers listed by name.
-const NAMED_MAX_COUNT: usize = 5;
-
-/// Appends the contents of files to the text already entered.
-pub(crate) fn appended(there: &str, files: Vec<(String, String)>) -> String {
-    let mut text = there.trim_end().to_owned();
-    for (_, more) in files {
-        if !text.is_empty() {
-            text.push('\n');
-        }
-        text.push_str(more.trim());
-    }
-    text
+/// The page's state. Cheap to copy.
+#[derive(Clone, Copy)]
+struct Page {
+    /// `None` until the status has loaded.
+    servers: Memo<Option<Arc<Vec<Server>>>>,
+    /// The address of the server whose members are shown.
+    opened: RwSignal<Option<String>>,
+    /// The address and the action that await confirmation.
+    asked: RwSignal<Option<(String, MemberAction)>>,
+    session: Session,
 }
 
-/// Lists the servers found in the pasted text, and the lines that could not be parsed.
+impl Page {
+    fn find(self, address: &str) -> Option<Server> {
+        let (servers, address) = (self.servers.get()?, address.parse().ok()?);
+        let position = servers.binary_search_by_key(&address, |it| it.address).ok()?;
+        Some(servers[position].clone())
+    }
+
+    /// A button that asks to confirm `action`.
+    fn button(self, address: &str, text: &'static str, action: MemberAction) -> AnyView {
+        let (label, address) = (format!("{text} {address}"), address.to_owned());
+        let press = move || {
+            self.opened.set(None);
+            self.asked.set(Some((address.clone(), action)));
+        };
+        view! { <Button text label press /> }.into_any()
+    }
+}
+
+/// The page.
 #[component]
-pub(crate) fn PastedServers(
-    #[prop(into)] pasted: Signal<Pasted>,
-    /// Whether the servers form a new pool, whose TLS setting follows the pasted text.
-    #[prop(optional)]
-    is_new_pool: bool,
-) -> impl IntoView {
-    move || {
-        pasted.with(|pasted| {
-            let found = found_text(pasted);
-            let faults = pasted.faults.iter().map(|(line, fault)| {
-                let fault = fault.text();
-                let text = say!("Line {line}: {fault}", line, fault);
-                view! { <li>{text}</li> }
-            });
-            let faults: Vec<_> = faults.collect();
-            let faults = (!faults.is_empty()).then(|| view! { <ul class="unplaced">{faults}</ul> });
-            let tls = pasted.tls.map(|_| match is_new_pool {
-                true => tr!("The pool will connect to these servers over TLS."),
-                false => tr!("“https://” and “ssl” are ignored here: new members use the pool's TLS settings. If TLS is off, edit the pool to turn it on."),
-            });
-            let protocol = pasted.protocol.map(|protocol| match protocol {
-                _ if !is_new_pool => tr!("New members use the pool's protocol, whatever the pasted directive is."),
-                MemberProtocol::Fastcgi => tr!("A FastCGI pool needs a document root, which this form cannot set. Create the pool first, then select it here."),
-                _ => tr!("The pool will use the uwsgi protocol."),
-            });
-            let ignored = (!pasted.ignored.is_empty()).then(|| {
-                let lines = listed(pasted.ignored.iter().map(usize::to_string));
-                say!("Ignored lines that do not define a server: {lines}", lines)
-            });
-            view! {
-                <div role="status">
-                    <p class="quiet small">{found}</p>
-                    {tls.map(|text| view! { <p class="small">{text}</p> })}
-                    {protocol.map(|text| view! { <p class="small">{text}</p> })}
-                    {ignored.map(|text| view! { <p class="small">{text}</p> })}
-                    {faults}
-                </div>
-            }
-        })
+pub(crate) fn Servers() -> impl IntoView {
+    name_page(tr!("Servers"));
+    let live = Live::here();
+    let servers = Memo::new(move |_| {
+        let (declared, status) = (live.declared.read(), live.status.read());
+        let pools = declared.as_ref()?.pools.iter().map(|pool| PoolMembers {
+            name: &pool.name,
+            revision: pool.revision,
+            members: &pool.spec.members,
+        });
+        Some(Arc::new(servers::collect(pools, &status.as_ref()?.nodes)))
+    });
+    let (opened, asked) = (RwSignal::new(None), RwSignal::new(None));
+    let page = Page { servers, opened, asked, session: Session::here() };
+    let is_empty = Memo::new(move |_| servers.read().as_ref().map(|it| it.is_empty()));
+    let content = move || match is_empty.get() {
+        None => view! { <Loading /> }.into_any(),
+        Some(true) => {
+            let hint = tr!("A machine appears here when you add it to a pool.");
+            view! { <Empty symbol=Symbol::Nodes title=tr!("No servers yet") hint /> }.into_any()
+        }
+        Some(false) => untrack(|| list(page)),
+    };
+    let hint = move || match live.scope.read().is_unlimited() {
+        true => tr!(
+            "Each backend machine, across all its pools. Drain one, wait until it is idle, and then restart it."
+        ),
+        false => tr!(
+            "Each backend machine, across the pools that you can see. Other teams may use the same machine."
+        ),
+    };
+    view! {
+        <header class="page-head">
+            <div>
+                <h1>{tr!("Servers")}</h1>
+                <p class="quiet">{hint}</p>
+            </div>
+        </header>
+        <section class="card servers">{content}</section>
+        {dialogs::members(page)}
+        {dialogs::confirmation(page)}
     }
 }
 
-fn found_text(pasted: &Pasted) -> Option<String> {
-    let host = |entry: &Value| {
-        let (host, port) = (entry.get("host")?.as_str()?, entry.get("port")?);
-        Some(format!("{host}:{port}"))
+fn list(page: Page) -> AnyView {
+    let columns = vec![
+        Column { title: tr!("State"), class: "state" },
+        Column { title: tr!("Pools"), class: "spare" },
+        Column { title: tr!("Members"), class: "number spare" },
+        Column { title: tr!("In flight"), class: "number" },
+    ];
+    let rows = Memo::new(move |_| {
+        let mut rows: Vec<_> =
+            page.servers.get().iter().flat_map(|all| all.iter().map(row)).collect();
+        // The list finds a row faster if the rows are sorted by name.
+        rows.sort_by(|a, b| a.name.cmp(&b.name));
+        Arc::new(rows)
+    });
+    let buttons = move |address: &str| {
+        let address = StoredValue::new(address.to_owned());
+        // Whether it has members to enable, and members to drain.
+        let can = Memo::new(move |_| {
+            let server =
+                page.find(&address.read_value()).filter(|_| page.session.may(Role::Operator));
+            let members =
+                server.into_iter().flat_map(|it| it.members).filter(|it| !it.is_discovered);
+            members.fold((false, false), |can, it| {
+                (can.0 || !it.is_enabled(), can.1 || it.is_enabled())
+            })
+        });
+        let button = move |text, action| page.button(&address.read_value(), text, action);
+        view! {
+            <div class="button-row tight">
+                {move || can.get().0.then(|| button(tr!("Enable…"), MemberAction::Enable))}
+                {move || can.get().1.then(|| button(tr!("Drain…"), MemberAction::Drain { deadline_s: None }))}
+            </div>
+        }
+        .into_any()
     };
-    let members = pasted.members.iter().filter_map(member_name);
-    let names = members.chain(pasted.dns_members.iter().filter_map(host));
-    let shown = names.take(NAMED_MAX_COUNT).collect::<Vec<_>>().join(", ");
-    let count = pasted.count();
-    match count.saturating_sub(NAMED_MAX_COUNT) {
-        0 if count == 1 => Some(say!("Found 1 server: {shown}", shown)),
-        0 => (count > 0).then(|| say!("Found {count} servers: {shown}", count, shown)),
-        more => Some(say!("Found {count} servers: {shown} and {more} more", count, shown, more)),
-    }
+    let open = Callback::new(move |address| page.opened.set(Some(address)));
+    let row_actions = RowActions { open, buttons: Arc::new(buttons) };
+    view! { <List caption=tr!("Servers") columns rows row_actions /> }.into_any()
+}
+
+fn row(server: &Server) -> Row {
+    let pools: BTreeSet<_> = server.members.iter().map(|it| it.pool.as_str()).collect();
+    let count = |count: u64| Cell::Number(format::f64_of(count), format::count(count));
+    let cells = vec![
+        state(server),
+        Cell::Text(facts::listed(pools.iter().map(|it| (*it).to_owned()))),
+        count(server.members.len() as u64),
+        count(server.in_flight),
+    ];
+    let names = server.names();
+    let note = facts::listed(names.iter().map(|it| (*it).to_owned()));
+    let searched = names.into_iter().chain(pools).collect::<Vec<_>>().join("\n");
+    Row::new(&server.address.to_string(), String::new(), &note, cells).also_found_by(&searched)
+}
+
+fn state(server: &Server) -> Cell {
+    let enabled = || server.members.iter().filter(|it| it.is_enabled());
+    let (count, all) = (enabled().count(), server.members.len());
+    let down = enabled().filter(|it| it.health == Health::Down).count();
+    let failing = say!("Down in {down} of {all} members", down, all);
+    let (rank, state, text, reason) = match server.state {
+        ServerState::InService if down == all => (0, State::Bad, tr!("Down"), String::new()),
+        ServerState::InService if down > 0 => (1, State::Warning, tr!("Partially up"), failing),
+        ServerState::InService => (5, State::Good, tr!("In service"), String::new()),
+        ServerState::PartlyInService => (
+            2,
+            State::Warning,
+            tr!("Partly in service"),
+            say!("{count} of {all} members still get new clients", count, all),
+        ),
+        ServerState::Draining if !server.unreachable_nodes.is_empty() => (
+            3,
+            State::Warning,
+            tr!("Draining"),
+            say!(
+                "Node {node} does not respond, and may still send requests to it.",
+                node = server.unreachable_nodes.join(", ")
+            ),
+        ),
+        ServerState::Draining => (3, State::Waiting, tr!("Draining"), String::new()),
+        ServerState::Idle => (4, State::Off, tr!("Idle"), String::new()),
+    };
+    Cell::State { rank, state, text: text.to_owned(), reason }
 }

@@ -11,7 +11,7 @@ use leptos::prelude::*;
 use leptos_router::hooks::use_navigate;
 
 use super::certificate::expiry;
-use super::{NewSiteLink, name_page};
+use super::{ImportLink, NewSiteLink, name_page};
 use crate::components::{Button, Column, Empty, List, Loading, Look, RowActions, Symbol};
 use crate::editor::Editor;
 use crate::facts::listed;
@@ -58,6 +58,7 @@ pub(crate) fn Sites() -> impl IntoView {
                 <Show when=move || editor.may_write(Kind::Site)>
                     <Button text=tr!("New site with all settings…") press=move || editor.create(Kind::Site) />
                 </Show>
+                <ImportLink />
                 <NewSiteLink />
             </div>
         </header>

@@ -276,7 +276,7 @@ fn found(site: Site) -> AnyView {
     .into_any()
 }
 
-/// The same traffic cards for a site resource, whose `document` is null until it is loaded.
+/// The cards of a site resource, followed by the same traffic cards. Its `document` is null until it is loaded.
 pub(super) fn site_cards(name: &str, document: Memo<Value>) -> AnyView {
     let site = Site::new(&site::key(name));
     Effect::new(move |_| {
@@ -285,8 +285,10 @@ pub(super) fn site_cards(name: &str, document: Memo<Value>) -> AnyView {
         site.has_cache.set(all.any(|it| it["filters"]["cache"].is_object()));
     });
     let is_there = Memo::new(move |_| !document.with(Value::is_null));
+    let name = StoredValue::new(name.to_owned());
     view! {
         <Show when=move || is_there.get()>
+            {super::site::cards(name.get_value(), document, site.past)}
             <div class="columns">{responses::draw(site)} {tester::draw(site)}</div>
             {cache::draw(site)}
             {requests::draw(site)}

@@ -144,3 +144,29 @@ fn what_the_kernel_forwards_counts_too() {
     let rates = meter.rates(&Subject::VirtualServer("www".to_owned())).unwrap();
     assert_eq!((rates.requests, rates.received_bytes), (10.0, 1_000.0));
 }
+
+#[test]
+fn a_pool_adds_up_the_errors_and_response_times_of_its_members() {
+    let seen = |count: u64| {
+        let member = |name: &str, error_count: u64, time_us: u64| {
+            serde_json::json!({
+                "pool": "web", "member": name, "address": "", "admin_state": "enabled", "health": "up",
+                "reason": "", "since_ms": 0, "in_flight": 0, "requests_total": count, "failures_total": 0,
+                "responses": { "count": count, "error_count": error_count, "time_us": time_us },
+            })
+        };
+        let members = [member("a", 0, count * 1_000), member("b", count / 2, count * 3_000)];
+        let mut status = status(&[("a", 0, 0)]);
+        status.nodes[0].status.as_mut().unwrap().members =
+            members.map(|it| serde_json::from_value(it).unwrap()).into();
+        status
+    };
+    let (mut meter, pool) = (Meter::default(), Subject::Pool("web".to_owned()));
+    meter.observe(0.0, &seen(0));
+    meter.observe(2_000.0, &seen(20));
+    assert_eq!(meter.history(&pool), [20.0]);
+    assert_eq!(
+        meter.quality(&pool),
+        Quality { error_ratio: Some(0.25), response_us: Some(2_000.0) }
+    );
+}

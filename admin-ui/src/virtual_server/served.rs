@@ -9,7 +9,7 @@ use ballast_model::tail::{StatusFilter, TailFilter};
 use serde_json::{Map, Value};
 
 use crate::format;
-use crate::i18n::tr;
+use crate::i18n::{say, tr};
 
 /// Maximum number of requests to keep.
 pub(crate) const KEPT_MAX_COUNT: usize = 200;
@@ -21,10 +21,11 @@ const COMMON_MIN_COUNT: usize = 5;
 /// The access log fields that are already visible without expanding a row.
 const IN_ROW: [&str; 5] = ["method", "status", "total_us", "uri", "virtual_server"];
 /// The other fields, in display order: the reason, what handled the request, timings, and the client.
-fn fields() -> [(&'static str, &'static str); 26] {
+fn fields() -> [(&'static str, &'static str); 27] {
     [
         ("reason", tr!("Reason")),
         ("detail", tr!("Detail")),
+        ("site", tr!("Site")),
         ("rule", tr!("Rule")),
         ("filter", tr!("Responding filter")),
         ("user", tr!("User")),
@@ -171,6 +172,54 @@ impl Served {
     /// Whether the request failed or got an error response.
     pub(crate) fn has_failed(&self) -> bool {
         self.status() >= 400 || !self.text("reason").is_empty()
+    }
+
+    /// Says what produced the response: a filter, a member or a rule. `None` if the failure reason says it all.
+    pub(crate) fn cause(&self) -> Option<String> {
+        let [filter, member, pool, rule] =
+            ["filter", "member", "pool", "rule"].map(|it| self.text(it));
+        let (status, has_reason) = (self.status(), !self.text("reason").is_empty());
+        let waited_us = self.number("first_byte_us");
+        Some(match waited_us {
+            _ if !filter.is_empty() => {
+                say!("Filter {filter} responded with {status}.", filter, status)
+            }
+            _ if has_reason && pool.is_empty() && !rule.is_empty() => {
+                say!("Rule {rule} matched.", rule)
+            }
+            _ if has_reason => return None,
+            Some(us) if !member.is_empty() => {
+                let time = format::duration(us);
+                say!(
+                    "Member {member} of pool {pool} responded with {status} after {time}.",
+                    member,
+                    pool,
+                    status,
+                    time
+                )
+            }
+            _ if !rule.is_empty() => say!("Rule {rule} responded with {status}.", rule, status),
+            _ => return None,
+        })
+    }
+
+    /// How the request's time was spent: the label and the duration of each phase, in µs.
+    pub(crate) fn phases(&self) -> Vec<(&'static str, u64)> {
+        let us = |field| self.number(field).unwrap_or_default();
+        // The time to the first byte includes queueing and connecting.
+        let connect_us = us("connect_us") + us("tls_us");
+        let phases = [
+            (tr!("Request read time"), us("request_us")),
+            (tr!("Queue time"), us("queue_us")),
+            (tr!("Connect time"), connect_us),
+            (
+                tr!("Waiting for the member"),
+                us("first_byte_us").saturating_sub(us("queue_us") + connect_us),
+            ),
+            (tr!("Response send time"), us("body_us")),
+        ];
+        let rest_us = us("total_us").saturating_sub(phases.iter().map(|(_, us)| us).sum());
+        phases.into_iter().chain([(tr!("Other time"), rest_us)]).filter(|(_, us)| *us > 0).collect()
     }
 
     /// The request's value for a filter attribute. Empty if it has none.

@@ -8,6 +8,8 @@ use serde_json::Value;
 
 use super::Writer;
 use super::bulk::changed;
+use crate::document::remove_member_states;
+use crate::format::sentence;
 use crate::i18n::say;
 use crate::impact::Impact;
 use crate::kind;
@@ -43,6 +45,40 @@ impl Writer {
         let undo = self.undo_change(made.value.index, changed(&made.value.plan));
         self.toasts.undoable(title, &made.not_applied, undo);
         Ok(made.value.index)
+    }
+
+    /// Edits a resource and, in the same change, creates the resources in `created`, which the edit refers to. Fails if
+    /// any of those already exists.
+    pub(crate) async fn edit_with_new(
+        self,
+        resource: ResourceRef,
+        edit: impl Fn(&mut Value),
+        created: &Value,
+    ) -> Result<(), Problem> {
+        let client = self.session.client();
+        let attempt = async || {
+            let index = plan_creation(&client, created).await?;
+            let read = client.get_value(resource.kind, &resource.name).await;
+            let mut document = read.map_err(|error| explain(&error))?;
+            remove_member_states(&mut document);
+            edit(&mut document);
+            let mut declaration = created.clone();
+            declaration[resource.kind.field()] = Value::Array(vec![document]);
+            apply_at(&client, &declaration, index).await
+        };
+        let mut tried = attempt().await;
+        for _ in 1..TRY_MAX_COUNT {
+            if !matches!(&tried, Err(problem) if problem.code == "configuration_changed") {
+                break;
+            }
+            tried = attempt().await;
+        }
+        self.live.refresh();
+        let made = tried?;
+        let title = sentence(&kind::title(resource.kind, &resource.name));
+        let undo = self.undo_change(made.value.index, changed(&made.value.plan));
+        self.toasts.undoable(say!("{title} saved", title), &made.not_applied, undo);
+        Ok(())
     }
 
     /// The impact of applying `declaration` with pruning. Fails unless it changes only `intended` resources.
@@ -98,6 +134,11 @@ fn pruning(if_index: Option<u64>) -> ApplyOptions {
 }
 
 async fn try_create(client: &Client, declaration: &Value) -> Result<Written<ApplyReport>, Problem> {
+    apply_at(client, declaration, plan_creation(client, declaration).await?).await
+}
+
+/// The index of a configuration in which no resource of `declaration` exists.
+async fn plan_creation(client: &Client, declaration: &Value) -> Result<u64, Problem> {
     let plan = client.plan(declaration, &PlanOptions::default()).await;
     let plan = plan.map_err(|error| explain(&error))?;
     if let Some(there) = plan.items.iter().find(|item| item.action != PlanAction::Create) {
@@ -105,8 +146,16 @@ async fn try_create(client: &Client, declaration: &Value) -> Result<Written<Appl
         let title = say!("{name} already exists", name);
         return Err(Problem::new(409, "already_exists", &title, title.as_str()));
     }
+    Ok(plan.index)
+}
+
+async fn apply_at(
+    client: &Client,
+    declaration: &Value,
+    index: u64,
+) -> Result<Written<ApplyReport>, Problem> {
     let mut options = ApplyOptions::default();
-    options.if_index = Some(plan.index);
+    options.if_index = Some(index);
     options.write = WriteOptions::new().wait_applied();
     let made = client.apply_with(declaration, &options).await;
     made.map_err(|error| explain_write(&error))

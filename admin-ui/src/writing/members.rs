@@ -32,13 +32,7 @@ pub(crate) struct Refused {
 impl Step {
     /// A step for a member that is currently in `state`.
     pub(crate) fn new(member: String, action: MemberAction, state: AdminState) -> Self {
-        let before = match state {
-            AdminState::Disabled => MemberAction::Disable,
-            AdminState::Draining => MemberAction::Drain { deadline_s: None },
-            AdminState::Enabled => MemberAction::Enable,
-            AdminState::ForcedOffline => MemberAction::ForceOffline,
-        };
-        Self { member, action, before }
+        Self { member, action, before: action_for(state) }
     }
 
     fn back(&self) -> Self {
@@ -153,6 +147,16 @@ fn done_text(done: &[Step]) -> String {
     }
 }
 
+/// The action that puts a member into `state`.
+pub(super) fn action_for(state: AdminState) -> MemberAction {
+    match state {
+        AdminState::Disabled => MemberAction::Disable,
+        AdminState::Draining => MemberAction::Drain { deadline_s: None },
+        AdminState::Enabled => MemberAction::Enable,
+        AdminState::ForcedOffline => MemberAction::ForceOffline,
+    }
+}
+
 /// The administrative state that results from an action.
 fn state_after(action: MemberAction) -> AdminState {
     match action {
@@ -163,7 +167,7 @@ fn state_after(action: MemberAction) -> AdminState {
     }
 }
 
-fn state_text(action: MemberAction) -> &'static str {
+pub(super) fn state_text(action: MemberAction) -> &'static str {
     match action {
         MemberAction::Disable => tr!("Disabled"),
         MemberAction::Drain { .. } => tr!("Draining"),

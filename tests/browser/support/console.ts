@@ -15,6 +15,34 @@ export async function signIn(page: Page, url: string, user = USER, password = PA
   await expect(page.getByRole("link", { name: "Overview" })).toBeVisible();
 }
 
+/** Opens a page from the sidebar, by way of its section. `press` can count the clicks, or use the keyboard. */
+export async function go(page: Page, title: string, press = (what: Locator) => what.click()): Promise<void> {
+  const link = page.locator(`.sidebar a[title="${title}"]`);
+  const section = page.locator(".nav-section").filter({ has: page.locator(`a[title="${title}"]`) });
+  await expect(link).toBeAttached();
+  const menu = page.locator(".nav-menu");
+  if (!(await link.isVisible()) && (await menu.isVisible())) {
+    await press(menu);
+  } else if (!(await link.isVisible()) && !(await section.locator(".nav-pages").isVisible())) {
+    await press(section.locator("> a"));
+    await expect(section).toHaveClass(/current/);
+  }
+  if (await link.evaluate((it) => it.classList.contains("folded") && !it.closest(".open"))) {
+    await press(section.locator(".nav-more"));
+  }
+  await press(link);
+}
+
+/** Saves a picture for the manual, of the window or of one part. Copy it to `docs/images` if the console has changed. */
+export async function picture(of: Page | Locator, name: string): Promise<void> {
+  const page = "page" in of ? of.page() : of;
+  const hideToasts = (hide: boolean) => page.locator(".toaster").evaluate((it, hide) => (it.style.opacity = hide ? "0" : ""), hide);
+  await page.evaluate(() => window.scrollTo(0, 0));
+  await hideToasts(true);
+  await of.screenshot({ path: path.join(__dirname, "../screenshots/manual", `${name}.png`), animations: "disabled" });
+  await hideToasts(false);
+}
+
 /** The table row whose header cell contains `name`. */
 export function row(page: Page, name: string): Locator {
   return page.getByRole("row").filter({ has: page.getByRole("rowheader", { name }) });

@@ -1,6 +1,6 @@
 // Two traffic nodes and a witness in network namespaces: `ballast-lab hold`, which owns them.
 
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
@@ -80,11 +80,22 @@ export class Lab {
 
   /** Has the lab's client send requests to `url`, `rate` of them a second, until the process is ended. */
   load(url: string, rate: number): ChildProcess {
-    // Where there are namespaces, a command in the client's begins with how to get there.
-    const curl = this.lines.find((line) => line.includes("curl ")) ?? "curl ";
-    const command = [...curl.slice(0, curl.indexOf("curl ")).split(" ").filter(Boolean), program("ballast-load")];
+    const command = this.onClient(program("ballast-load"));
     const options = [`--url=${url}`, `--rate=${rate}`, "--connections=4", "--duration-s=3600"];
     return spawn(command[0], [...command.slice(1), ...options], { stdio: "ignore" });
+  }
+
+  /** Runs curl on the lab's client, and returns the response's status, or 0 if there is none. */
+  status(...options: string[]): number {
+    const [command, ...rest] = this.onClient("curl");
+    const quiet = ["--silent", "--output", "/dev/null", "--max-time", "2", "--write-out", "%{http_code}"];
+    return Number(spawnSync(command, [...rest, ...quiet, ...options], { encoding: "utf8" }).stdout);
+  }
+
+  /** The command that runs `program` in the client's network namespace, if the lab has namespaces. */
+  private onClient(program: string): string[] {
+    const curl = this.lines.find((line) => line.includes("curl ")) ?? "curl ";
+    return [...curl.slice(0, curl.indexOf("curl ")).split(" ").filter(Boolean), program];
   }
 
   /** Signs in to the API of a node. */

@@ -1,4 +1,5 @@
-// An HTTP server behind the appliance, which says its name in every answer.
+// An HTTP server behind the appliance, which says its name in every answer. `/status/503` sets the status, and `/long`
+// repeats the name.
 
 import http from "node:http";
 import type { AddressInfo } from "node:net";
@@ -13,6 +14,11 @@ export class Origin {
   async start(): Promise<this> {
     const server = http.createServer((request, response) => {
       response.setHeader("content-type", "text/plain");
+      const status = request.url?.match(/^\/status\/(\d{3})$/)?.[1];
+      response.statusCode = Number(status ?? 200);
+      if (request.url === "/long") {
+        return void response.end(this.name.repeat(1_000));
+      }
       response.end(request.url === "/health" ? "well" : this.name);
     });
     await new Promise<void>((resolve, reject) => {

@@ -1,5 +1,6 @@
 //! Benchmarks the console in a browser: the size and time of the first load, the responsiveness of a list with
-//! thousands of entries, and a node's CPU usage while the console is open.
+//! thousands of entries, the time to open the main pages of a large configuration, and a node's CPU usage while the
+//! console is open.
 //!
 //! `tests/browser/measure.js` drives the browser.
 
@@ -18,6 +19,7 @@ use crate::report::{Bar, Report};
 use crate::statistics::{median, percentile};
 
 const SITE_COUNT: u16 = 5_000;
+const POOL_COUNT: u16 = 500;
 const FIRST_PORT: u16 = 10_000;
 /// How long CPU usage is measured, first without the console and then with it.
 const WINDOW: Duration = Duration::from_secs(20);
@@ -25,6 +27,7 @@ const WINDOW: Duration = Duration::from_secs(20);
 const FIRST_LOAD_LIMIT_KB: f64 = 600.0;
 const INTERACTIVE_LIMIT_MS: f64 = 1_500.0;
 const KEY_LIMIT_MS: f64 = 100.0;
+const PAGE_LIMIT_MS: f64 = 1_000.0;
 const WATCHING_LIMIT_PERCENT: f64 = 1.0;
 
 /// The browser's measurements.
@@ -43,12 +46,14 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
     let watched_percent = cpu_percent(&cluster.nodes[0]).await?;
     watching.end()?;
     let load = Browser::start("load", &cluster, rounds).await?.end()?;
+    let pages = measure_pages(rounds).await?;
     cluster.apply(&declaration()).await?;
     let list = Browser::start("list", &cluster, rounds).await?.end()?;
 
     let load_kb = load.bytes / 1e3;
     let interactive_ms = median(&load.times_ms);
     let key_ms = percentile(&list.times_ms, 1.0);
+    let page_ms = percentile(&pages.times_ms, 1.0);
     let watching_percent = (watched_percent - alone_percent).max(0.0);
     let mut report = Report::new("console", rounds);
     let figures = [
@@ -56,6 +61,8 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
         ("interactive_ms", interactive_ms),
         ("key_p50_ms", median(&list.times_ms)),
         ("key_max_ms", key_ms),
+        ("page_p50_ms", median(&pages.times_ms)),
+        ("page_max_ms", page_ms),
         ("watching_cpu_percent", watching_percent),
     ];
     let figures = figures.into_iter().map(|(name, value)| (name.to_owned(), value));
@@ -64,6 +71,7 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
         Bar::at_most("first load, compressed, kB", load_kb, FIRST_LOAD_LIMIT_KB),
         Bar::at_most("first load until one can type, ms", interactive_ms, INTERACTIVE_LIMIT_MS),
         Bar::at_most("a key in the search of 5,000 virtual servers, ms", key_ms, KEY_LIMIT_MS),
+        Bar::at_most("slowest page with 500 pools and 1,000 sites, ms", page_ms, PAGE_LIMIT_MS),
         Bar::at_most(
             "CPU of a node while somebody watches, % of a core",
             watching_percent,
@@ -71,6 +79,36 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
         ),
     ];
     Ok(report)
+}
+
+/// Opens the main pages on a separate cluster, which has 500 pools of 50 members and 1,000 sites.
+async fn measure_pages(rounds: u32) -> Result<Figures> {
+    let lab = Lab::new()?;
+    let cluster = Cluster::three_nodes(&lab).await?;
+    let pools = (0..POOL_COUNT).map(|number| {
+        // 1,000 machines, each in 25 pools.
+        let member = |at: u16| {
+            let address = format!("127.1.{}.{}", number % 20, at + 1);
+            json!({ "name": format!("member-{at}"), "address": address, "port": 8_000 + number })
+        };
+        let members: Vec<_> = (0..50).map(member).collect();
+        json!({ "name": format!("pool-{number}"), "spec": { "members": members } })
+    });
+    let sites = (0..2 * POOL_COUNT).map(|number| {
+        json!({ "name": format!("site-{number}"), "spec": {
+            "domains": [format!("site-{number}.example.com")],
+            "virtual_servers": ["http"],
+            "pool": format!("pool-{}", number % POOL_COUNT),
+        }})
+    });
+    let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [FIRST_PORT], "sites_only": true });
+    let config = json!({
+        "pools": pools.collect::<Vec<_>>(),
+        "sites": sites.collect::<Vec<_>>(),
+        "virtual_servers": [{ "name": "http", "spec": server }],
+    });
+    cluster.apply(&config).await?;
+    Browser::start("pages", &cluster, rounds).await?.end()
 }
 
 fn declaration() -> Value {

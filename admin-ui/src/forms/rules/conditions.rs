@@ -20,12 +20,16 @@ pub(crate) fn converted(before: &Value, word: &str) -> Option<Value> {
     inner.get(word).map(|_| inner.clone())
 }
 
-/// A condition inside a `not`, `all` or `any`; none for other words.
+/// A condition inside a `not`, `all` or `any`, or a pool as the larger share of a `split`. `None` for other words.
 pub(crate) fn wrapped(before: &Value, word: &str) -> Option<Value> {
     match word {
         _ if !before.is_object() => None,
         "not" => Some(json!({ "not": before })),
         "all" | "any" => Some(json!({ word: [before] })),
+        "split" => {
+            let pools = json!([{ "pool": before.get("pool")?, "percent": 90 }, { "percent": 10 }]);
+            Some(json!({ "split": { "pools": pools } }))
+        }
         _ => None,
     }
 }

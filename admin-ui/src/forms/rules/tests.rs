@@ -95,6 +95,13 @@ fn only_complete_final_rules_shadow_later_ones() {
 }
 
 #[test]
+fn a_split_starts_with_the_pool_that_the_rule_forwarded_to() {
+    let split = conditions::wrapped(&json!({ "pool": "web" }), "split").unwrap();
+    assert_eq!(split["split"]["pools"][0], json!({ "pool": "web", "percent": 90 }));
+    assert_eq!(conditions::wrapped(&json!({ "respond": {} }), "split"), None);
+}
+
+#[test]
 fn new_rules_and_copies_get_unused_names() {
     let mut rules = vec![Preset::Jwt.rule(&[])];
     rules.push(Preset::Jwt.rule(&rules));

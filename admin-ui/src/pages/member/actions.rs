@@ -8,9 +8,11 @@ use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use crate::components::{Button, Concerns, Dialog, Look, Said, SelectField, Symbol};
+use crate::components::{Button, Concerns, Dialog, Icon, Look, Said, SelectField, Symbol};
+use crate::facts;
 use crate::i18n::{say, tr};
 use crate::impact::Impact;
+use crate::live::Live;
 use crate::writing::{Refused, Step, Writer};
 
 /// The actions on a pool's members, and those in progress.
@@ -122,15 +124,53 @@ impl Actions {
         })
     }
 
+    /// A notice if the server of a member that is being taken out is still enabled in other pools.
+    fn elsewhere(self, live: Live) -> Option<AnyView> {
+        let (declared, name) = (live.declared.read(), self.pool.get_value());
+        let (declared, asked) = (declared.as_ref()?, self.asked.get());
+        let members = &declared.pools.iter().find(|it| it.name == name)?.spec.members;
+        let mut members =
+            members.iter().filter(|it| asked.iter().any(|step| step.member == it.name()));
+        let (member, pools) = members.find_map(|member| {
+            Some((member, declared.also_enabled_in(&name, member)))
+                .filter(|(_, pools)| !pools.is_empty())
+        })?;
+        let (address, pools) = (member.endpoint(), facts::listed(pools.into_iter()));
+        let text =
+            say!("{address} will still receive traffic in these pools: {pools}.", address, pools);
+        let link = member.path.is_none().then(|| {
+            let href = format!("/servers?q={}", member.socket_address().ip());
+            view! { <a href=href>{tr!("Take it out of all pools")}</a> }
+        });
+        let notice = view! {
+            <div class="notice warning"><Icon symbol=Symbol::Warning /><p>{text} " " {link}</p></div>
+        };
+        Some(notice.into_any())
+    }
+
     /// The action that awaits confirmation.
     fn action(self) -> Option<MemberAction> {
         self.asked.with(|asked| asked.first().map(|step| step.action))
     }
 }
 
+/// The choice of a drain's deadline, in seconds from now.
+pub(crate) fn deadline_field(value: RwSignal<Option<u64>>) -> AnyView {
+    let choices = vec![
+        (Some(30), tr!("after 30 seconds")),
+        (Some(60), tr!("after 1 minute")),
+        (Some(300), tr!("after 5 minutes")),
+        (Some(900), tr!("after 15 minutes")),
+        (Some(3_600), tr!("after 1 hour")),
+        (None, tr!("Never")),
+    ];
+    view! { <SelectField label=tr!("Close remaining sessions") value choices /> }.into_any()
+}
+
 /// Asks for the drain deadline, after which a member's remaining sessions are closed.
 #[component]
 pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
+    let live = Live::here();
     let dismiss = Callback::new(move |()| actions.asked.set(Vec::new()));
     let title = Signal::derive(move || say!("Drain {member}", member = actions.whom()));
     let content = move || {
@@ -144,20 +184,13 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
                 actions.asked.with(|asked| asked.iter().map(|step| step.member.clone()).collect());
             crate::pages::autopilot::drain_preview(actions.pool.get_value(), members)
         });
-        let choices = vec![
-            (Some(30), tr!("after 30 seconds")),
-            (Some(60), tr!("after 1 minute")),
-            (Some(300), tr!("after 5 minutes")),
-            (Some(900), tr!("after 15 minutes")),
-            (Some(3_600), tr!("after 1 hour")),
-            (None, tr!("Never")),
-        ];
         view! {
             <form class="stack" on:submit=submit>
                 <p>{tr!("New clients go to other members immediately. Persistent sessions stay on this member until the deadline that you choose.")}</p>
                 {preview}
                 <Concerns impact=actions.impact />
-                <SelectField label=tr!("Close remaining sessions") value=deadline choices />
+                {move || actions.elsewhere(live)}
+                {deadline_field(deadline)}
                 <div class="dialog-foot">
                     <Button text=tr!("Cancel") press=dismiss />
                     <Button look=Look::Primary symbol=Symbol::Draining submit=true text=tr!("Drain") />
@@ -177,6 +210,7 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
 /// member to serve clients.
 #[component]
 pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
+    let live = Live::here();
     let dismiss = Callback::new(move |()| actions.asked.set(Vec::new()));
     let is_offline = Memo::new(move |_| actions.action() == Some(MemberAction::ForceOffline));
     let title = Signal::derive(move || {
@@ -197,6 +231,7 @@ pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
             <div class="stack">
                 {is_offline.get().then(|| view! { <p>{tr!("The member will receive no new requests. Requests in progress will finish, but tunnels and TCP connections will be closed.")}</p> })}
                 <Concerns impact=actions.impact />
+                {move || actions.elsewhere(live)}
                 <div class="dialog-foot">
                     <Button text=tr!("Cancel") press=dismiss />
                     <Button look=Look::Danger symbol=Symbol::Offline text press=confirm />

@@ -9,7 +9,7 @@ use crate::components::{Fault, SelectField, TextField, TextOrFiles, fresh_id};
 use crate::declared::Declared;
 use crate::i18n::{say, tr};
 use crate::live::Live;
-use crate::pages::servers::{PastedServers, appended};
+use crate::pages::pasted_servers::{PastedServers, appended};
 use crate::site::sharing::suggested;
 use crate::site::{Part, redirect_port};
 

@@ -5,6 +5,8 @@ use leptos::prelude::*;
 use leptos_router::hooks::use_query_map;
 
 use super::{document_of, text_of};
+use crate::editor::{Editor, settings_tab};
+use crate::forms::sections;
 use crate::i18n::tr;
 use crate::kind;
 use crate::pages::changes::resource_history;
@@ -13,6 +15,7 @@ use crate::pages::metrics::{resource_metrics, subject_of};
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tab {
     Overview,
+    Settings,
     Metrics,
     Autopilot,
     History,
@@ -20,13 +23,14 @@ enum Tab {
 }
 
 impl Tab {
-    const ALL: [Self; 5] =
-        [Self::Overview, Self::Metrics, Self::Autopilot, Self::History, Self::Yaml];
+    const ALL: [Self; 6] =
+        [Self::Overview, Self::Settings, Self::Metrics, Self::Autopilot, Self::History, Self::Yaml];
 
     /// The value of the `tab` query parameter.
     fn key(self) -> Option<&'static str> {
         match self {
             Self::Overview => None,
+            Self::Settings => Some("settings"),
             Self::Metrics => Some("metrics"),
             Self::Autopilot => Some("autopilot"),
             Self::History => Some("history"),
@@ -37,6 +41,7 @@ impl Tab {
     fn title(self) -> &'static str {
         match self {
             Self::Overview => tr!("Summary"),
+            Self::Settings => tr!("Settings"),
             Self::Metrics => tr!("Metrics"),
             Self::Autopilot => tr!("Autopilot"),
             Self::History => tr!("History"),
@@ -50,8 +55,12 @@ impl Tab {
 pub(crate) fn ObjectTabs(kind: Kind, name: String, children: Children) -> impl IntoView {
     let (path, subject) = (kind::path(kind, &name), subject_of(kind, &name));
     let has_metrics = subject.is_some();
+    let (editor, wanted) = (Editor::here(), name.clone());
+    let has_sections = !sections::of(kind).is_empty();
+    let has_settings = Memo::new(move |_| has_sections && editor.may_change(kind, &wanted));
     let tabs = move || {
         Tab::ALL.into_iter().filter(move |tab| match tab {
+            Tab::Settings => has_settings.get(),
             Tab::Metrics => has_metrics,
             Tab::Autopilot => kind == Kind::Pool,
             _ => true,
@@ -62,16 +71,17 @@ pub(crate) fn ObjectTabs(kind: Kind, name: String, children: Children) -> impl I
         let key = query.with(|query| query.get("tab"));
         tabs().find(|tab| tab.key() == key.as_deref()).unwrap_or(Tab::Overview)
     });
-    let link = |tab: Tab| {
+    let link = move |tab: Tab| {
         let href = tab.key().map_or_else(|| path.clone(), |key| format!("{path}?tab={key}"));
         let is_current = move || (selected.get() == tab).then_some("page");
         view! { <a href=href data-noscroll=true aria-current=is_current>{tab.title()}</a> }
     };
-    let links = tabs().map(link).collect_view();
+    let links = move || tabs().map(&link).collect_view();
     let other = move || {
         let tab = selected.get();
         untrack(|| match tab {
             Tab::Overview => None,
+            Tab::Settings => Some(settings_tab(kind, name.clone())),
             Tab::Metrics => subject.clone().map(resource_metrics),
             Tab::Autopilot => Some(crate::pages::autopilot::tab(name.clone())),
             Tab::History => Some(resource_history(kind, &name)),

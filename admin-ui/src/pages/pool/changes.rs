@@ -10,10 +10,10 @@ use crate::components::{TextField, TextOrFiles};
 use crate::document::{edit_list, member_name};
 use crate::i18n::{say, tr};
 use crate::pages::change::{ChangeDialog, Edit};
-use crate::pages::servers::{PastedServers, appended};
+use crate::pages::pasted_servers::{PastedServers, appended};
 use crate::pasted::Pasted;
 
-const MEMBERS: &str = "/spec/members";
+pub(super) const MEMBERS: &str = "/spec/members";
 
 /// Adds members from pasted text.
 #[component]
@@ -55,14 +55,7 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     let open = opened_by(members);
     let edit: Edit = Arc::new(move |document: &mut Value| {
         let Ok(weight) = weight.with(|weight| weight.trim().parse::<u16>()) else { return false };
-        let mut is_changed = false;
-        edit_list(document, MEMBERS, |entries| {
-            for entry in entries.iter_mut().filter(|entry| is_one_of(members, entry)) {
-                entry["weight"] = Value::from(weight);
-                is_changed = true;
-            }
-        });
-        is_changed
+        members.with(|members| set_weight(document, members, weight.into()))
     });
     let title = Signal::derive(move || {
         let who = members_text(members);
@@ -104,6 +97,20 @@ pub(super) fn RemoveDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
             <p>{tr!("They will receive no new requests. Requests in progress will finish.")}</p>
         </ChangeDialog>
     }
+}
+
+/// Sets the weight of the named members. Returns false if the pool has none of them.
+pub(super) fn set_weight(document: &mut Value, members: &[String], weight: Value) -> bool {
+    let mut is_changed = false;
+    edit_list(document, MEMBERS, |entries| {
+        for entry in entries {
+            if member_name(entry).is_some_and(|name| members.contains(&name)) {
+                entry["weight"] = weight.clone();
+                is_changed = true;
+            }
+        }
+    });
+    is_changed
 }
 
 /// A signal that is true while `members` is not empty. Setting it to false clears `members`.

@@ -1,20 +1,23 @@
 //! A pool's member list, with search for large pools, and actions on one member or on many.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ballast_client::MemberAction;
-use ballast_model::{Kind, Problem, Role};
+use ballast_model::{AdminState, Kind, MemberSpec, Problem, Role};
 use leptos::prelude::*;
+use serde_json::Value;
 
-use super::changes::{AddDialog, RemoveDialog, WeightDialog};
+use super::changes::{AddDialog, MEMBERS, RemoveDialog, WeightDialog, set_weight};
 use crate::components::{
     BulkAction, Button, Column, Empty, List, Look, RowActions, Symbol, Toasts,
 };
-use crate::editor::Editor;
+use crate::editor::{Editor, Entry};
 use crate::format;
-use crate::i18n::tr;
+use crate::i18n::{say, tr};
 use crate::list::{Cell, Row};
 use crate::live::Live;
+use crate::pages::change::QuickChange;
 use crate::pages::member::{ActionButtons, Actions, MemberDialog, down_reason, note};
 use crate::pages::object::mesh_link;
 use crate::problem_groups::monitor_of;
@@ -44,6 +47,13 @@ pub(super) fn Members(
     let is_own = is_in_scope(name.clone());
     let service = mesh_service(name.clone(), rows);
     let is_mesh = move || service.with(Option::is_some);
+    let stored = StoredValue::new(name.clone());
+    let may_edit = Signal::derive(move || editor.may_change(Kind::Pool, &stored.read_value()));
+    let edit = Callback::new(move |member: String| {
+        opened.set(None);
+        let title = say!("Edit member {member}", member);
+        editor.edit_entry(Kind::Pool, &stored.read_value(), title, Entry::named(MEMBERS, member));
+    });
     let mesh_note = move || {
         let link = mesh_link(&service.get()?);
         Some(
@@ -56,7 +66,7 @@ pub(super) fn Members(
                 .into_any();
         }
         if is_empty.get() {
-            return view! { <Empty symbol=Symbol::Pools title=tr!("No members") hint=tr!("Edit the pool to add members.") /> }
+            return view! { <Empty symbol=Symbol::Pools title=tr!("No members") hint=tr!("Members are the servers that receive this pool's traffic.") /> }
                 .into_any();
         }
         let bulk = if is_own.get() && !is_mesh() {
@@ -78,7 +88,7 @@ pub(super) fn Members(
         <Show when=move || has_resolved.get() && !is_mesh() && session.may(Role::Operator)>
             <p class="quiet small members-note">{tr!("Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.")}</p>
         </Show>
-        <MemberDialog rows member=opened />
+        <MemberDialog rows member=opened may_edit edit />
         <AddDialog pool=name.clone() open=adding />
         <WeightDialog pool=name.clone() members=weighed />
         <RemoveDialog pool=name members=removed />
@@ -123,17 +133,47 @@ fn MemberList(
         Column { title: tr!("Weight"), class: "number" },
         Column { title: tr!("In flight"), class: "number spare" },
         Column { title: tr!("Requests"), class: "number" },
-        Column { title: tr!("Failures"), class: "number spare" },
+        Column { title: tr!("Errors" @ "rate"), class: "number spare" },
+        Column { title: tr!("Response time"), class: "number spare" },
     ];
     let is_own = is_in_scope(pool.clone());
+    let (editor, change) = (Editor::here(), QuickChange::new(Kind::Pool, &pool));
+    let edit = Callback::new(move |(member, typed): (String, String)| {
+        // The API explains what is wrong with anything but a number.
+        let typed = crate::pasted::half_width(typed.trim());
+        let weight = typed.parse::<u64>().map_or_else(|_| Value::from(typed.as_str()), Value::from);
+        let title = say!("Set weight for {who}", who = member);
+        change.run(title, move |pool| {
+            set_weight(pool, std::slice::from_ref(&member), weight.clone())
+        });
+    });
+    let own_name = pool.clone();
+    // For each member that is out of service, the number of other pools that still use its server.
+    let elsewhere = Memo::new(move |_| {
+        let declared = live.declared.read();
+        let pools = declared.iter().flat_map(|it| &it.pools).filter(|it| it.name == own_name);
+        let out = pools
+            .flat_map(|it| &it.spec.members)
+            .filter(|it| it.admin_state != AdminState::Enabled);
+        let count = |it: &MemberSpec| {
+            Some((it.name().into_owned(), declared.as_ref()?.also_enabled_in(&own_name, it).len()))
+        };
+        out.filter_map(count).filter(|(_, count)| *count > 0).collect::<BTreeMap<_, _>>()
+    });
     let listed = Memo::new(move |_| {
-        let now_ms = live.now_ms.get();
+        let (now_ms, may_edit) = (live.now_ms.get(), editor.may_change(Kind::Pool, &pool));
         let rows = rows.with(|rows| {
             actions.pending.with(|pending| {
                 live.meter.with(|meter| {
                     let row = |row: &MemberRow| {
                         let note = note(row, pending.get(&row.name).copied(), now_ms);
-                        list_row(&pool, row, note, meter)
+                        let warning = elsewhere
+                            .read()
+                            .get(&row.name)
+                            .map(|count| say!("other pools that still use it: {count}", count));
+                        let notes: Vec<_> =
+                            [note].into_iter().chain(warning).filter(|it| !it.is_empty()).collect();
+                        list_row(&pool, row, notes.join("; "), meter, may_edit)
                     };
                     rows.iter().map(row).collect::<Vec<_>>()
                 })
@@ -160,8 +200,9 @@ fn MemberList(
     // Sorted by name, so that a member does not move away from under the pointer when its state changes.
     view! {
         <div class="members">
-            <List caption=tr!("Members") columns rows=listed actions=bulk row_actions />
+            <List caption=tr!("Members") columns rows=listed actions=bulk row_actions edit />
         </div>
+        {change.dialog()}
     }
 }
 
@@ -178,18 +219,21 @@ pub(super) fn troubled(rows: &[MemberRow], now_ms: u64) -> Option<AnyView> {
         .then(|| view! { <ul class="problems">{lines}</ul> }.into_any())
 }
 
-fn list_row(pool: &str, row: &MemberRow, note: String, meter: &Meter) -> Row {
+fn list_row(pool: &str, row: &MemberRow, note: String, meter: &Meter, may_edit: bool) -> Row {
     let subject = Subject::Member { pool: pool.to_owned(), member: row.name.clone() };
-    let rate = meter.rates(&subject).map(|rates| rates.requests);
-    let rate_text = rate.map_or_else(|| "–".to_owned(), |it| format!("{} /s", format::rate(it)));
+    let [rate, errors, response_time] = meter.cells(&subject);
     let count = |count: u64| Cell::Number(format::f64_of(count), format::count(count));
     let monitor = down_reason(row).and_then(|reason| monitor_of(&reason).map(str::to_owned));
     let cells = vec![
         Cell::Member(row.condition, note, monitor),
-        count(row.spec.weight.into()),
+        match may_edit && !row.is_resolved {
+            true => Cell::Editable(row.spec.weight, say!("Weight of {name}", name = row.name)),
+            false => count(row.spec.weight.into()),
+        },
         count(row.in_flight()),
-        Cell::Number(rate.unwrap_or_default(), rate_text),
-        count(row.failures_total()),
+        rate,
+        errors,
+        response_time,
     ];
     let address = row.spec.endpoint();
     let shown = if address == row.name { "" } else { address.as_str() };

@@ -9,7 +9,6 @@ use ballast_model::Role;
 use ballast_model::tail::ANY_REASON;
 use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
-use web_sys::js_sys::Date;
 
 use super::stream::Stream;
 use super::{Site, focus_section};
@@ -18,7 +17,8 @@ use crate::components::{
 };
 use crate::format;
 use crate::i18n::{say, tr};
-use crate::live::{Live, clock};
+use crate::live::Live;
+use crate::pages::request_row;
 use crate::session::Session;
 use crate::virtual_server::served::{By, FilterInput, Log, Served, filter};
 
@@ -358,24 +358,17 @@ fn list(site: Site) -> AnyView {
             view! { <p class="reason" role="alert">{tr!("The node has reached its limit of live viewers. Close other pages that show live requests, then try again.")}</p> }.into_any()
         }
         (true, StreamState::Off) => {
-            view! { <Empty symbol=Symbol::Search title=tr!("Select Watch to see requests as they are served") hint=tr!("Requests are not stored, and secrets are redacted.") /> }
+            view! { <Empty symbol=Symbol::Search title=tr!("Select Watch to see requests as they are served") hint=tr!("Secrets are redacted.")><a href=format!("/requests?q={}", site.name.read_value())>{tr!("Find an earlier request")}</a></Empty> }
                 .into_any()
         }
         (true, _) => view! { <Empty symbol=Symbol::Waiting title=tr!("No matching requests yet") /> }.into_any(),
         (false, _) => ().into_any(),
     }
     };
-    let heads = vec![
-        (tr!("Time"), ""),
-        (tr!("State"), ""),
-        (tr!("Request"), "wide"),
-        (tr!("Member"), ""),
-        (tr!("Duration" @ "request"), "number"),
-    ];
     let table = move || {
         let each = move || watch.log.with(|log| log.served.iter().cloned().collect::<Vec<_>>());
         view! {
-            <Table caption=tr!("Live requests") heads=heads.clone()>
+            <Table caption=tr!("Live requests") heads=request_row::heads()>
                 <For each key=|served| served.key children=move |served| row(site, served) />
             </Table>
         }
@@ -422,91 +415,17 @@ fn notes(left_out_count: u64, silent: &BTreeMap<String, String>) -> AnyView {
     view! { {left_out} {silent.collect_view()} }.into_any()
 }
 
-/// A request's row, followed by its details while it is expanded.
 fn row(site: Site, served: Served) -> AnyView {
-    let (watch, key) = (site.watch, served.key);
-    let is_open = Memo::new(move |_| watch.opened.get() == Some(key));
-    let toggle = move |_| {
+    let (watch, asked) = (site.watch, served.clone());
+    let open = Callback::new(move |key| {
         watch.newer_count.set(0);
-        watch.opened.set(if is_open.get_untracked() { None } else { Some(key) });
-    };
-    let (tone, symbol) = match served.status() {
-        0 if served.has_failed() => (Tone::Bad, Symbol::Down),
-        500.. => (Tone::Bad, Symbol::Down),
-        400.. => (Tone::Warning, Symbol::Partial),
-        _ => (Tone::Good, Symbol::Up),
-    };
-    let status = match served.status() {
-        0 => "–".to_owned(),
-        status => status.to_string(),
-    };
-    let code = served.text("reason").to_owned();
-    let reason = (!code.is_empty()).then(|| {
-        let text = move || site.reasons.with(|it| it.find(&code).text.chosen().to_owned());
-        view! { <p class="reason">{text}</p> }
+        watch.opened.set(key);
     });
-    let method = served.text("method").to_owned();
-    let target = format!("{}{}", served.text("host"), served.text("uri"));
-    let member = match (served.text("member"), served.text("filter")) {
-        ("", "") => "–".to_owned(),
-        ("", filter) => say!("Filter {filter}", filter),
-        (member, _) => member.to_owned(),
-    };
-    let took = served.number("total_us").map(format::duration);
-    let time = clock(Date::parse(served.text("time")) as u64);
-    let served = StoredValue::new(served);
-    let open = move || is_open.get().then(|| facts(site, &served.read_value()));
-    view! {
-        <tr>
-            <th scope="row" class="nowrap">
-                <button
-                    type="button"
-                    class="head"
-                    aria-expanded=move || if is_open.get() { "true" } else { "false" }
-                    on:click=toggle
-                >
-                    {time}
-                </button>
-            </th>
-            <td>
-                <Badge tone symbol text=status />
-            </td>
-            <td class="wide target-cell">
-                <strong>{method}</strong>
-                " "
-                {target}
-                {reason}
-            </td>
-            <td>{member}</td>
-            <td class="number nowrap">{took}</td>
-        </tr>
-        {open}
-    }
-    .into_any()
-}
-
-fn facts(site: Site, served: &Served) -> AnyView {
-    let fact = |(name, value): (String, String)| {
-        view! {
-            <div>
-                <dt>{name}</dt>
-                <dd>{value}</dd>
-            </div>
-        }
-    };
-    let facts = served.facts().into_iter().map(fact).collect_view();
-    let asked = served.clone();
-    let ask = (!served.text("method").is_empty()).then(|| {
+    let action = move || {
+        let asked = asked.clone();
+        let is_http = !asked.text("method").is_empty();
         let press = move || site.tester.explain(&asked);
-        view! { <Button symbol=Symbol::Policies text=tr!("Show matching rules") press /> }
-    });
-    view! {
-        <tr class="record-facts">
-            <td colspan="5">
-                <dl class="facts-list">{facts}</dl>
-                {ask}
-            </td>
-        </tr>
-    }
-    .into_any()
+        is_http.then(|| view! { <Button symbol=Symbol::Policies text=tr!("Show matching rules") press /> }).into_any()
+    };
+    request_row::row(served, site.reasons, (watch.opened.into(), open), action)
 }

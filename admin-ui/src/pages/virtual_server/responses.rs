@@ -156,6 +156,10 @@ fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
         view! { <li class=tone>{watched(site, wanted, content.into_any())}</li> }
     };
     let is_elsewhere = move || answers.with(|it| it.failed == 0 && it.of_class("5xx") > 0);
+    let has_errors = move || {
+        site.session.may(Role::Operator)
+            && answers.with(|it| it.of_class("4xx") + it.of_class("5xx") > 0)
+    };
     view! {
         <div class="health-bar answers-bar">
             <svg viewBox=format!("0 0 {BAR_WIDTH} 10") preserveAspectRatio="none" aria-hidden="true">
@@ -167,6 +171,13 @@ fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
         </ul>
         <Show when=is_elsewhere>
             <p class="hint">{tr!("These errors came from members or policy rules, not from a load balancer failure.")}</p>
+        </Show>
+        <Show when=has_errors>
+            <p class="hint">
+                <a class="answers-more" href=format!("/requests?q={}", site.name.read_value())>
+                    {tr!("See which rule or member caused each error")}
+                </a>
+            </p>
         </Show>
     }
     .into_any()

@@ -1,0 +1,218 @@
+//! The edits that a site's page makes to its document. Each returns false if there is nothing to change.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::unused_name;
+use crate::document::{edit_list, write};
+use crate::forms::rules::{name, unreachable};
+
+pub(crate) const ROUTES: &str = "/spec/routes";
+pub(crate) const PROTECTIONS: &str = "/spec/protections";
+/// The name of the route that the canary dialog manages.
+const CANARY: &str = "canary";
+/// The fields of a protection that check nothing by themselves.
+const SELECTORS: [&str; 3] = ["name", "when", "except"];
+/// The fields of a protection that a policy rule has in `filters`.
+const PROTECTING_FILTERS: [&str; 5] = ["basic_auth", "api_key", "forward_auth", "waf", "challenge"];
+
+/// The entries of the list at `pointer`.
+pub(crate) fn entries<'a>(site: &'a Value, pointer: &str) -> &'a [Value] {
+    site.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
+/// Adds an entry under an unused name, and returns its position. A route goes before one that takes all requests.
+pub(crate) fn insert(entries: &mut Vec<Value>, mut entry: Value) -> usize {
+    let stem = entry["name"].as_str().unwrap_or_default();
+    entry["name"] = unused_name(stem, |name| entries.iter().any(|it| it["name"] == name)).into();
+    let takes_all = |it: &Value| it["when"].is_null() && it["action"].is_object();
+    let position = entries.iter().position(takes_all).unwrap_or(entries.len());
+    entries.insert(position, entry);
+    position
+}
+
+/// Calls `edit` with the list at `pointer` and the position of the entry called `name`.
+pub(crate) fn with_entry(
+    site: &mut Value,
+    pointer: &str,
+    name: &str,
+    edit: impl FnOnce(&mut Vec<Value>, usize),
+) -> bool {
+    let before = entries(site, pointer).to_vec();
+    let Some(position) = before.iter().position(|it| it["name"] == name) else { return false };
+    edit_list(site, pointer, |entries| edit(entries, position));
+    entries(site, pointer) != before
+}
+
+/// Maps the name of each route that never matches to that of the earlier route that takes its requests.
+pub(crate) fn shadowed_routes(site: &Value) -> BTreeMap<String, String> {
+    let mut routes = entries(site, ROUTES).to_vec();
+    routes.retain(|route| route["enabled"] != false);
+    let named = |at: usize| name(&routes[at]).to_owned();
+    unreachable(&routes)
+        .into_iter()
+        .map(|(later, earlier)| (named(later), named(earlier)))
+        .collect()
+}
+
+/// The prefix that a typed path stands for. `/admin/*` means `/admin`. `None` if it is a pattern or has a query.
+pub(crate) fn typed_prefix(typed: &str) -> Option<&str> {
+    let typed = typed.trim();
+    let prefix = typed.strip_suffix("/*").map_or(typed, |it| if it.is_empty() { "/" } else { it });
+    (!prefix.contains(['*', '?', '#'])).then_some(prefix)
+}
+
+/// Turns a filter of the whole site on with its defaults, or off.
+pub(crate) fn set_filter(site: &mut Value, name: &str, is_on: bool) -> bool {
+    let is_change = site["spec"]["filters"][name].is_object() != is_on;
+    if is_change {
+        write(site, &format!("/spec/filters/{name}"), is_on.then(|| json!({})));
+    }
+    is_change
+}
+
+/// The settings of the first protection that has a WAF.
+pub(crate) fn waf(site: &Value) -> Option<&Value> {
+    entries(site, PROTECTIONS).iter().map(|it| &it["waf"]).find(|it| it.is_object())
+}
+
+/// A protection that inspects all requests, and only records what it finds.
+pub(crate) fn waf_protection(rule_set: &str) -> Value {
+    json!({ "name": "waf", "waf": { "rule_set": rule_set, "mode": "detect" } })
+}
+
+/// Sets the mode of every WAF of the site. `off` keeps their settings.
+pub(crate) fn set_waf_mode(site: &mut Value, mode: &str) -> bool {
+    let mut is_change = false;
+    edit_list(site, PROTECTIONS, |entries| {
+        for waf in entries.iter_mut().filter_map(|it| it.get_mut("waf")).filter(|it| it.is_object())
+        {
+            is_change |= waf["mode"] != mode;
+            waf["mode"] = mode.into();
+        }
+    });
+    is_change
+}
+
+/// A protection of the paths that start with `prefix`, named after it.
+pub(crate) fn path_protection(
+    prefix: &str,
+    sources: &[String],
+    credential_set: Option<&str>,
+) -> Value {
+    let words = prefix.split(|c: char| !c.is_ascii_alphanumeric()).filter(|it| !it.is_empty());
+    let name: String =
+        words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(40).collect();
+    let name = Some(name.trim_end_matches('-')).filter(|it| !it.is_empty()).unwrap_or("all");
+    let mut protection = json!({ "name": name, "when": { "path": { "prefix": prefix } } });
+    if !sources.is_empty() {
+        protection["allow_sources"] = json!(sources);
+    }
+    if let Some(name) = credential_set {
+        protection["basic_auth"] = json!({ "credential_set": name });
+    }
+    protection
+}
+
+/// The policy rule that does what a protection does, so that it can be described like one.
+pub(crate) fn as_rule(protection: &Value) -> Value {
+    let mut rule = json!({});
+    for (field, value) in
+        protection.as_object().into_iter().flatten().filter(|(_, it)| !it.is_null())
+    {
+        match field.as_str() {
+            "deny" if value == true => rule["action"] = json!({ "respond": { "status": 403 } }),
+            name if PROTECTING_FILTERS.contains(&name) => rule["filters"][name] = value.clone(),
+            name if !SELECTORS.contains(&name) => rule[name] = value.clone(),
+            _ => {}
+        }
+    }
+    let except =
+        Some(&protection["except"]).filter(|it| !it.is_null()).map(|it| json!({ "not": it }));
+    rule["when"] = match (&protection["when"], except) {
+        (when, None) => when.clone(),
+        (Value::Null, Some(except)) => except,
+        (when, Some(except)) => json!({ "all": [when, except] }),
+    };
+    rule
+}
+
+/// The pool and the percentage of the current canary.
+pub(crate) fn canary(site: &Value) -> Option<(&str, u64)> {
+    let route = entries(site, ROUTES).iter().find(|it| it["name"] == CANARY)?;
+    let share = route.pointer("/action/split/pools/1")?;
+    Some((share["pool"].as_str()?, share["percent"].as_u64()?))
+}
+
+/// Sends `percent` of the clients that no other route takes to `pool`, and the others to the site's pool. A canary route
+/// that was turned off is turned on again.
+pub(crate) fn set_canary(site: &mut Value, pool: &str, percent: u8) -> bool {
+    let pools = json!([
+        { "pool": site["spec"]["pool"], "percent": 100_u8.saturating_sub(percent) },
+        { "pool": pool, "percent": percent },
+    ]);
+    if canary(site).is_some() {
+        return with_entry(site, ROUTES, CANARY, |routes, at| {
+            routes[at]["action"]["split"]["pools"] = pools;
+            if routes[at]["enabled"] == false {
+                routes[at]["enabled"] = true.into();
+            }
+        });
+    }
+    let action = json!({ "split": { "pools": pools, "stable_by": "source" } });
+    edit_list(site, ROUTES, |routes| {
+        insert(routes, json!({ "name": CANARY, "action": action }));
+    });
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_route_is_not_hidden_behind_the_canary() {
+        let mut site = json!({ "spec": { "pool": "web" } });
+        assert!(set_canary(&mut site, "next", 10));
+        edit_list(&mut site, ROUTES, |routes| {
+            insert(routes, json!({ "name": "api", "when": { "path": { "prefix": "/api" } } }));
+        });
+        assert!(set_canary(&mut site, "next", 50) && !set_canary(&mut site, "next", 50));
+        let names: Vec<_> = entries(&site, ROUTES).iter().map(|it| it["name"].clone()).collect();
+        assert_eq!(names, ["api", "canary"]);
+        assert_eq!(canary(&site), Some(("next", 50)));
+        assert_eq!(site.pointer("/spec/routes/1/action/split/pools/0/percent"), Some(&json!(50)));
+    }
+
+    #[test]
+    fn saving_a_canary_turns_its_route_on_and_a_shadowed_route_is_marked() {
+        let mut site = json!({ "spec": { "pool": "web" } });
+        set_canary(&mut site, "next", 10);
+        edit_list(&mut site, ROUTES, |routes| {
+            routes[0]["enabled"] = false.into();
+            routes.push(json!({ "name": "api", "when": { "path": { "prefix": "/api" } } }));
+        });
+        assert!(shadowed_routes(&site).is_empty());
+        assert!(set_canary(&mut site, "next", 10));
+        assert_eq!(shadowed_routes(&site)["api"], "canary");
+    }
+
+    #[test]
+    fn a_trailing_wildcard_means_the_prefix_and_other_patterns_are_refused() {
+        let prefixes = [" /a/* ", "/*", "/a", "/a*", "/*.php", "/a?b"].map(typed_prefix);
+        assert_eq!(prefixes, [Some("/a"), Some("/"), Some("/a"), None, None, None]);
+    }
+
+    #[test]
+    fn a_protection_is_named_after_its_path_and_described_with_its_exception() {
+        let name = |prefix| path_protection(prefix, &[], None)["name"].clone();
+        assert_eq!([name("/wp-Admin/"), name("/"), name("/管理")], ["wp-admin", "all", "all"]);
+        let except = json!({ "path": { "exact": "/health" } });
+        let rule = as_rule(&json!({ "name": "a", "deny": true, "except": except }));
+        assert_eq!(
+            rule,
+            json!({ "when": { "not": except }, "action": { "respond": { "status": 403 } } })
+        );
+    }
+}

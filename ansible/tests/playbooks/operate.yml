@@ -55,7 +55,7 @@
         members: "{{ taken.results[0].taken_out }}"
         wait: false
       register: change
-      failed_when: "change.previous_states != {'web/192.0.2.23:8080': 'disabled'}"
+      failed_when: "change.previous_states != {'dns/192.0.2.23:53': 'disabled', 'web/192.0.2.23:8080': 'disabled'}"
 
     - name: Read the machine's state
       ballast.lb.server_info: {address: 192.0.2.23}

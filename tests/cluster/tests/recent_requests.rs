@@ -34,6 +34,7 @@ async fn failed_denied_and_slow_requests_are_found_with_their_cause() -> Result<
         "sites": [site("shop"), site("blog")],
     });
     cluster.apply(&config).await?;
+    cluster.use_node(0).await?;
     let address = cluster.nodes[1].host().socket(port);
     for (id, host, target) in [
         ("fine", "shop.test", "/"),

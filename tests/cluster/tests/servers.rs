@@ -26,6 +26,7 @@ async fn a_server_is_idle_once_its_connections_on_every_node_have_ended() -> Res
         "virtual_servers": [{ "name": "echo", "spec": spec }],
     });
     cluster.apply(&config).await?;
+    cluster.use_node(0).await?;
     let mut client = TcpStream::connect(cluster.nodes[1].host().socket(port)).await?;
     client.read_u8().await?;
 

@@ -28,7 +28,11 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             Some(Role::Viewer)
         }
         (
-            "tail" | "connections" | "scripts/{name}/shared" | "virtual-servers/{name}/packets",
+            "tail"
+            | "requests"
+            | "connections"
+            | "scripts/{name}/shared"
+            | "virtual-servers/{name}/packets",
             _,
         ) => Some(Role::Operator),
         ("virtual-servers/{name}/bans", _) | (_, "security") => Some(Role::Operator),
@@ -41,6 +45,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             Some(Role::Operator)
         }
         _ if is_read => Some(Role::Viewer),
+        (_, "servers") => Some(Role::Operator),
         ("apply" | "import" | "rollback", _) | (_, "unconfirmed" | "controllers") => {
             Some(Role::Editor)
         }

@@ -1,6 +1,7 @@
-//! Embeds the console's files in ballastd as they are stored, which is usually compressed with Brotli.
+//! Embeds the files of the console and the manual in ballastd as they are stored, which is usually compressed with Brotli.
 //!
-//! They are committed in `console`, where `cargo xtask console` updates them; `BALLAST_ADMIN_UI_DIST` names another folder.
+//! The manual is committed in `manual`, where `cargo xtask manual` updates it.
+//! The console is committed in `console`, where `cargo xtask console` updates them; `BALLAST_ADMIN_UI_DIST` names another folder.
 //! Without them ballastd is still built, and says that it has no console.
 
 use std::collections::BTreeMap;
@@ -14,18 +15,21 @@ const STAMP: &str = "SOURCE";
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-env-changed=BALLAST_ADMIN_UI_DIST");
     println!("cargo::rerun-if-changed=build.rs");
-    let dist = path::absolute(dist_folder())?;
-    println!("cargo::rerun-if-changed={}", dist.display());
-    let mut files = Vec::new();
-    if dist.is_dir() {
-        list(&dist, &mut files)?;
-    }
     let mut entries = BTreeMap::new();
-    for file in &files {
-        let name = file.strip_prefix(&dist).unwrap_or(file).to_string_lossy().replace('\\', "/");
-        if name != STAMP {
-            let name = name.strip_suffix(".br").unwrap_or(&name);
-            entries.insert(name.to_owned(), entry(file, name)?);
+    for (prefix, folder) in [("", dist_folder()), ("manual/", "manual".into())] {
+        let folder = path::absolute(folder)?;
+        println!("cargo::rerun-if-changed={}", folder.display());
+        let mut files = Vec::new();
+        if folder.is_dir() {
+            list(&folder, &mut files)?;
+        }
+        for file in &files {
+            let name = file.strip_prefix(&folder).unwrap_or(file).to_string_lossy();
+            if name != STAMP {
+                let name = name.strip_suffix(".br").unwrap_or(&name).replace('\\', "/");
+                let name = format!("{prefix}{name}");
+                entries.insert(name.clone(), entry(file, &name)?);
+            }
         }
     }
     let count = entries.len();
@@ -83,7 +87,7 @@ fn content_type(name: &str) -> &'static str {
         "json" | "webmanifest" => "application/json",
         "png" => "image/png",
         "svg" => "image/svg+xml",
-        "txt" => "text/plain; charset=utf-8",
+        "tf" | "txt" | "yaml" => "text/plain; charset=utf-8",
         "wasm" => "application/wasm",
         "woff2" => "font/woff2",
         _ => "application/octet-stream",

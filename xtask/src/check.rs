@@ -30,7 +30,12 @@ const KERNEL_PROGRAM: &str = "--manifest-path=node/xdp/program/Cargo.toml";
 
 /// Runs every check, also those after a failed one; changes nothing.
 pub(crate) fn run() -> Result<()> {
-    run_with(crate::console::check)
+    run_with(check_embedded)
+}
+
+/// Checks that the committed console and manual are built from the current sources.
+fn check_embedded() -> Result<()> {
+    crate::console::check().and(crate::manual_site::check())
 }
 
 fn run_with(mut check_console: fn() -> Result<()>) -> Result<()> {
@@ -55,7 +60,7 @@ fn run_with(mut check_console: fn() -> Result<()>) -> Result<()> {
     check("pure crates stay pure", &mut tidy::pure_crates);
     check("direction of imports", &mut layers::check);
     check("direction of dependencies", &mut crate_graph::check);
-    check("console", &mut check_console);
+    check("console and manual site", &mut check_console);
     check("program for the kernel", &mut crate::xdp::check);
     check("features of dependencies", &mut build_size::features);
     check("clippy", &mut lint);
@@ -77,8 +82,8 @@ pub(crate) fn fix() -> Result<()> {
     crate::xdp::build()?;
     generate()?;
     run_with(|| {
-        // Its binaries are updated once per submission, and not with every fix.
-        crate::console::check().unwrap_or_else(|reminder| eprintln!("! {reminder}"));
+        // They are updated once per submission, and not with every fix.
+        check_embedded().unwrap_or_else(|reminder| eprintln!("! {reminder}"));
         Ok(())
     })
 }

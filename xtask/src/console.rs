@@ -120,7 +120,7 @@ pub(crate) fn check() -> Result<()> {
     )
 }
 
-fn compress(folder: &Path) -> Result<()> {
+pub(crate) fn compress(folder: &Path) -> Result<()> {
     let mut node = Command::new("node");
     process::run(node.args(["-e", COMPRESS, "--"]).args(workspace::files(folder, &[])))
 }
@@ -288,7 +288,7 @@ fn hashed(stem: &str, content: &[u8], extension: &str) -> String {
     format!("{stem}-{}.{extension}", fnv::hex(content))
 }
 
-fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+pub(crate) fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     for file in workspace::files(from, &[]) {
         let target = to.join(file.strip_prefix(from)?);
         fs::create_dir_all(target.parent().context("a file lies in a folder")?)?;

@@ -20,6 +20,7 @@ mod fnv;
 mod fuzz;
 mod kubernetes;
 mod layout;
+mod manual_site;
 mod package;
 mod process;
 mod reproduce;
@@ -61,6 +62,8 @@ enum Task {
     },
     /// Update the committed console if its sources have changed; do this once, before you submit your commits.
     Console,
+    /// Update the committed site of the manual if `docs` has changed; do this once, before you submit your commits.
+    Manual,
     /// Build the committed program for the kernel anew, where its sources have changed; `fix` does so too.
     Xdp,
     /// Rebuild the committed console and XDP object from source, and compare them byte for byte.
@@ -220,6 +223,7 @@ fn perform(task: Task) -> Result<()> {
             build::run(profile)
         }
         Task::Console => console::commit(),
+        Task::Manual => manual_site::commit(),
         Task::Xdp => xdp::build(),
         Task::Reproduce { changed } => reproduce::run(changed),
         Task::Dist { profile, try_out, image } => {

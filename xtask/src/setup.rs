@@ -61,6 +61,29 @@ pub(crate) fn cargo_deny() -> Result<()> {
     install_cargo_tool("cargo-deny", &[])
 }
 
+/// Builds the manual's site.
+const MDBOOK_VERSION: &str = "0.5.2";
+
+/// Installs mdBook unless that version is on the `PATH`, and returns the program.
+pub(crate) fn mdbook() -> Result<PathBuf> {
+    let is_pinned = |program: &PathBuf| {
+        let version = process::output(Command::new(program).arg("--version"));
+        version.is_ok_and(|version| version.trim().ends_with(&format!("v{MDBOOK_VERSION}")))
+    };
+    if let Some(found) = process::find("mdbook").filter(is_pinned) {
+        return Ok(found);
+    }
+    let root = workspace::tools_dir()?.join(format!("mdbook-{MDBOOK_VERSION}"));
+    let program = root.join("bin/mdbook");
+    if !program.is_file() {
+        let step = Step::start("mdbook (compiles for some minutes, once)");
+        let options = ["--locked", "--no-default-features", "--features=search"];
+        install_crate("mdbook", MDBOOK_VERSION, &root, &options)?;
+        step.done();
+    }
+    Ok(program)
+}
+
 /// What a changed console is built with.
 pub(crate) fn console_tools() -> Result<()> {
     debian::install_programs(&["nodejs", "npm"])?;

@@ -1,4 +1,4 @@
-//! The console: files that were put into the program when it was built, compressed in advance.
+//! The console and the manual: files that are embedded in `ballastd`, compressed in advance.
 //!
 //! Whatever is no file and not below `/api` answers the console's page, which reads the path itself.
 
@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use ballast_model::{Kind, message};
 
 use crate::base::failure::Failure;
@@ -33,6 +33,10 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self' 'wa
     style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; \
     manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 
+/// The manual's pages have style attributes, and never call the API.
+const MANUAL_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
+    img-src 'self' data:; base-uri 'self'; form-action 'none'; frame-ancestors 'none'";
+
 const NOT_BUILT: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
     <title>Ballast</title><h1>The console is not part of this build</h1>\
     <p>The REST API is at <code>/api/v1</code>. <code>cargo xtask build</code> \
@@ -55,7 +59,16 @@ pub(crate) async fn serve_or_not_found(request: Request) -> Response {
         let failure = Failure::new(405, "method_not_allowed", "Method not allowed", detail);
         return ([(header::ALLOW, "GET, HEAD")], failure).into_response();
     }
-    with_page_headers(answer(path, request.headers()))
+    let headers = request.headers();
+    match path.strip_prefix("manual") {
+        Some("") => Redirect::permanent("/manual/").into_response(),
+        Some(page) if page.starts_with('/') => {
+            let found = find(if page == "/" { "manual/index.html" } else { path });
+            let missing = || not_found(request.uri().path());
+            with_page_headers(found.map_or_else(missing, |it| serve(it, headers)), MANUAL_POLICY)
+        }
+        _ => with_page_headers(answer(path, headers), CONTENT_SECURITY_POLICY),
+    }
 }
 
 fn answer(path: &str, headers: &HeaderMap) -> Response {
@@ -139,10 +152,10 @@ fn choose(asset: &'static Asset, headers: &HeaderMap) -> (Option<&'static str>, 
     (None, plain)
 }
 
-fn with_page_headers(mut response: Response) -> Response {
+fn with_page_headers(mut response: Response, policy: &'static str) -> Response {
     let headers = response.headers_mut();
     for (name, value) in [
-        ("content-security-policy", CONTENT_SECURITY_POLICY),
+        ("content-security-policy", policy),
         ("cross-origin-opener-policy", "same-origin"),
         ("cross-origin-resource-policy", "same-origin"),
         ("referrer-policy", "same-origin"),

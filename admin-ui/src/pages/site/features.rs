@@ -59,7 +59,7 @@ fn filter(
         match is_on {
             true => page.change.run(title.to_owned(), edit),
             false => {
-                page.change.ask(say!("{title}: turn it off and remove its settings?", title), edit)
+                page.change.ask(say!("{title}: turn it off and remove its settings?", title), edit);
             }
         }
     });

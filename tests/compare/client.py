@@ -31,6 +31,8 @@ class Observation:
     arrival: Arrival = field(default_factory=lambda: Arrival(""))
     headers: dict[str, str] = field(default_factory=dict)
     body: bytes = b""
+    # The sections or blocks of the original that handled the request.
+    blocks: frozenset[str] = frozenset()
 
 
 def connect(probe: Probe, source: str) -> socket.socket:

@@ -1,4 +1,8 @@
-"""Compares two observations, and looks each difference up in the report's `effects`."""
+"""Compares two observations, and looks each difference up in the report's `effects`.
+
+Invariant: a directive's effect excuses only the requests that the original handled in that directive's section or block,
+and nothing excuses a request that the original refuses and Ballast serves.
+"""
 
 import collections
 import fnmatch
@@ -6,7 +10,9 @@ import re
 import urllib.parse
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
+from blocks import Blocks
 from client import Observation
 from probes import Probe
 from stubs import Report
@@ -16,6 +22,7 @@ IGNORED_HEADERS = {"connection", "keep-alive", "transfer-encoding", "content-len
 REQUEST_ID = re.compile(r"\b[0-9a-f]{32}\b|\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b")
 DATE = re.compile(r"\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT")
 BUILT_IN_PAGE = re.compile(rb"^$|<center>nginx|^<html><body><h1>\d{3} ")
+REFUSALS = {"401", "403", "407", "429", "451", "closed"}
 FILE_HEADERS = ("etag", "last-modified", "accept-ranges", "content-type", "x-content-type-options", "allow")
 
 
@@ -64,23 +71,57 @@ def differences(probe: Probe, old: Observation, new: Observation) -> Iterator[Di
                 yield Difference(f"{side}-header:{name}", *values)
 
 
+def is_breach(old: Observation, new: Observation) -> bool:
+    """Whether the original refuses a request that Ballast serves. The statuses of a burst are separated by spaces."""
+    statuses = set(new.status.split())
+    is_served = bool(new.member) or any(it.startswith("2") for it in statuses)
+    return not old.member and bool(REFUSALS & set(old.status.split())) and is_served and not REFUSALS & statuses
+
+
 class Judge:
     """Decides whether the report names a difference. `named` counts those that it does, by effect."""
 
-    def __init__(self, report: Report) -> None:
-        notes = [note for entry in report["entries"] for note in entry["notes"]] + report["defaults"]
-        self.effects = sorted({effect.lower() for note in notes for effect in note["effects"]})
-        self.denied_lines = {entry["line"] for entry in report["entries"] if entry["outcome"] == "denied"}
+    def __init__(self, report: Report, base: Path, blocks: Blocks) -> None:
+        # Each effect and each denied line with the blocks that it applies to, or None for all.
+        self.effects: set[tuple[str, frozenset[str] | None]] = set()
+        self.denied: set[tuple[int, frozenset[str] | None]] = set()
+        self.effects.update((it.lower(), None) for note in report["defaults"] for it in note["effects"])
+        for entry in report["entries"]:
+            around = blocks.around((base / entry["file"]).resolve(), entry["line"])
+            self.effects.update((it.lower(), around) for note in entry["notes"] for it in note["effects"])
+            self.denied.update([(entry["line"], around)] if entry["outcome"] == "denied" else [])
         self.named: collections.Counter[str] = collections.Counter()
+
+    def effects_on(self, old: Observation) -> list[str]:
+        """The effects of the directives that a request has passed in the original."""
+        return sorted(effect for effect, around in self.effects if around is None or around & old.blocks)
+
+    def names(self, old: Observation, *effects: str) -> bool:
+        """Whether one of these effects applies to a request."""
+        effect = next((it for it in self.effects_on(old) if it in effects), None)
+        self.named.update([effect] if effect else [])
+        return effect is not None
+
+    def is_denied(self, old: Observation) -> bool:
+        """Whether a request has passed a restriction that was not converted."""
+        return any(around is None or around & old.blocks for _, around in self.denied)
 
     def unnamed(self, probe: Probe, old: Observation, new: Observation) -> Iterator[Difference]:
         """The differences that the report does not name."""
+        effects = self.effects_on(old)
+        # Requests from a fixed address share a rate limit, so their status depends on timing. Bursts test the limits.
+        if probe.count == 1 and probe.source and {f"rate-limit:{it.status}" for it in (old, new)} & set(effects):
+            return
+        if is_breach(old, new):
+            yield Difference("lost restriction", old.status, f"{new.status} {new.member}")
+            return
         denial = re.search(rb"the restriction on line (\d+) ", new.body)
         is_refused = new.status == "closed" or (new.status == "403" and not new.body)
-        is_denied = int(denial[1]) in self.denied_lines if denial else bool(self.denied_lines) and is_refused
+        # A rule that stands in for a restriction names its line, and may deny more than that restriction did.
+        is_denied = any(line == int(denial[1]) for line, _ in self.denied) if denial else is_refused and self.is_denied(old)
         for difference in differences(probe, old, new):
-            effects = (effect for effect in self.effects if covers(effect, probe, old, new, difference))
-            if effect := "denied" if is_denied else next(effects, None):
+            covering = (effect for effect in effects if covers(effect, probe, old, new, difference))
+            if effect := "denied" if is_denied else next(covering, None):
                 self.named[effect] += 1
             else:
                 yield difference
@@ -94,8 +135,8 @@ def covers(effect: str, probe: Probe, old: Observation, new: Observation, differ
     match kind:
         case "request-header" | "response-header" | "body":
             return fnmatch.fnmatch(aspect, effect)
-        case "member":
-            return aspect == "member" and old.member.rpartition(":")[2] == new.member.rpartition(":")[2]
+        case "member" | "hash":
+            return aspect == "member" and bool(old.member) and bool(new.member)
         case "path":
             return probe.target.lower().startswith(argument)
         case "port":
@@ -106,9 +147,8 @@ def covers(effect: str, probe: Probe, old: Observation, new: Observation, differ
             return not probe.target.startswith("/") and new.status == "400"
         case "compressed-status":
             return header == "content-encoding" and old.status != "200"
-        case "rate-limit":
-            # A burst from a new client is compared strictly.
-            return aspect == "status" and probe.count == 1 and probe.source is not None and argument == old.status
+        case "target":
+            return aspect == "target"
         case "cache":
             is_hit_in_one = aspect == "member" and bool(old.member) != bool(new.member)
             return is_hit_in_one or (aspect == "target" and probe.method == "HEAD")

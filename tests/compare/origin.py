@@ -81,10 +81,11 @@ def read_headers(stream: BufferedReader) -> dict[str, str]:
 
 
 class Origin:
-    """The members. `arrivals` has what they got, by the request's X-Probe header."""
+    """The members. `arrivals` has what they got, by the request's X-Probe header, and `checks` the other requests."""
 
     def __init__(self, text: str) -> None:
         self.arrivals: dict[str, Arrival] = {}
+        self.checks: set[str] = set()
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.tls.load_cert_chain(CERTIFICATE)
         self.listen(socket.create_server(("127.0.0.1", ORIGIN_PORT), backlog=512))
@@ -140,6 +141,8 @@ class Origin:
                 arrival = Arrival(member, transport, line.rsplit(" ", 1)[0], read_headers(stream))
                 stream.read(int(arrival.headers.get("content-length", "0")))
                 self.arrivals[arrival.headers.get("x-probe", "")] = arrival
+                if "x-probe" not in arrival.headers:
+                    self.checks.add(f"{member} {arrival.target}")
                 closes = "HTTP/1.0" in line or "close" in arrival.headers.get("connection", "")
                 connection.sendall(http_response(arrival, closes=closes))
                 if closes:

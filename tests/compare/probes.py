@@ -177,14 +177,14 @@ def hosts_and_paths(text: str) -> tuple[list[str], list[str]]:
     return sorted(hosts), sorted(paths)
 
 
-def derive(product: str, text: str, all_listeners: list[Listener], http_ports: set[int]) -> list[Probe]:
+def derive(product: str, text: str, all_listeners: list[Listener], stream_ports: set[int]) -> list[Probe]:
     """The requests for all listeners. The choice is random, but always the same."""
     hosts, paths = hosts_and_paths(text)
     changes, chance, requests = variations(text), random.Random(1), []
     for listener in all_listeners:
         trusted = re.findall(r"set_real_ip_from\s+([\d.]+)", text) if listener.wants_proxy_header else []
         base = Probe(listener, hosts[0], source=next(iter(trusted), None), is_tls=listener.is_tls)
-        if listener.port not in http_ports:
+        if listener.port in stream_ports or listener.is_udp:
             requests += [replace(base, raw=raw) for raw in (b"SSH-2.0-probe\r\n", b"hello\r\n")]
             requests += [replace(base, raw=b"hello\r\n", source=str(it["source"])) for it in changes if "source" in it]
             if re.search(r"ssl_sni|ssl_preread", text) and not listener.is_udp:

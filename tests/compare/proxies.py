@@ -12,6 +12,9 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import yaml
+from blocks import STATS_SOCKET, Blocks, Locations, Sections, statistics
+from damages import Json
 from probes import Listener
 from sandbox import API_PORT, WORK, run
 from stubs import Prepared, Report, expand
@@ -19,6 +22,18 @@ from stubs import Prepared, Report, expand
 START_MAX_S = 120
 STREAM_MODULE = Path("/usr/lib/nginx/modules/ngx_stream_module.so")
 RESULT = WORK / "imported.yaml"
+
+
+class Loader(yaml.SafeLoader):
+    """Reads a configuration file together with the files that it refers to."""
+
+
+def read_file(_: Loader, node: yaml.Node) -> str:
+    """The text for a `!file` tag."""
+    return Path(node.value).read_text() if Path(node.value).is_file() else ""
+
+
+Loader.add_constructor("!file", read_file)
 
 
 @contextlib.contextmanager
@@ -57,13 +72,23 @@ def open_ports() -> set[int]:
     return {int(row[1].rsplit(":", 1)[1], 16) for row in rows if row[3] in ("0A", "07")}
 
 
+def is_unchecked(server: dict[str, str]) -> bool:
+    """Whether a row of HAProxy's statistics is a server that waits for its first health check."""
+    return server["check_status"].endswith("INI") and not server["status"].startswith("MAINT")
+
+
 class Peer:
     """HAProxy or nginx."""
 
     def __init__(self, product: str, files: list[Path], prepared: Prepared) -> None:
-        self.variables = prepared.variables
+        self.product, self.variables = product, prepared.variables
+        self.blocks: Blocks = Sections(files) if product == "haproxy" else Locations(files)
         if product == "haproxy":
-            self.command = ["haproxy", "-db", "-n", "2000", *(part for file in files for part in ("-f", str(file)))]
+            # All servers are checked at once.
+            own = WORK / "compare.cfg"
+            own.write_text(f"global\n  stats socket {STATS_SOCKET}\n  max-spread-checks 1\n")
+            self.command = ["haproxy", "-db", "-n", "2000"]
+            self.command += [part for file in (*files, own) for part in ("-f", str(file))]
             self.check_flag = "-c"
             return
         text = expand("\n".join(file.read_text(errors="replace") for file in files), prepared.variables)
@@ -93,9 +118,13 @@ class Peer:
 
     @contextlib.contextmanager
     def running(self, listeners: list[Listener]) -> Iterator[None]:
-        """Runs it until the block ends."""
+        """Runs it until the block ends, which starts once every health check has a result."""
         ports = {listener.port for listener in listeners}
+        STATS_SOCKET.unlink(missing_ok=True)
         with process(self.command, self.variables, lambda _: ports <= open_ports()):
+            if isinstance(self.blocks, Sections):
+                wait(lambda: STATS_SOCKET.exists() and not any(map(is_unchecked, statistics())), "health checks")
+            self.blocks.used()
             yield
         wait(lambda: not ports & open_ports(), "the listeners to close")
 
@@ -107,6 +136,7 @@ class Ballast:
         self.node, self.cli = str(binaries / "ballastd"), str(binaries / "ballastctl")
         self.arguments = ["import", product, *map(str, files), "--write", str(RESULT), "--force", "-o", "json"]
         self.report: Report = {}
+        self.configuration: Json = {}
 
     def convert(self, variables: dict[str, str]) -> Report:
         """Imports the configuration, and returns the report."""
@@ -118,18 +148,31 @@ class Ballast:
         self.report = dict(json.JSONDecoder().raw_decode(result.stdout)[0]["report"])
         return self.report
 
-    def edit(self, old: str, new: str) -> None:
-        """Changes the result."""
-        RESULT.write_text(RESULT.read_text().replace(old, new))
+    def load(self, edit: list[str] | None) -> None:
+        """Reads the result, after replacing the first text of `edit` with the second."""
+        if edit:
+            RESULT.write_text(RESULT.read_text().replace(edit[0], edit[1]))
+        self.configuration = yaml.load(RESULT.read_text(), Loader) or {}
 
-    def http_ports(self) -> set[int]:
-        """The ports of HTTP virtual servers. The others get only a few requests."""
-        lists = re.findall(r"protocol: https?\n\s+addresses: .*\n\s+ports: \[(.*)\]", RESULT.read_text())
-        return {int(port) for ports in lists for port in re.findall(r"\d+", ports)}
+    def replace(self, configuration: Json) -> None:
+        """Replaces the result."""
+        RESULT.write_text(json.dumps(configuration))
+
+    def stream_ports(self) -> set[int]:
+        """The ports of virtual servers that do not speak HTTP. They get only a few requests."""
+        servers = [it["spec"] for it in self.configuration.get("virtual_servers", [])]
+        return {port for it in servers if it["protocol"] not in ("http", "https") for port in it.get("ports", [])}
+
+    def is_ready(self) -> bool:
+        """Whether the node has found its DNS members, and every health check has a result."""
+        status = run(self.cli, "status", "-o", "json")
+        pools = [it["spec"] for it in self.configuration.get("pools", [])]
+        hosts = [it["host"] for pool in pools for it in pool.get("dns_members", []) if "port" in it]
+        return all(f"{host}@" in status for host in hosts) and '"checking"' not in status
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        """Runs a node with the result until the block ends."""
+        """Runs a node with the result until the block ends, which starts once every health check has a result."""
         url = f"https://127.0.0.1:{API_PORT}"
         command = [self.node, "dev", "--api", f"127.0.0.1:{API_PORT}", "--any-ipv4", "0.0.0.0", "--workers", "1"]
         for line in re.findall(r"(?m)^\w+_directories = (.*)$", self.report["node_settings"]):
@@ -163,9 +206,8 @@ class Ballast:
                 "--password-file",
                 password,
             )
-            if re.search(r"(?m)^\w+:$", RESULT.read_text()):
+            if self.configuration:
                 run(self.cli, "apply", "-f", RESULT, "--wait")
-            hosts = set(re.findall(r"host: \"?([\w.-]+)\"?[,\n]\s*port", RESULT.read_text()))
-            wait(lambda: all(f"{host}@" in run(self.cli, "status", "-o", "json") for host in hosts), "DNS members")
+            wait(self.is_ready, "DNS members and health checks")
             yield
         wait(lambda: API_PORT not in open_ports(), "the node to stop")

@@ -1,8 +1,11 @@
 """A private machine for one configuration: every address is local, and no file that it writes outlives it."""
 
+import contextlib
 import os
+import re
 import shutil
 import subprocess
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 # All processes end with the first one, because they have their own PID namespace.
@@ -76,3 +79,31 @@ def redirect_connections(listener_ports: list[int]) -> None:
     redirect(
         f"ip daddr 127.0.0.0/8 tcp dport {{ {own} }} return; meta l4proto {{ tcp, udp }} redirect to :{ORIGIN_PORT}"
     )
+
+
+@contextlib.contextmanager
+def watching_connections(refused: Iterable[str]) -> Iterator[None]:
+    """Records where the proxies connect to until the block ends, and refuses their connections to these members."""
+    addresses = ", ".join(it.replace(":", " . ") for it in refused if re.fullmatch(r"[\d.]+:\d+", it))
+    refusal = f"ip daddr . tcp dport {{ {addresses} }} reject with tcp reset" if addresses else ""
+    rules = f"""table ip watch {{
+        set seen {{ typeof ip daddr . tcp dport; flags dynamic; }}
+        chain output {{
+            type filter hook output priority -150
+            meta mark {CLIENT_MARK} return
+            tcp flags != syn return
+            add @seen {{ ip daddr . tcp dport }}
+            {refusal}
+        }}
+    }}"""
+    run("nft", "-f", "-", text=rules)
+    try:
+        yield
+    finally:
+        run("nft", "delete", "table", "ip", "watch")
+
+
+def destinations() -> set[str]:
+    """The addresses and ports that the proxies have connected to so far."""
+    listed = run("nft", "--numeric", "list", "set", "ip", "watch", "seen")
+    return {f"{address}:{port}" for address, port in re.findall(r"(\d[\d.]+) \. (\d+)", listed)}

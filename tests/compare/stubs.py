@@ -109,9 +109,12 @@ def make_files(base: Path, text: str, missing: list[str]) -> str:
     for path in re.findall(r"(?m)^\s*chroot\s+(/\S+)", text):
         Path(path).mkdir(parents=True, exist_ok=True)
     pages = re.findall(r"(?:error_page|try_files)[^;]*?\s/([\w.-]+\.html)", text)
+    # Without an index file, nginx refuses a directory with the status of an access restriction.
+    indexes = [names.split()[0] for names in re.findall(r"\bindex\s+([\w.]+[^;]*);", text)]
+    pages += [f"{directory}{name}" for name in indexes for directory in ("", "dir/")]
     for root in re.findall(r"\b(?:root|alias)\s+(/[\w./-]+)\s*;", text):
         for name in ("index.html", "probe.txt", "dir/index.html", *pages):
-            if not Path(root).is_file():
+            if Path(root).is_dir() or not Path(root).exists():
                 write(Path(root, name), f"<html><head></head>{root}/{name}</html>\n")
     for number, name in enumerate(re.findall(r"(?m)^\s*(?:user|group)\s+([a-z][\w-]*)", text)):
         for file, fields in (("passwd", f"{4000 + number}:4000::/:/bin/false"), ("group", "4000:")):

@@ -10,7 +10,7 @@ use ballast_test_support::programs;
 fn compare(product: &str, sample: &str, more: &[&str]) -> Result<(bool, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let ballastd = programs::find("ballastd")?;
-    let output = Command::new("python3")
+    let output = Command::new("/usr/bin/python3")
         .arg("-B")
         .arg(root.join("tests/compare/compare.py"))
         .arg(product)

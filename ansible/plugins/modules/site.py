@@ -1388,7 +1388,9 @@ options:
     type: str
   protections:
     description:
-      - Who may request what (up to 128). Every protection that matches applies, whichever route serves the request.
+      - >-
+        Who may request what (up to 128). Every protection that matches applies, whichever route serves the request,
+        unless it names its routes.
     type: list
     elements: dict
     suboptions:
@@ -1584,8 +1586,8 @@ options:
       except:
         description:
           - >-
-            Requests that are exempt from this protection. If a route rewrites such a request, the new path must be
-            exempt too, or outside C(when).
+            Requests that are exempt from this protection. If a route rewrites such a request to a path that C(when)
+            matches, that path must be exempt too.
           - >-
             A condition on a request, such as C({"host": ["example.com"]}) or C({"all": [...]}). A list of hosts,
             methods, media types, networks or regions has 1 to 1,024 entries and matches if any entry does. A rule can
@@ -2088,6 +2090,13 @@ options:
                 description:
                   - Query parameter that contains the token. Its value is masked in the access log.
                 type: str
+      routes:
+        description:
+          - >-
+            Names of routes (up to 256). If set, the protection applies only to the requests that one of these routes
+            serves, and C(when) and C(except) see the path as that route does. Each route must have a final action.
+        type: list
+        elements: str
       waf:
         description:
           - >-

@@ -580,6 +580,7 @@ OPTIONS = {
                     },
                 },
             },
+            "routes": {"type": "list", "elements": "str"},
             "waf": {
                 "type": "dict",
                 "options": {

@@ -72,7 +72,8 @@ pub struct SiteSpec {
     pub client_auth: Option<ClientAuth>,
     /// Minimum TLS version. It can only raise the virtual server's minimum.
     pub min_tls_version: Option<TlsVersion>,
-    /// Who may request what. Every protection that matches applies, whichever route serves the request.
+    /// Who may request what. Every protection that matches applies, whichever route serves the request, unless it names
+    /// its routes.
     #[field(omit_default, count = 0..=SITE_PROTECTION_MAX_COUNT)]
     pub protections: Vec<Protection>,
     /// Routes, in evaluation order. The first matching route with a final action decides where a request goes.
@@ -328,7 +329,7 @@ impl Spec for SiteSpec {
             message!("field.required_unless", "is required unless {field} is set", field = "routes")
         });
         self.validate_tls(errors);
-        protection::validate(&self.protections, errors);
+        protection::validate(&self.protections, &self.routes, errors);
         self.routes_as_policy().validate_as("routes", errors);
         errors.within("routes", |errors| {
             for (i, route) in self.routes.iter().enumerate().take(SITE_ROUTE_MAX_COUNT) {

@@ -161,7 +161,7 @@ impl State {
             });
         }
         self.check_combinations(edits, &mut errors);
-        self.check_script_calls(edits, &mut errors);
+        self.check_calls_and_variables(edits, &mut errors);
         match errors.is_empty() {
             true => Ok(()),
             false => Err(Rejection::NotUnderstood { errors: errors.into_vec() }),

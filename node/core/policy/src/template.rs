@@ -111,10 +111,10 @@ impl Template {
 
     /// Whether the expansion can contain text that the client chose freely.
     pub(crate) fn is_supplied<R>(&self, subject: &Subject<'_, R>) -> bool {
-        use Variable::{Query, RequestId, Url};
+        use Variable::{ForwardedFor, Query, RequestId, Url};
         self.parts.iter().any(|part| match part {
             Part::Literal(_) | Part::Capture(_) | Part::DateAfter(_) => false,
-            Part::Variable(variable) => matches!(variable, Query | RequestId | Url),
+            Part::Variable(variable) => matches!(variable, ForwardedFor | Query | RequestId | Url),
             Part::Var(name) => subject.variables.get(name, self.rule).is_supplied,
             _ => true,
         })
@@ -245,6 +245,12 @@ fn push_variable<R: RequestView>(
     // Writing to a vector does not fail.
     match variable {
         Variable::ClientAddress => _ = write!(out, "{}", request.source().to_canonical()),
+        Variable::ForwardedFor => {
+            for line in subject.header(b"x-forwarded-for").filter(|it| !it.is_empty()) {
+                push_supplied(line.iter().chain(b", ").copied(), place, out);
+            }
+            push_variable(Variable::ClientAddress, subject, place, out);
+        }
         Variable::PeerAddress => _ = write!(out, "{}", request.peer_address().to_canonical()),
         Variable::Port => _ = write!(out, "{}", request.port()),
         Variable::Date => push_date(subject, 0, place, out),

@@ -212,6 +212,31 @@ fn the_plan_warns_of_two_passwords_for_one_path() {
 }
 
 #[test]
+fn the_plan_warns_of_paths_that_nobody_can_reach() {
+    let config = base();
+    let codes = |field: &str, list| {
+        let mut shop = site("shop", &["shop.test"], "https", true);
+        shop["sites"][0]["spec"][field] = list;
+        warning_codes(&config, &applied(&config, &shop, 3).unwrap())
+    };
+    let allow = |name: &str, prefix: &str, source: &str| json!({"name": name, "when": {"path": {"prefix_ignore_case": prefix}}, "allow_sources": [source]});
+    for (source, expected) in [("192.0.2.7", false), ("198.51.100.7", true)] {
+        let list = json!([allow("a", "/admin", "192.0.2.0/24"), allow("b", "/Admin/b", source)]);
+        assert_eq!(
+            codes("protections", list).contains(&"allow_lists_conflict".to_owned()),
+            expected
+        );
+    }
+    for (when, expected) in
+        [(json!({"path": {"prefix": "/a"}}), true), (json!({"scheme": "http"}), false)]
+    {
+        let list =
+            json!([{"name": "a", "when": when, "action": {"redirect": {"scheme": "https"}}}]);
+        assert_eq!(codes("routes", list).contains(&"redirect_loop".to_owned()), expected);
+    }
+}
+
+#[test]
 fn the_plan_says_what_a_virtual_server_or_team_does_to_sites() {
     let config = applied(&base(), &site("shop", &["shop.test"], "https", true), 2).unwrap();
     let team = json!({"teams": [{"name": "web", "spec": {"label": "team=web", "virtual_servers": ["https"]}}]});

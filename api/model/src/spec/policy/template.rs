@@ -13,7 +13,7 @@ use crate::base::validate::FieldErrors;
 use crate::message;
 
 /// A string with variables (up to 4,096 bytes). These are available everywhere: `${client_address}`, `${peer_address}`,
-/// `${scheme}`, `${host}`, `${port}`, `${sni}`, `${method}`, `${path}`, `${query}`, `${url}`, `${request_id}`,
+/// `${forwarded_for}`, `${scheme}`, `${host}`, `${port}`, `${sni}`, `${method}`, `${path}`, `${query}`, `${url}`, `${request_id}`,
 /// `${date}`, `${header.NAME}`, `${cookie.NAME}`, `${query.NAME}`, `${client_certificate.FIELD}` and `${var.NAME}`.
 /// `$0` (the whole match) to `$9` are the capture groups of a replacement's pattern, or else of the rule's path regex.
 /// Headers can also use `${jwt.NAME}`, a claim of the token validated by `require_jwt`, inserted as a string or
@@ -94,6 +94,8 @@ pub enum Variable {
     Scheme,
     /// The current time, as an HTTP date.
     Date,
+    /// The request's `X-Forwarded-For` header, followed by the client's address.
+    ForwardedFor,
     /// The address of the connection's peer, which is the proxy's if there is one.
     PeerAddress,
     /// The port that the client connected to.
@@ -106,7 +108,7 @@ pub enum Variable {
 
 impl Variable {
     /// Every variable.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::ClientAddress,
         Self::Host,
         Self::Method,
@@ -115,6 +117,7 @@ impl Variable {
         Self::RequestId,
         Self::Scheme,
         Self::Date,
+        Self::ForwardedFor,
         Self::PeerAddress,
         Self::Port,
         Self::Sni,
@@ -123,7 +126,14 @@ impl Variable {
 
     /// Whether its value is unique to a request or client. The cache key leaves such values out.
     pub fn is_unique(self) -> bool {
-        matches!(self, Self::ClientAddress | Self::Date | Self::PeerAddress | Self::RequestId)
+        matches!(
+            self,
+            Self::ClientAddress
+                | Self::Date
+                | Self::ForwardedFor
+                | Self::PeerAddress
+                | Self::RequestId
+        )
     }
 
     /// Its name in templates.
@@ -137,6 +147,7 @@ impl Variable {
             Self::RequestId => "request_id",
             Self::Scheme => "scheme",
             Self::Date => "date",
+            Self::ForwardedFor => "forwarded_for",
             Self::PeerAddress => "peer_address",
             Self::Port => "port",
             Self::Sni => "sni",

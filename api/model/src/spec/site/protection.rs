@@ -1,5 +1,8 @@
 //! Protections: who may request what in a site.
 
+use std::collections::BTreeSet;
+
+use super::Route;
 use crate::base::kind::Kind;
 use crate::base::limits::{
     POLICY_LIST_MAX_COUNT, POLICY_RATE_LIMIT_MAX_COUNT, SITE_PROTECTION_MAX_COUNT,
@@ -15,6 +18,9 @@ use crate::spec::policy::{
     Action, Cidr, Condition, PolicyRule, PolicySpec, RateLimit, RequireJwt, Respond,
 };
 
+/// Most routes that one protection can name.
+const ROUTE_MAX_COUNT: usize = 256;
+
 /// Checks that requests must pass. A protection applies if it matches the path that the client requested, or any path
 /// that routes rewrite it to. A request must pass every protection that applies, and their order has no effect.
 #[settings]
@@ -25,9 +31,13 @@ pub struct Protection {
     pub name: String,
     /// Condition that a request must match. If omitted, the whole site is protected.
     pub when: Option<Condition>,
-    /// Requests that are exempt from this protection. If a route rewrites such a request, the new path must be exempt
-    /// too, or outside `when`.
+    /// Requests that are exempt from this protection. If a route rewrites such a request to a path that `when`
+    /// matches, that path must be exempt too.
     pub except: Option<Condition>,
+    /// Names of routes. If set, the protection applies only to the requests that one of these routes serves, and
+    /// `when` and `except` see the path as that route does. Each route must have a final action.
+    #[field(omit_default, count = 0..=ROUTE_MAX_COUNT)]
+    pub routes: Vec<String>,
     /// Whether all matching requests get 403.
     #[field(omit_default)]
     pub deny: bool,
@@ -72,8 +82,8 @@ impl Protection {
 
     /// Whether it checks nothing.
     pub(crate) fn is_empty(&self) -> bool {
-        let Self { name, when, except, .. } = self.clone();
-        *self == Self { name, when, except, ..Self::default() }
+        let Self { name, when, except, routes, .. } = self.clone();
+        *self == Self { name, when, except, routes, ..Self::default() }
     }
 
     /// Its filters.
@@ -98,6 +108,17 @@ impl Protection {
         rule
     }
 
+    /// The rule that protects a route. It goes right before the route's own rule, whose condition is `route`.
+    pub(super) fn to_rule_for(&self, route: Option<&Condition>) -> PolicyRule {
+        let mut rule = self.to_rule();
+        rule.when = [route.cloned(), rule.when].into_iter().flatten().reduce(Condition::and);
+        // A limit counts the requests of all the routes together.
+        for (i, limit) in rule.rate_limits.iter_mut().enumerate() {
+            limit.zone.get_or_insert_with(|| format!("({}/{i})", self.name));
+        }
+        rule
+    }
+
     /// The fields that have the same name in a rule.
     fn without_filters(&self) -> PolicyRule {
         PolicyRule {
@@ -118,19 +139,39 @@ impl Protection {
         });
     }
 
-    fn validate(&self, errors: &mut FieldErrors) {
+    /// `final_routes` are the names of the site's routes that have a final action.
+    fn validate(&self, final_routes: &BTreeSet<&str>, errors: &mut FieldErrors) {
         self.filters().validate(errors);
+        super::require_distinct(errors, "routes", &self.routes);
+        for (i, name) in self.routes.iter().enumerate().take(ROUTE_MAX_COUNT) {
+            errors.within("routes", |errors| {
+                errors.require(
+                    final_routes.contains(name.as_str()),
+                    i,
+                    "unknown_reference",
+                    || {
+                        message!(
+                            "site.protected_route",
+                            "must name a route of this site that has a final action (got {name:?})",
+                            name
+                        )
+                    },
+                );
+            });
+        }
         if let Some(except) = &self.except {
             errors.within("except", |errors| except.validate(errors));
         }
         for (field, condition) in [("/when", &self.when), ("/except", &self.except)] {
-            let Some(condition) = condition else { continue };
+            let Some(condition) = condition.as_ref().filter(|_| self.routes.is_empty()) else {
+                continue;
+            };
             condition.visit(field, &mut |pointer, condition| {
                 if matches!(condition, Condition::Variable(_)) {
                     errors.at(pointer, "not_allowed", || {
                         message!(
                             "site.variable_in_protection",
-                            "must not test a variable, because protections do not depend on routes"
+                            "must not test a variable, unless the protection names its routes"
                         )
                     });
                 }
@@ -156,15 +197,20 @@ impl Protection {
     }
 }
 
-pub(super) fn validate(protections: &[Protection], errors: &mut FieldErrors) {
+pub(super) fn validate(protections: &[Protection], routes: &[Route], errors: &mut FieldErrors) {
     let protections = &protections[..protections.len().min(SITE_PROTECTION_MAX_COUNT)];
     let rules = protections.iter().map(Protection::without_filters).collect();
     PolicySpec::new(rules).validate_as("protections", errors);
     let exceptions = protections.iter().map(|it| PolicyRule::new("", it.except.clone()));
     PolicySpec::new(exceptions.collect()).validate_regex_cost("protections", errors);
+    let final_routes = routes
+        .iter()
+        .filter(|it| it.action != Action::Continue)
+        .map(|it| it.name.as_str())
+        .collect();
     errors.within("protections", |errors| {
         for (i, protection) in protections.iter().enumerate() {
-            errors.within(i, |errors| protection.validate(errors));
+            errors.within(i, |errors| protection.validate(&final_routes, errors));
         }
     });
 }

@@ -1,5 +1,7 @@
 //! A site's protections, filters and routes as policy rules, so that one engine evaluates sites and policies.
 
+use std::collections::HashMap;
+
 use super::{Protection, SiteSpec};
 use crate::spec::policy::{KeyPart, PolicyRule, PolicySpec};
 use crate::spec::pool::cgi::FastCgiSettings;
@@ -7,7 +9,7 @@ use crate::spec::pool::cgi::FastCgiSettings;
 /// The name of the rules that stand for a site's own `filters`. It is not valid as the name of a route.
 const FILTERS_RULE: &str = "(filters)";
 
-/// The rules of a site: first its protections, and then its routes.
+/// The rules of a site: first its protections, and then its routes, each after the protections that name it.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SiteRules {
@@ -25,6 +27,8 @@ pub enum RuleRole {
         /// Whether its condition is a list of `when` and the negation of `except`.
         has_exception: bool,
     },
+    /// A protection of the route that follows. It is evaluated in order, like a route.
+    RouteProtection,
     /// A route.
     Route {
         /// The settings that replace those of a FastCGI pool.
@@ -41,6 +45,14 @@ impl SiteSpec {
         let everywhere = Protection::take_from(&mut filters, FILTERS_RULE);
         let mut protections: Vec<_> = self.protections.iter().collect();
         protections.sort_by_key(|it| (stage(it), &it.name));
+        let mut by_route = HashMap::<&str, Vec<&Protection>>::new();
+        for protection in &protections {
+            protection
+                .routes
+                .iter()
+                .for_each(|it| by_route.entry(it).or_default().push(protection));
+        }
+        protections.retain(|it| it.routes.is_empty());
         protections.extend(Some(&everywhere).filter(|it| !it.is_empty()));
         let protections = protections.into_iter().map(|protection| {
             let mut rule = protection.to_rule();
@@ -51,13 +63,17 @@ impl SiteSpec {
             let rule = PolicyRule { filters, ..PolicyRule::new(FILTERS_RULE, None) };
             (rule, RuleRole::Route { fastcgi: None })
         });
-        let routes = self.routes.iter().filter(|route| route.enabled).map(|route| {
+        let routes = self.routes.iter().filter(|route| route.enabled).flat_map(|route| {
             let mut rule = route.to_rule();
             rule.cover_path_info();
-            match route.rematch {
-                true => (rule, RuleRole::Rematch),
-                false => (rule, RuleRole::Route { fastcgi: route.fastcgi.clone() }),
-            }
+            let protections = by_route.get(route.name.as_str()).into_iter().flatten();
+            let protections = protections
+                .map(|it| (it.to_rule_for(rule.when.as_ref()), RuleRole::RouteProtection));
+            let role = match route.rematch {
+                true => RuleRole::Rematch,
+                false => RuleRole::Route { fastcgi: route.fastcgi.clone() },
+            };
+            Vec::from_iter(protections).into_iter().chain([(rule, role)])
         });
         let (rules, roles) = protections.chain(own).chain(routes).unzip();
         SiteRules { policy: PolicySpec::new(rules), roles }

@@ -8,21 +8,36 @@ use crate::base::validate::FieldErrors;
 use crate::config::AnyDraft;
 use crate::config::edits::{Edit, EditAction};
 use crate::message;
+use crate::spec::policy::{Piece, PolicyRule, Variable};
 use crate::spec::pool::{Algorithm, PoolSpec};
 use crate::spec::virtual_server::VirtualServerSpec;
 use crate::state::State;
 
 impl State {
-    /// Notes the scripts that would fail on an older node, because they use a call or option that it lacks.
-    pub(super) fn check_script_calls(&self, edits: &[Edit], errors: &mut FieldErrors) {
+    /// Notes the scripts and templates that would fail on an older node, because they use a call, option or variable that
+    /// it lacks.
+    pub(super) fn check_calls_and_variables(&self, edits: &[Edit], errors: &mut FieldErrors) {
         let Some(nodes) = self.nodes_before(IDENTITIES) else { return };
         for edit in edits {
             let EditAction::Put { draft, .. } = &edit.action else { continue };
-            let AnyDraft::Script(script) = &**draft else { continue };
-            let source = script.spec.source.replace(' ', "");
-            if source.contains("request.set_private") || source.contains("private=false") {
+            let pointer = match &**draft {
+                AnyDraft::Script(script) => {
+                    let source = script.spec.source.replace(' ', "");
+                    let is_new =
+                        source.contains("request.set_private") || source.contains("private=false");
+                    is_new.then(|| "/spec/source".to_owned())
+                }
+                AnyDraft::Policy(policy) => policy
+                    .spec
+                    .rules
+                    .iter()
+                    .position(uses_forwarded_for)
+                    .map(|at| format!("/spec/rules/{at}")),
+                _ => None,
+            };
+            if let Some(pointer) = pointer {
                 errors.of(edit.resource(), |errors| {
-                    errors.at("/spec/source", "not_understood", || {
+                    errors.at(&pointer, "not_understood", || {
                         message!(
                             "format.not_supported",
                             "is not supported by {nodes} yet; upgrade all nodes first",
@@ -88,6 +103,11 @@ impl State {
             });
         }
     }
+}
+
+fn uses_forwarded_for(rule: &PolicyRule) -> bool {
+    let mut pieces = rule.templates().into_iter().flat_map(|it| it.pieces().unwrap_or_default());
+    pieces.any(|it| matches!(it, Piece::Variable(Variable::ForwardedFor)))
 }
 
 /// Specs by name as they will be, each with the edit that declares it.

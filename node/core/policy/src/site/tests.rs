@@ -38,6 +38,36 @@ fn below(prefix: &str) -> Value {
 }
 
 #[test]
+fn a_protection_that_names_routes_applies_to_the_requests_that_they_serve() {
+    let strip = |from| json!({ "path": { "prefix": { "from": from, "to": "/" } } });
+    let site = site(json!({
+        "protections": [
+            { "name": "login", "routes": ["admin", "all"], "except": below("/health"),
+              "basic_auth": { "credential_set": "staff" } },
+            { "name": "office", "routes": ["admin"], "allow_sources": ["198.51.100.0/24"] },
+        ],
+        "routes": [
+            { "name": "old", "when": below("/old"), "rewrite": strip("/old"), "rematch": true },
+            { "name": "public", "when": below("/public"), "rewrite": strip("/public"), "action": { "pool": "files" } },
+            { "name": "admin", "when": below("/admin"), "action": { "pool": "admin" } },
+            { "name": "all", "action": { "pool": "web" } },
+        ],
+    }));
+    for (target, expected) in [
+        ("/", "pool web [login,all]"),
+        ("/health", "pool web [all]"),
+        ("/public/admin", "pool files [public] /admin"),
+        ("/old/public/a", "pool files [public] /a"),
+        ("/old/a", "pool web [login,all] /a"),
+    ] {
+        assert_eq!(decide(&site, target), expected, "{target}");
+    }
+    for target in ["/admin", "/old/admin"] {
+        assert!(decide(&site, target).starts_with("403 by office"), "{target}");
+    }
+}
+
+#[test]
 fn protection_applies_whichever_route_serves_the_path() {
     let site = site(json!({
         "protections": [

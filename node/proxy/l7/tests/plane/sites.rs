@@ -50,6 +50,27 @@ async fn connect(
 }
 
 #[tokio::test]
+async fn a_limit_counts_the_requests_of_all_the_routes_that_it_names() {
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    let route = |name: &str| json!({"name": name, "when": {"path": {"prefix": format!("/{name}")}}, "action": "stop"});
+    let limit = json!({"name": "limit", "routes": ["a", "b"], "rate_limits": [{"requests": 2, "interval_s": 3600}]});
+    plane.edit(&[site(
+        &plane,
+        "shop",
+        json!({"routes": [route("a"), route("b")], "protections": [limit]}),
+    )]);
+    plane.apply().await;
+    for (path, expected) in [("/a", 200), ("/b", 200), ("/a", 429), ("/b", 429), ("/c", 200)] {
+        assert_eq!(
+            plane.connect().await.ask(&get("shop.test", path)).await.status(),
+            expected,
+            "{path}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn each_request_of_a_connection_belongs_to_the_most_specific_site() {
     let origin = Origin::echo().await;
     let mut plane = Plane::start(&[origin.address]).await;

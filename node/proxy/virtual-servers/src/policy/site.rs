@@ -32,8 +32,10 @@ impl PolicyStore {
         let policy = policy.map_err(|error| error.to_string())?;
         let mut set =
             self.assemble(inputs, (&rules.policy, policy), |at| match rules.roles[at] {
-                // A site has fewer than 2^16 protections.
-                RuleRole::Protection { .. } => Layer::Protection(at as u16),
+                // A site has fewer than 2^16 rules.
+                RuleRole::Protection { .. } | RuleRole::RouteProtection => {
+                    Layer::Protection(at as u16)
+                }
                 _ => Layer::Site,
             })?;
         set.parts = Box::new([(key.into(), base.map_or(0, |it| it.policy.rule_count()))]);

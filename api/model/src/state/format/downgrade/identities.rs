@@ -9,6 +9,10 @@ pub(super) fn translate(policy: &mut Value) {
         if let Some(Value::Object(key)) = rule.pointer_mut("/filters/cache/key") {
             key.remove("per_user");
         }
+        if let Ok(known) = rule.to_string().replace("${forwarded_for}", "${client_address}").parse()
+        {
+            rule = known;
+        }
         if let Some(sources) = rule.as_object_mut().and_then(|it| it.remove("allow_sources")) {
             let mut all = vec![json!({ "not": { "source": sources } })];
             all.extend(rule.get("when").cloned());

@@ -50,6 +50,12 @@ options:
     description: Seconds to wait, in addition to O(deadline_s).
     type: int
     default: 300
+  ignore_unreachable_nodes:
+    description: >-
+      Assumes that traffic nodes that do not respond are off. By default, the server is not idle until they respond,
+      because a node that is cut off from the cluster can still send requests to it.
+    type: bool
+    default: false
   note:
     description: The reason for the change, shown in the history.
     type: str
@@ -108,6 +114,7 @@ ARGUMENTS: Arguments = {
     "force": {"type": "bool", "default": False},
     "wait": {"type": "bool", "default": True},
     "wait_timeout": {"type": "int", "default": 300},
+    "ignore_unreachable_nodes": {"type": "bool", "default": False},
     "note": {"type": "str"},
 }
 
@@ -127,13 +134,26 @@ def wait(parameters: dict[str, Any], api: Client, result: dict[str, Any]) -> Non
     """Waits for the selected members, and keeps the server in `result` up to date."""
     address, selected, enables = parameters["address"], parameters["members"], parameters["state"] == "enabled"
 
+    def members() -> dict[str, dict[str, Any]]:
+        found = {f"{it['pool']}/{it['member']}": it for it in result["server"]["members"]}
+        return {key: it for key, it in found.items() if key in (selected or found)}
+
     def look() -> str:
         result["server"] = api.get("servers", address)
-        obstacles = {f"{it['pool']}/{it['member']}": obstacle(it, enables) for it in result["server"]["members"]}
-        return "; ".join(f"{key}: {why}" for key, why in obstacles.items() if why and key in (selected or obstacles))
+        pending = [f"{key}: {obstacle(it, enables)}" for key, it in members().items() if obstacle(it, enables)]
+        if not enables and not parameters["ignore_unreachable_nodes"]:
+            advice = "if it is off, set ignore_unreachable_nodes"
+            pending += [f"node {it} does not respond ({advice})" for it in result["server"].get("unreachable_nodes", [])]
+        return "; ".join(pending)
 
     goal = "healthy" if enables else "idle"
     timeout_s = parameters["wait_timeout"] + (parameters["deadline_s"] or 0)
+    # The action has changed every configured member that the account may change.
+    configured = {key: it for key, it in members().items() if not it["is_discovered"]}
+    shared = ", ".join(key for key, it in configured.items() if (it["admin_state"] == "enabled") != enables)
+    if shared:
+        message = f"{address} cannot become {goal}, because your account cannot change {shared}"
+        raise ClientError(message, code=f"member_not_{goal}", **result)
     try:
         poll(f"{address} to be {goal}", timeout_s, look, code=f"member_not_{goal}")
     except ClientError as error:

@@ -46,10 +46,14 @@ async fn a_server_is_idle_once_its_connections_on_every_node_have_ended() -> Res
         cluster.status().await.is_ok_and(|status| !status.writable)
     })
     .await?;
-    // The command fails, because the other traffic node has not applied the change.
-    let printed = cluster.ctl().run(["server", "enable", &address.to_string()]).await;
+    cluster.ctl().run(["server", "enable", &address.to_string()]).await?;
     let server = cluster.client().server(address).await?;
-    ensure!(server.state == ServerState::InService, "{server:?} after {printed:?}");
+    ensure!(server.state == ServerState::InService, "{server:?}");
     ensure!(server.unreachable_nodes.len() == 1, "{server:?}");
+
+    // The other traffic node might only be cut off.
+    let unsure = cluster.ctl().run(drain.into_iter().chain(["--wait-timeout-s", "1"])).await;
+    ensure!(unsure.is_err_and(|error| format!("{error:#}").contains("--ignore-unreachable-nodes")));
+    cluster.ctl().run(drain.into_iter().chain(["--ignore-unreachable-nodes"])).await?;
     Ok(())
 }

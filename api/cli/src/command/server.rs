@@ -67,6 +67,9 @@ pub(crate) struct Target {
     /// Timeout for --wait, in seconds [default: 300, or 30 past the deadline if that is later]
     #[arg(long, value_name = "N", requires = "wait")]
     wait_timeout_s: Option<u64>,
+    /// With --wait, assume that traffic nodes that do not respond are off
+    #[arg(long, requires = "wait")]
+    ignore_unreachable_nodes: bool,
 }
 
 impl Server {
@@ -104,7 +107,7 @@ impl Server {
         let mut written =
             written.map_err(|it| Failure::Client(it).with_hint("too_few_healthy_members", hint))?;
         if target.wait {
-            written.value.server = target.wait_for(&client, address, action).await?;
+            written.value.server = target.wait_for(&client, &written.value.server, action).await?;
         }
         let (server, count) = (&written.value.server, written.value.changed.len());
         let enabled: Vec<_> = server.members.iter().filter(|it| it.is_enabled()).collect();
@@ -130,13 +133,14 @@ impl Server {
 }
 
 impl Target {
-    /// Polls until the selected members are idle, or healthy after `Enable`.
+    /// Polls until the selected members are idle, or healthy after `Enable`. `after` is the server right after the action.
     async fn wait_for(
         &self,
         client: &Client,
-        address: IpAddr,
+        after: &Machine,
         action: MemberAction,
     ) -> Result<Machine, Failure> {
+        let address = after.address;
         let deadline_s = match action {
             MemberAction::Drain { deadline_s } => deadline_s.unwrap_or(0),
             _ => 0,
@@ -144,6 +148,21 @@ impl Target {
         let default_s = deadline_s.saturating_add(FINISH_S).max(WAIT_DEFAULT_S);
         let (start, timeout_s) = (Instant::now(), self.wait_timeout_s.unwrap_or(default_s));
         let enables = action == MemberAction::Enable;
+        let (code, goal) = match enables {
+            true => ("member_not_healthy", "healthy"),
+            false => ("member_not_idle", "idle"),
+        };
+        // The action has changed every configured member that the account may change.
+        let shared =
+            self.selected(after).filter(|it| !it.is_discovered && it.is_enabled() != enables);
+        let shared = Vec::from_iter(shared.map(ServerMember::key)).join(", ");
+        if !shared.is_empty() {
+            let why = format!(
+                "{address} cannot become {goal}, because your account cannot change {shared}; ask an \
+                 administrator, or select your own members with --member"
+            );
+            return Err(Failure::Wait { code, why });
+        }
         let mut last = String::new();
         loop {
             let pending = match client.server(address).await {
@@ -156,10 +175,6 @@ impl Target {
                 Err(error) => return Err(error.into()),
             };
             if start.elapsed().as_secs() >= timeout_s {
-                let (code, goal) = match enables {
-                    true => ("member_not_healthy", "healthy"),
-                    false => ("member_not_idle", "idle"),
-                };
                 let why = format!("{address} is not {goal} after {timeout_s} s: {pending}");
                 return Err(Failure::Wait { code, why });
             }
@@ -173,9 +188,7 @@ impl Target {
 
     /// What each selected member is still waiting for. Empty once the goal is reached.
     fn pending(&self, server: &Machine, enables: bool) -> String {
-        let is_selected =
-            |it: &&ServerMember| self.members.is_empty() || self.members.contains(&it.key());
-        let pending = server.members.iter().filter(is_selected).filter_map(|member| {
+        let pending = self.selected(server).filter_map(|member| {
             let why = match (enables, member.health) {
                 _ if member.is_enabled() != enables => member.admin_state.as_str().to_owned(),
                 _ if !member.is_applied => "not applied on every node".to_owned(),
@@ -185,7 +198,19 @@ impl Target {
             };
             Some(format!("{}: {why}", member.key()))
         });
-        pending.collect::<Vec<_>>().join("; ")
+        let unreachable =
+            server.unreachable_nodes.iter().filter(|_| !enables && !self.ignore_unreachable_nodes);
+        let unreachable = unreachable.map(|node| {
+            format!("node {node} does not respond (if it is off, pass --ignore-unreachable-nodes)")
+        });
+        pending.chain(unreachable).collect::<Vec<_>>().join("; ")
+    }
+
+    fn selected<'a>(&self, server: &'a Machine) -> impl Iterator<Item = &'a ServerMember> {
+        server
+            .members
+            .iter()
+            .filter(|it| self.members.is_empty() || self.members.contains(&it.key()))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Invariant: with a quorum, an action changes all of its members in one Raft entry, or none of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use axum::http::{Method, StatusCode};
@@ -84,7 +84,7 @@ async fn act(mut call: Call, admin_state: AdminState) -> Answer {
     let deadline_s = request.deadline_s.filter(|_| admin_state == AdminState::Draining);
     let drain_until_ms = members::drain_until_ms(DrainRequest { deadline_s })?;
     let state = MemberState { admin_state, drain_until_ms };
-    // An action is idempotent by itself, and without a quorum it takes several writes, which cannot share a key.
+    // An action is already idempotent, and without a quorum it takes several writes, which cannot share a key.
     call.headers.remove("idempotency-key");
     let call = &call;
     let mut retries = Retries::new();
@@ -121,14 +121,37 @@ async fn attempt(
     let mut edits: Vec<_> = targets.iter().map(|target| edit(*target, state)).collect();
     // If nothing changes, an edit without an effect still gives the caller the index to wait for.
     edits.extend(first.filter(|_| targets.is_empty()));
-    // Without a quorum, a node stores one member's state at a time.
-    let last = edits.split_off(if has_quorum { 0 } else { edits.len().saturating_sub(1) });
+    let done = match has_quorum {
+        true => write::edit(call, edits, Vec::new()).await?,
+        false => edit_locally(call, edits).await?,
+    };
+    Ok((done, changed))
+}
+
+/// Without a quorum, a node stores one member's state at a time. A pool that another node serves does not keep the
+/// others from being changed.
+async fn edit_locally(call: &Call, edits: Vec<Edit>) -> Answer<Done> {
+    let (mut done, mut elsewhere) = (None, BTreeSet::new());
     for edit in edits {
-        write::edit(call, vec![edit.only_if(Precondition::Any)], Vec::new()).await?;
+        let pool = edit.name.clone();
+        match write::edit(call, vec![edit.only_if(Precondition::Any)], Vec::new()).await {
+            Ok(written) => done = Some(written),
+            Err(failure) if matches!(failure.code(), "owner_elsewhere" | "owner_not_updated") => {
+                elsewhere.insert(pool);
+            }
+            Err(failure) => return Err(failure),
+        }
     }
-    let last =
-        last.into_iter().map(|it| if has_quorum { it } else { it.only_if(Precondition::Any) });
-    Ok((write::edit(call, last.collect(), Vec::new()).await?, changed))
+    done.filter(|_| elsewhere.is_empty()).ok_or_else(|| {
+        let detail = message!(
+            "api.server_not_updated",
+            "there is no quorum, so only the traffic through node {node} is changed. Other nodes serve these pools: \
+             {pools}. Send the same change to each traffic node",
+            node = call.app.store.node_name(),
+            pools = Vec::from_iter(elsewhere).join(", ")
+        );
+        Failure::new(424, "owner_not_updated", "The change did not reach every node", detail)
+    })
 }
 
 /// The caller's configured members at the address in the path, limited to those that the request lists.

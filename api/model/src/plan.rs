@@ -36,6 +36,7 @@ mod quic;
 mod routing;
 mod rules;
 mod scripts;
+mod servers;
 mod sign_in;
 mod sites;
 mod variables;
@@ -132,6 +133,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
     warnings.extend(quic::warnings(config, drafts));
     warnings.extend(routing::warnings(config, drafts));
     warnings.extend(scripts::warnings(config, drafts));
+    warnings.extend(servers::warnings(config, drafts));
     let mut plan = Plan { index, items, ..Plan::default() };
     plan.warn(warnings);
     plan

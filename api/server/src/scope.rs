@@ -96,26 +96,6 @@ pub(crate) fn owned_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Con
     Cow::Owned(config.filtered(|kind, labels| kind.is_declarable() && scope.owns(labels)))
 }
 
-/// Whether a scoped account can change resources of this kind at all. A new kind is closed until it is listed here.
-pub(crate) fn is_for_teams(kind: Kind) -> bool {
-    matches!(
-        kind,
-        Kind::Certificate
-            | Kind::CredentialSet
-            | Kind::GlobalName
-            | Kind::JwtProvider
-            | Kind::MeshService
-            | Kind::Monitor
-            | Kind::Policy
-            | Kind::Pool
-            | Kind::Region
-            | Kind::Script
-            | Kind::Site
-            | Kind::VirtualServer
-            | Kind::WafRuleSet
-    )
-}
-
 /// Whether resources of this kind decide where every team's clients go.
 fn is_routing(kind: Kind) -> bool {
     matches!(kind, Kind::BgpPeer | Kind::DnsZone | Kind::GlobalSite)
@@ -264,7 +244,7 @@ fn check_before(
         )));
     }
     let is_silence = edit.kind == Kind::Notifier && matches!(edit.action, EditAction::SetAction(_));
-    if !is_for_teams(edit.kind) && !is_silence {
+    if !edit.kind.is_for_teams() && !is_silence {
         return Err(cluster_wide());
     }
     if was.is_none_or(|was| scope.owns(was.labels())) {

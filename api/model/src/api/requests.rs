@@ -21,7 +21,7 @@ pub const LIMIT_MAX_COUNT: u32 = 500;
 pub struct RequestSearch {
     /// The conditions that the live tail has too. Its rate is ignored.
     pub filter: TailFilter,
-    /// The value of `X-Request-ID`, or a trace ID.
+    /// The value of `X-Request-ID`, a trace ID, or the ID on a WAF block page.
     pub request_id: Option<String>,
     /// The host name, without a port.
     pub host: Option<String>,

@@ -75,6 +75,26 @@ impl Kind {
     pub fn is_declarable(self) -> bool {
         Self::DECLARED.contains(&self)
     }
+
+    /// Whether a scoped account can change resources of this kind at all. A new kind is closed until it is listed here.
+    pub fn is_for_teams(self) -> bool {
+        matches!(
+            self,
+            Self::Certificate
+                | Self::CredentialSet
+                | Self::GlobalName
+                | Self::JwtProvider
+                | Self::MeshService
+                | Self::Monitor
+                | Self::Policy
+                | Self::Pool
+                | Self::Region
+                | Self::Script
+                | Self::Site
+                | Self::VirtualServer
+                | Self::WafRuleSet
+        )
+    }
 }
 
 // Written out: the derived one does not see names that come through a macro.

@@ -150,7 +150,7 @@ pub fn transition_summary(code: &str) -> Option<&'static str> {
         "failback" => "failback to the preferred node",
         "taken_over" => "planned failover to this node",
         "resumed" => "resumed from the previous process after an upgrade",
-        "higher_priority" => "a node with a higher priority owns it",
+        "higher_priority" => "another node had a higher priority at the last election",
         "cut_off" => "was cut off from the cluster, and another node owns it",
         "tie_lost" => "a node with the same priority and a higher address owns it",
         "late_tick" => "the node stalled",

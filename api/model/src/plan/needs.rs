@@ -154,6 +154,20 @@ fn can_match(when: &Condition, domains: &[String]) -> bool {
     }
 }
 
+/// Whether every request that a site serves goes to a pool. No route or shared policy can answer it instead.
+pub fn only_proxies(config: &Config, site: &SiteSpec) -> bool {
+    let proxies = |rule: &PolicyRule| match &rule.action {
+        Action::Respond(respond) => respond.status >= 400,
+        Action::Redirect(_) => false,
+        _ => rule.filters.static_files.is_none() && rule.filters.lua.is_none(),
+    };
+    let names = config.servers_of(site).flat_map(|server| &server.spec.site_policies);
+    let shared = names.filter_map(|name| config.policies.get(name)).flat_map(|it| &it.spec.rules);
+    site.filters.static_files.is_none()
+        && site.filters.lua.is_none()
+        && shared.chain(&site.rules().policy.rules).all(proxies)
+}
+
 /// The pools and JWT providers that a site's requests need, and whether all of them do.
 pub fn of_site(config: &Config, site: &SiteSpec) -> BTreeMap<(Kind, String), bool> {
     let mut needs = BTreeMap::new();

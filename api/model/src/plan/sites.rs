@@ -9,7 +9,7 @@ use crate::base::message::Message;
 use crate::base::resource::Resource;
 use crate::config::{AnyDraft, Config, Table};
 use crate::message;
-use crate::spec::policy::{PolicyRule, PolicySpec};
+use crate::spec::policy::{Action, Condition, PolicyRule, PolicySpec, Redirect, Scheme};
 use crate::spec::site::{self, RuleRole, SiteSpec};
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
@@ -33,6 +33,15 @@ pub fn site_warnings(
         warnings.extend(of_rules(config, site));
         warnings.extend(unencrypted(config, site));
         warnings.extend(access::conflicting_logins(site));
+        warnings.extend(access::conflicting_allow_lists(site));
+        warnings.extend(redirect_loop(config, site));
+        if !site.spec.enabled && before.sites.get(&site.name).is_some_and(|it| it.spec.enabled) {
+            let message = message!(
+                "plan.site_disabled",
+                "this disables the site, so all its requests get 404"
+            );
+            warnings.push(Warning::about("sites_unreachable", Kind::Site, &site.name, message));
+        }
         warnings.extend(taken_domains(before, config, site));
     }
     warnings.extend(
@@ -172,6 +181,26 @@ fn unencrypted(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
         "clients would send passwords or API keys unencrypted; use protocol https"
     );
     about("credentials_without_tls", message)
+}
+
+/// Warns about a route that redirects HTTPS requests to HTTPS, and changes nothing else.
+fn redirect_loop(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
+    config.servers_of(&site.spec).find(|it| it.spec.protocol == Protocol::Https)?;
+    let route = site.spec.routes.iter().find(|route| {
+        let Action::Redirect(redirect) = &route.action else { return false };
+        let to_https =
+            Redirect { status: redirect.status, scheme: Some(Scheme::Https), ..Redirect::new() };
+        let is_for_https =
+            matches!(route.when, None | Some(Condition::Path(_) | Condition::Host(_)));
+        route.enabled && is_for_https && *redirect == to_https
+    })?;
+    let message = message!(
+        "plan.site_redirect_loop",
+        "route {route} also redirects HTTPS requests to HTTPS, which creates a loop; remove it and use the site's \
+         redirect_to_https, or add a condition on the scheme",
+        route = &route.name
+    );
+    Some(Warning::about("redirect_loop", Kind::Site, &site.name, message))
 }
 
 /// Warns if a new domain takes requests from a virtual server's host rules.

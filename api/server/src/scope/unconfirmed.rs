@@ -11,7 +11,7 @@ use ballast_model::{
     CommandBody, Config, Edit, EditAction, ProvisionalChange, Rejection, Scope, State, message,
 };
 
-use super::{is_for_teams, refused};
+use super::refused;
 use crate::base::failure::{Answer, Failure};
 
 /// The other places are kept for accounts without a scope.
@@ -89,7 +89,7 @@ pub(super) fn check_deletions(state: &State, edits: &[Edit]) -> Answer<()> {
 fn owns_edit(scope: &Scope, config: &Config, back: &Edit) -> bool {
     let present = config.resource(back.kind, &back.name);
     let sides = [labels_of(back), present.as_ref().map(|it| it.labels())];
-    is_for_teams(back.kind)
+    back.kind.is_for_teams()
         && sides.iter().any(Option::is_some)
         && sides.into_iter().flatten().all(|labels| scope.owns(labels))
 }

@@ -63,21 +63,48 @@ pub(super) fn conflicting_logins(site: &Resource<SiteSpec>) -> Option<Warning> {
     Some(Warning::about("logins_conflict", Kind::Site, &site.name, message))
 }
 
-/// Whether `outer` certainly applies to all requests that `inner` applies to.
+/// Warns about two allow lists for the same path that have no address in common. A request must pass both.
+pub(super) fn conflicting_allow_lists(site: &Resource<SiteSpec>) -> Option<Warning> {
+    let lists = site.spec.protections.iter().filter(|it| !it.allow_sources.is_empty());
+    let overlap = |a: &Protection, b: &Protection| {
+        a.allow_sources.iter().any(|a| b.allow_sources.iter().any(|b| a.covers(*b) || b.covers(*a)))
+    };
+    let (outer, inner) = lists.clone().find_map(|outer| {
+        Some((outer, lists.clone().find(|inner| includes(outer, inner) && !overlap(outer, inner))?))
+    })?;
+    let message = message!(
+        "plan.allow_lists_conflict",
+        "a request must pass both protections {outer} and {inner}, but they allow no address in common; add the \
+         addresses to {outer}, or add the paths of {inner} to its except",
+        outer = &outer.name,
+        inner = &inner.name
+    );
+    Some(Warning::about("allow_lists_conflict", Kind::Site, &site.name, message))
+}
+
+/// Whether `outer` certainly applies to all requests that `inner` applies to, in at least one of the routes that it names.
 fn includes(outer: &Protection, inner: &Protection) -> bool {
-    outer.except.is_none() && covers(outer.when.as_ref(), inner.when.as_ref())
+    let has_route =
+        outer.routes.is_empty() || inner.routes.iter().any(|it| outer.routes.contains(it));
+    has_route && outer.except.is_none() && covers(outer.when.as_ref(), inner.when.as_ref())
 }
 
 fn covers(outer: Option<&Condition>, inner: Option<&Condition>) -> bool {
-    use PathMatch::{Exact, Prefix};
+    use PathMatch::{Exact, Prefix, PrefixIgnoreCase};
+    let is_below = |prefix: &str, path: &str| {
+        let rest = path.strip_prefix(prefix.trim_end_matches('/'));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
     match (outer, inner) {
         (None, _) => true,
         (
-            Some(Condition::Path(Prefix(prefix))),
-            Some(Condition::Path(Exact(path) | Prefix(path))),
-        ) => path
-            .strip_prefix(prefix.trim_end_matches('/'))
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+            Some(Condition::Path(outer)),
+            Some(Condition::Path(inner @ (Exact(path) | Prefix(path) | PrefixIgnoreCase(path)))),
+        ) => match outer {
+            Prefix(prefix) => is_below(prefix, path),
+            PrefixIgnoreCase(prefix) => is_below(&prefix.to_lowercase(), &path.to_lowercase()),
+            _ => outer == inner,
+        },
         (outer, inner) => outer == inner,
     }
 }
@@ -182,7 +209,9 @@ pub(super) fn locked_out(config: &Config, is_edited: &dyn Fn(Kind, &str) -> bool
         rules.find(|rule| {
             rule.filters.basic_auth.as_ref().is_some_and(|it| it.credential_set != *set)
                 && (covers(rule.when.as_ref(), own.when.as_ref())
-                    || own.except.is_none() && covers(own.when.as_ref(), rule.when.as_ref()))
+                    || own.except.is_none()
+                        && own.routes.is_empty()
+                        && covers(own.when.as_ref(), rule.when.as_ref()))
         })?;
         let message = message!(
             "plan.shared_login_conflict",

@@ -59,5 +59,30 @@ pub fn shadowed(
         Warning::new("listener_shadowed", Kind::VirtualServer, loser, message)
             .naming(Kind::VirtualServer, winner)
     };
-    pairs.into_iter().map(warning).collect()
+    let sites = pairs.iter().filter_map(|(pair, address)| lost_sites(config, *pair, *address));
+    sites.collect::<Vec<_>>().into_iter().chain(pairs.into_iter().map(warning)).collect()
+}
+
+/// Warns about the sites of `loser` whose domains `winner` does not serve.
+fn lost_sites(
+    config: &Config,
+    (loser, winner): (&str, &str),
+    address: SocketAddr,
+) -> Option<Warning> {
+    let kept: BTreeSet<_> = config.sites_on(winner).flat_map(|it| &it.spec.domains).collect();
+    let mut lost = config
+        .sites_on(loser)
+        .filter(|it| it.spec.enabled && !it.spec.domains.iter().all(|it| kept.contains(it)));
+    let site = &lost.next()?.name;
+    let message = message!(
+        "warning.sites_shadowed",
+        "clients of {address} could no longer reach {site} (sites affected: {count}); use the same virtual server for \
+         all sites on that port, or add {winner} to these sites",
+        address,
+        site = Message::resource(Kind::Site, site),
+        count = lost.count() + 1,
+        winner = Message::resource(Kind::VirtualServer, winner)
+    );
+    let warning = Warning::new("sites_unreachable", Kind::VirtualServer, loser, message);
+    Some(warning.naming(Kind::Site, site).naming(Kind::VirtualServer, winner))
 }

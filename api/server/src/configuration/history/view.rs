@@ -13,7 +13,7 @@ use ballast_raft_store::{History, Record};
 use crate::base::blocking::heavy;
 use crate::base::failure::Answer;
 use crate::context::call::Call;
-use crate::scope::{is_for_teams, refused};
+use crate::scope::refused;
 
 /// The labels in each record's documents, which are costly to decompress, by the record's hash. Holds only records
 /// that the history still has.
@@ -105,7 +105,7 @@ impl View {
         }
         let is_own = |resource: &ResourceRef| {
             let sides = [index, self.now.index].map(|index| self.access(resource, index));
-            is_for_teams(resource.kind)
+            resource.kind.is_for_teams()
                 && sides.contains(&Access::Owned)
                 && sides.iter().all(|side| matches!(side, Access::Absent | Access::Owned))
         };

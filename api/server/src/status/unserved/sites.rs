@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ballast_model::diagnostic::{MeshProblem, SiteProblem};
 use ballast_model::plan::needs::{self, Need};
 use ballast_model::spec::site::SiteSpec;
-use ballast_model::{Config, Diagnostic, INGRESS, Persistence};
+use ballast_model::{Config, Diagnostic, INGRESS, Kind, Persistence};
 
 use super::Fault;
 
@@ -16,12 +16,20 @@ pub(super) fn problems(
 ) -> Vec<Diagnostic> {
     let mut outages = BTreeMap::<_, Vec<String>>::new();
     for (name, site) in served(config) {
-        for ((kind, needed), is_total) in needs::of_site(config, site) {
-            let of_need =
-                faults.iter().filter(|(need, _)| **need == (kind, &needed)).flat_map(|it| it.1);
-            for (fault, nodes) in of_need {
-                let is_total =
-                    is_total && !(fault.spares_sessions && site.persistence != Persistence::None);
+        let site_needs = needs::of_site(config, site);
+        let faults_of = |(kind, needed): &(Kind, String)| {
+            let of_need = faults.iter().find(|(need, _)| **need == (*kind, needed.as_str()));
+            of_need.into_iter().flat_map(|it| it.1)
+        };
+        let spares = |fault: &Fault| fault.spares_sessions && site.persistence != Persistence::None;
+        let all_pools_fail = |nodes: &Vec<&str>| {
+            let mut pools = site_needs.keys().filter(|(kind, _)| *kind == Kind::Pool);
+            pools.all(|pool| faults_of(pool).any(|(fault, on)| on == nodes && !spares(fault)))
+                && needs::only_proxies(config, site)
+        };
+        for (need, is_total) in &site_needs {
+            for (fault, nodes) in faults_of(need) {
+                let is_total = (*is_total && !spares(fault)) || all_pools_fail(nodes);
                 outages.entry((!is_total, nodes, fault)).or_default().push(name.to_owned());
             }
         }

@@ -514,12 +514,16 @@ impl Session {
         if let Some(slot) = &record.slot {
             self.worker.count(slot, (outcome, record.reason), record.connect_us);
         }
+        // A connection that found no member is logged with the pool that it was meant for.
+        let meant =
+            record.slot.as_ref().filter(|_| record.chosen.is_none()).map(|it| it.current().load());
+        let pool = record.chosen.as_ref().map(|(pool, _)| pool).or(meant.as_deref());
         self.worker.log(&AccessRecord {
             host: record.server_name.as_deref().unwrap_or_default().as_bytes(),
             reason: record.reason,
             user: record.caller.as_ref().map_or("", |caller| caller.spiffe_id()),
             detail: &record.detail,
-            pool: record.chosen.as_ref().map_or("", |(pool, _)| pool.name()),
+            pool: pool.map_or("", |pool| pool.name()),
             member: record.chosen.as_ref().map(|(_, member)| &*member.name),
             attempts: record.attempt_count,
             received_bytes: record.received_bytes,

@@ -236,6 +236,8 @@ impl StoredRequest {
         let has_id = |id: &str| {
             self.request_id.eq_ignore_ascii_case(id.as_bytes())
                 || self.trace_id != 0 && u128::from_str_radix(id, 16) == Ok(self.trace_id)
+                // The WAF's block page shows the visitor an ID of its own.
+                || self.reason == Some(FailureReason::WafBlocked) && self.json.contains(&format!(" id={id} "))
         };
         let has_host = |host: &str| match self.host.split_at_checked(host.len()) {
             Some((name, [] | [b':', ..])) => name.eq_ignore_ascii_case(host.as_bytes()),

@@ -479,9 +479,10 @@ impl Facts {
         self.admitted.counters.outcomes.count(outcome);
         self.worker.count(&self.admitted.server.pool, (outcome, reason), None);
         let start_ms = clock.coarse_unix_ms().saturating_sub(total_us / 1_000);
+        let meant = self.admitted.server.pool.current().load();
         self.worker.log(&AccessRecord {
             reason,
-            pool: self.chosen.as_ref().map_or("", |(pool, _)| pool.name()),
+            pool: self.chosen.as_ref().map_or(&*meant, |(pool, _)| pool).name(),
             member: self.chosen.as_ref().map(|(_, member)| &*member.name),
             attempts: self.attempt_count,
             received_bytes,

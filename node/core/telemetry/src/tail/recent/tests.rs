@@ -43,6 +43,15 @@ fn a_flood_of_denials_displaces_neither_failures_nor_other_sites() {
 }
 
 #[test]
+fn a_blocked_request_is_found_by_the_id_on_the_block_page() {
+    let recent = RecentRequests::new(8, 1);
+    let (reason, detail) = (Some(FailureReason::WafBlocked), "waf blocked id=cb45 score=5: 941100");
+    recent.offer(0, &AccessRecord { reason, detail, ..request(1, "shop", 403) }, 0);
+    let count = |id: &str| search(&recent, |it| it.search.request_id = Some(id.into())).len();
+    assert_eq!([count("cb45"), count("cb4")], [1, 0]);
+}
+
+#[test]
 fn with_more_sites_than_slots_the_newest_requests_are_kept() {
     let recent = RecentRequests::new(4, 1);
     for time_ms in 0..100 {

@@ -62,7 +62,10 @@ pub(crate) fn role_of(document: &Value) -> Role {
 /// The labels that a user or token is scoped to.
 pub(crate) fn scope_of(document: &Value) -> String {
     let labels = document["spec"]["scope"].as_array().into_iter().flatten();
-    labels.filter_map(Value::as_str).collect::<Vec<_>>().join(", ")
+    match labels.filter_map(Value::as_str).collect::<Vec<_>>().join(", ") {
+        labels if labels.is_empty() => tr!("all resources").to_owned(),
+        labels => labels,
+    }
 }
 
 /// The remaining validity of a token.

@@ -3,13 +3,13 @@
 //! Invariant: input is never altered. An incomplete number is kept as a string, and another user's concurrent changes
 //! are merged in only where they do not conflict.
 
+pub(crate) mod merging;
+
 use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::{FieldError, Kind};
 use serde_json::{Map, Value, json};
 
-use crate::forms::rules::merge::{Choices, Merge};
-use crate::forms::rules::{self, RULES};
 use crate::forms::{Field, Form, Forms, Shape};
 use crate::i18n::{self, say};
 
@@ -103,118 +103,6 @@ fn unescaped(segment: &str) -> String {
 /// Escapes a name for use as a JSON pointer segment.
 pub(crate) fn escaped(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
-}
-
-/// Three-way merge of the local changes (`mine`) and the remote changes (`theirs`) since `base`. Also returns the
-/// pointers of the fields that both changed, which keep the local value.
-pub(crate) fn merged(base: &Value, mine: &Value, theirs: &Value) -> (Value, Vec<String>) {
-    let mut both = Vec::new();
-    let merged = merge(Some(base), Some(mine), Some(theirs), &mut String::new(), &mut both);
-    (merged.unwrap_or_default(), both)
-}
-
-/// Merges only the rules of a policy. Their order matters, so [`merged`] must not be used for them.
-pub(crate) fn merged_rules(base: &Value, mine: &Value, theirs: &Value, choices: &Choices) -> Merge {
-    Merge::new(rules::of(base), rules::of(mine), rules::of(theirs), choices)
-}
-
-/// [`merged`] for a policy whose rules were merged into `rules`.
-pub(crate) fn merged_policy(
-    base: &Value,
-    mine: &Value,
-    theirs: &Value,
-    rules: Vec<Value>,
-) -> (Value, Vec<String>) {
-    let [base, mine, theirs] = [base, mine, theirs].map(|document| {
-        let mut document = document.clone();
-        write(&mut document, RULES, None);
-        document
-    });
-    let (mut document, both) = merged(&base, &mine, &theirs);
-    write(&mut document, RULES, Some(Value::Array(rules)));
-    (document, both)
-}
-
-fn merge(
-    base: Option<&Value>,
-    mine: Option<&Value>,
-    theirs: Option<&Value>,
-    at: &mut String,
-    both: &mut Vec<String>,
-) -> Option<Value> {
-    if mine == base || mine == theirs {
-        return theirs.cloned();
-    }
-    if theirs == base {
-        return mine.cloned();
-    }
-    match (mine, theirs) {
-        (Some(Value::Object(mine)), Some(Value::Object(theirs))) => {
-            let names = theirs.keys().chain(mine.keys().filter(|name| !theirs.contains_key(*name)));
-            let mut fields = Map::new();
-            for name in names {
-                let length = at.len();
-                at.push('/');
-                at.push_str(&escaped(name));
-                let before = base.and_then(|base| base.get(name));
-                let value = merge(before, mine.get(name), theirs.get(name), at, both);
-                fields.extend(value.map(|value| (name.clone(), value)));
-                at.truncate(length);
-            }
-            Some(Value::Object(fields))
-        }
-        (Some(Value::Array(mine)), Some(Value::Array(theirs))) => {
-            let base = base.and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-            match merge_lists(base, mine, theirs, at, both) {
-                Some(list) => Some(Value::Array(list)),
-                None => {
-                    both.push(at.clone());
-                    Some(Value::Array(mine.clone()))
-                }
-            }
-        }
-        _ => {
-            both.push(at.clone());
-            mine.cloned()
-        }
-    }
-}
-
-/// Merges lists entry by entry, in the order of `theirs`. Returns `None` unless every entry can be identified by its
-/// name or address.
-fn merge_lists(
-    base: &[Value],
-    mine: &[Value],
-    theirs: &[Value],
-    at: &mut String,
-    both: &mut Vec<String>,
-) -> Option<Vec<Value>> {
-    if !base.iter().chain(mine).chain(theirs).all(|entry| identity(entry).is_some()) {
-        return None;
-    }
-    let find = |list: &[Value], entry: &Value| {
-        list.iter().find(|it| identity(it) == identity(entry)).cloned()
-    };
-    let new = mine.iter().filter(|entry| find(theirs, entry).is_none());
-    let mut merged = Vec::new();
-    for entry in theirs.iter().chain(new) {
-        let length = at.len();
-        at.push_str(&format!("/{}", merged.len()));
-        let (before, mine, theirs) = (find(base, entry), find(mine, entry), find(theirs, entry));
-        merged.extend(merge(before.as_ref(), mine.as_ref(), theirs.as_ref(), at, both));
-        at.truncate(length);
-    }
-    Some(merged)
-}
-
-/// The key that identifies a list entry across versions.
-fn identity(entry: &Value) -> Option<(&Value, Option<&Value>)> {
-    let socket = || entry.get("path").filter(|path| path.is_string());
-    match (entry.get("name"), entry.get("address").or_else(|| entry.get("host")).or_else(socket)) {
-        (Some(name), _) => Some((name, None)),
-        (None, Some(address)) => Some((address, entry.get("port"))),
-        (None, None) => None,
-    }
 }
 
 /// The initial document of a new resource that is a copy of this one.

@@ -11,9 +11,9 @@ use ballast_model::plan::{Plan, PlanAction};
 use ballast_model::{Kind, ResourceRef};
 use serde_json::{Map, Value};
 
-use crate::document::{merged, merged_policy, merged_rules, outgoing};
+use crate::document::merging::{ListChoices, Rebased};
+use crate::document::outgoing;
 use crate::forms::Forms;
-use crate::forms::rules::merge::Choices;
 use crate::i18n::say;
 use crate::kind;
 
@@ -88,10 +88,11 @@ impl DraftSet {
         Some((resource, within))
     }
 
-    /// Whether the rules of a drafted policy conflict with `newest`. Only the editor can resolve that.
+    /// Whether the rules of a drafted policy or site conflict with `newest`. Only the editor can resolve that.
     pub(crate) fn has_conflict(&self, resource: &ResourceRef, newest: &Value) -> bool {
-        self.0.get(resource).filter(|_| resource.kind == Kind::Policy).is_some_and(|it| {
-            !merged_rules(&it.base, &it.document, newest, &Choices::new()).conflicts.is_empty()
+        self.0.get(resource).is_some_and(|it| {
+            !Rebased::new(resource.kind, [&it.base, &it.document, newest], &ListChoices::new())
+                .is_resolved
         })
     }
 
@@ -103,13 +104,9 @@ impl DraftSet {
             (drafted.base, drafted.revision) = (Value::Null, None);
             return Vec::new();
         };
-        let (base, mine) = (&drafted.base, &drafted.document);
-        let (document, both) = if resource.kind == Kind::Policy {
-            let rules = merged_rules(base, mine, &newest, &Choices::new()).rules;
-            merged_policy(base, mine, &newest, rules)
-        } else {
-            merged(base, mine, &newest)
-        };
+        let versions = [&drafted.base, &drafted.document, &newest];
+        let Rebased { document, both, .. } =
+            Rebased::new(resource.kind, versions, &ListChoices::new());
         drafted.revision = newest.get("revision").and_then(Value::as_u64);
         (drafted.document, drafted.base) = (document, newest);
         both

@@ -15,6 +15,7 @@ mod policy;
 mod rule_files;
 mod rule_form;
 mod rule_table;
+mod scope;
 mod script_test;
 mod settings;
 mod state;
@@ -154,6 +155,7 @@ impl Editor {
     /// Whether the user may create, change and delete resources of that kind.
     pub(crate) fn may_write(self, kind: Kind) -> bool {
         self.session.may(kind::writer(kind))
+            && (kind.is_for_teams() || self.live.scope.read().is_unlimited())
     }
 
     /// Whether the user may change or delete that resource. A scoped account can see shared resources but not change them.

@@ -1,17 +1,28 @@
 //! The impact of a change according to its plan, with outages first.
 
 use ballast_model::diagnostic::Severity;
-use ballast_model::{Diagnostic, Plan};
+use ballast_model::{Diagnostic, Plan, Problem};
 
 use crate::i18n::say;
 
 /// The codes of the warnings about rules that do not do what they seem to.
 const RULE_WARNINGS: [&str; 3] = ["guard_bypassed", "path_wildcard", "rule_unreachable"];
 
+/// The codes of the warnings that need a confirmation, like an outage.
+const GRAVE_WARNINGS: [&str; 5] = [
+    "allow_lists_conflict",
+    "incident_action_ended",
+    "logins_conflict",
+    "redirect_loop",
+    "sites_unreachable",
+];
+
 /// The possibly unintended consequences of a change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Impact {
     pub(crate) concerns: Vec<Diagnostic>,
+    /// The warnings that the resource also has without the change.
+    pub(crate) earlier: Vec<Diagnostic>,
 }
 
 impl Impact {
@@ -22,7 +33,16 @@ impl Impact {
             concerns.extend(plan.warnings.iter().map(|warning| Diagnostic::text_only(warning)));
         }
         concerns.sort_by_key(|concern| concern.severity != Severity::Critical);
-        Self { concerns }
+        Self { concerns, earlier: Vec::new() }
+    }
+
+    /// Sets aside the warnings that are also in `unchanged`, the plan of the stored resource. Outages are never set aside.
+    pub(crate) fn beyond(self, unchanged: &Plan) -> Self {
+        let (earlier, concerns) = self.concerns.into_iter().partition(|concern| {
+            concern.severity != Severity::Critical
+                && unchanged.diagnostics.iter().any(|it| it.message == concern.message)
+        });
+        Self { concerns, earlier }
     }
 
     /// The warnings about rules that are bypassed or never match.
@@ -31,10 +51,20 @@ impl Impact {
         RULE_WARNINGS.into_iter().flat_map(about)
     }
 
-    /// Whether the change would cause an outage for clients that are currently served.
-    pub(crate) fn is_grave(&self) -> bool {
-        self.concerns.iter().any(|concern| concern.severity == Severity::Critical)
+    /// The reason why a form that offers no confirmation refuses the change: a warning that clients would be locked out.
+    pub(crate) fn refusal(&self) -> Option<Problem> {
+        let warning = self.concerns.iter().find(|it| GRAVE_WARNINGS.contains(&it.code.as_str()))?;
+        Some(Problem::new(0, "warning", "", crate::i18n::sentence(warning)))
     }
+
+    /// Whether the change needs a confirmation.
+    pub(crate) fn is_grave(&self) -> bool {
+        self.concerns.iter().any(is_grave)
+    }
+}
+
+fn is_grave(concern: &Diagnostic) -> bool {
+    concern.severity == Severity::Critical || GRAVE_WARNINGS.contains(&concern.code.as_str())
 }
 
 /// The console's wording for a warning that names an API option, which is a checkbox here.

@@ -6,7 +6,10 @@
 
 mod clock;
 mod election;
+mod resources;
 mod stream;
+
+pub(crate) use resources::{Read, read_all};
 
 use std::pin::pin;
 

@@ -12,7 +12,7 @@ pub(crate) fn url(part: &str) -> String {
 
 /// Tasks and features that no page is named after. Each has a part of the manual, and a title followed by lines of
 /// search words.
-pub(crate) fn topics() -> [(&'static str, &'static str); 13] {
+pub(crate) fn topics() -> [(&'static str, &'static str); 18] {
     [
         ("index", tr!("Manual\nHelp and documentation")),
         ("tutorial", tr!("Tutorial\nPublish an HTTPS site on an active-active pair")),
@@ -25,8 +25,19 @@ pub(crate) fn topics() -> [(&'static str, &'static str); 13] {
         ("recipes/maintenance-page", tr!("Show a maintenance page\nMaintenance of a site")),
         ("recipes/canary", tr!("Release to a share of clients\nCanary and traffic split")),
         ("recipes/patch-a-server", tr!("Patch a server\nDrain a machine in all its pools")),
+        (
+            "recipes/find-a-request",
+            tr!("Find out why a request failed\nLogs of errors and denied requests"),
+        ),
+        ("logs", tr!("Logs and traces\nAccess log, syslog and OpenTelemetry")),
         ("compression", tr!("Compression\ngzip, Brotli and Zstandard")),
         ("waf", tr!("Web application firewall (WAF)\nOWASP Core Rule Set and false positives")),
+        ("rewriting#headers", tr!("Headers\nAdd, change or remove request and response headers")),
+        ("cluster#upgrade", tr!("Upgrade the cluster\nInstall a new version on each node")),
+        (
+            "http#client-ip-address-and-trusted-proxies",
+            tr!("Client IP address\nX-Forwarded-For, trusted proxies and CDNs"),
+        ),
         ("http3", tr!("HTTP/3\nQUIC and 0-RTT")),
         ("incidents", tr!("Incident actions\nNode maintenance, temporary blocks and silences")),
         ("troubleshooting", tr!("Troubleshooting\nErrors 502, 503 and 504")),

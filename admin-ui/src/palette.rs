@@ -3,6 +3,7 @@
 //! Invariant: every result contains each search word, or a wildcard domain that matches it.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use ballast_model::diagnostic::Severity;
 use ballast_model::status::ClusterStatus;
@@ -163,14 +164,20 @@ fn tasks(path: &str) -> &'static str {
             "Look up a WAF block ID\nBan or unban a client\nWAF exclusions and browser challenge"
         ),
         "/requests" => tr!("Look up a request ID\nRecent failed, denied and slow requests"),
-        "/servers" => tr!("Take a machine out of all its pools for patching"),
+        "/monitors" => tr!("Health checks"),
+        "/scripts" => tr!("Lua scripts, in place of iRules"),
+        "/servers" => tr!("Drain a machine in all its pools, for patching"),
         "/sites" => tr!("List domains\nDelete a site"),
         "/nodes" => tr!("Join, replace or remove a node\nRestore quorum"),
         "/policies" => {
-            tr!("Redirects, rewrites and rate limits\nBlock clients (blocklist, allowlist, ACL)")
+            tr!(
+                "Redirects, rewrites and rate limits\nBlock clients (blocklist, allowlist, whitelist, ACL)"
+            )
         }
         "/pools" => {
-            tr!("Backends (upstreams, real servers)\nSession persistence (sticky sessions)")
+            tr!(
+                "Backends (upstreams, origins, real servers)\nSession persistence (sticky sessions)"
+            )
         }
         "/regions" => {
             tr!("IP lists (blocklist, allowlist, CIDR)")
@@ -234,34 +241,30 @@ pub(crate) fn features() -> Vec<Entry> {
                 section = section.title,
                 kind = kind::one(kind)
             );
-            let fields = section.fields.replace('_', " ").replace("http/", "");
+            let fields = section.fields.replace(' ', "\n").replace('_', " ").replace("http/", "");
             entry(section.manual, &title, &format!("{}\n{fields}", section.hint))
         })
     });
     topics.chain(settings).collect()
 }
 
-/// The result that looks up what was typed as a request ID, if it looks like one.
+/// The result that searches the recent requests for what was typed, if it is an IP address or looks like a request ID.
 pub(crate) fn request_lookup(typed: &str) -> Option<SearchResult> {
-    let id = request_search::pasted_id(typed)?;
-    let goal = PaletteTarget::Page(format!("/requests?q={id}"));
-    Some(SearchResult {
-        goal,
-        title: tr!("Find a request").to_owned(),
-        note: id.to_owned(),
-        is_wrong: false,
-    })
+    let client = Some(typed.trim()).filter(|it| it.parse::<IpAddr>().is_ok());
+    Some(lookup("/requests", tr!("Find a request"), client.or(request_search::pasted_id(typed))?))
 }
 
-/// The result that leads to the Servers page, if an IP address was typed.
-pub(crate) fn server_lookup(typed: &str) -> Option<SearchResult> {
-    let address = typed.trim().parse::<std::net::IpAddr>().ok()?;
-    Some(SearchResult {
-        goal: PaletteTarget::Page(format!("/servers?q={address}")),
-        title: tr!("Servers").to_owned(),
-        note: address.to_string(),
-        is_wrong: false,
-    })
+/// The result that leads to the Servers page, if the address of a member was typed.
+pub(crate) fn server_lookup(typed: &str, declared: &Declared) -> Option<SearchResult> {
+    let address = typed.trim().parse::<IpAddr>().ok()?;
+    let mut members = declared.pools.iter().flat_map(|pool| &pool.spec.members);
+    let is_server = members.any(|member| member.socket_address().ip() == address);
+    is_server.then(|| lookup("/servers", tr!("Servers"), &address.to_string()))
+}
+
+fn lookup(path: &str, title: &str, word: &str) -> SearchResult {
+    let goal = PaletteTarget::Page(format!("{path}?q={word}"));
+    SearchResult { goal, title: title.to_owned(), note: word.to_owned(), is_wrong: false }
 }
 
 /// Adds an entry for each domain of the sites, and makes their pools searchable by domain.
@@ -328,9 +331,11 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<SearchResult>, usize)
         // Rank pages above existing resources, and those above commands that create one.
         let order = match entry.goal {
             PaletteTarget::Page(_) => 0,
-            PaletteTarget::Resource(_) | PaletteTarget::Site(_) => 1,
-            PaletteTarget::New(_) => 2,
-            PaletteTarget::Manual(_) => 3,
+            // A site's pool, monitor and certificate often have its name.
+            PaletteTarget::Resource(ResourceRef { kind: Kind::Site, .. }) => 1,
+            PaletteTarget::Resource(_) | PaletteTarget::Site(_) => 2,
+            PaletteTarget::New(_) => 3,
+            PaletteTarget::Manual(_) => 4,
         };
         Some(((rank, order, entry.title.len(), place), line))
     };

@@ -1,29 +1,37 @@
 //! Turns what is typed on the Find a request page into a search. Each word is recognized by its form.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::Kind;
 use ballast_model::requests::{RequestSearch, SLOW_MS};
 
-use crate::i18n::tr;
+use crate::facts;
+use crate::i18n::{say, tr};
 use crate::index::Index;
 
 /// The word that selects slow requests.
 pub(crate) const SLOW: &str = "slow";
 /// The shortest text that the global search takes for a request ID.
 const ID_MIN_CHARS: usize = 16;
+/// The most words that get a remark.
+const WORD_MAX_COUNT: usize = 20;
 
 /// The search for `typed`. A word that is nothing else is a request ID.
 pub(crate) fn parse(typed: &str, index: &Index, is_member: impl Fn(&str) -> bool) -> RequestSearch {
     let mut search = RequestSearch::default();
     let typed = crate::pasted::half_width(typed);
     for word in without_header_name(&typed).split_whitespace() {
+        // These conditions need no label, but people who have seen the others will try one.
+        let labeled =
+            ["status:", "client:", "host:", "path:"].iter().find_map(|it| word.strip_prefix(it));
+        let word = labeled.unwrap_or(word);
         let (filter, text) = (&mut search.filter, || Some(word.to_owned()));
         let path_of = |text: &str| text.split(['?', '#']).next().map(str::to_owned);
         let client =
             word.parse::<SocketAddr>().map_or_else(|_| word.to_owned(), |it| it.ip().to_string());
         match word.split_once(':') {
             Some(("site", name)) => filter.site = Some(name.to_owned()),
+            Some(("virtual-server", name)) => filter.virtual_server = Some(name.to_owned()),
             Some(("pool", name)) => filter.pool = Some(name.to_owned()),
             Some(("member", name)) => filter.member = Some(name.to_owned()),
             Some(("reason", code)) => filter.reason = Some(code.to_owned()),
@@ -47,6 +55,43 @@ pub(crate) fn parse(typed: &str, index: &Index, is_member: impl Fn(&str) -> bool
         }
     }
     search
+}
+
+/// Explains the words of `typed` that do not do what the user probably expects. `members_at` lists the members at an IP
+/// address.
+pub(crate) fn remarks(
+    typed: &str,
+    parse: impl Fn(&str) -> RequestSearch,
+    members_at: impl Fn(IpAddr) -> Vec<String>,
+) -> Vec<String> {
+    let words: Vec<_> =
+        without_header_name(typed).split_whitespace().take(WORD_MAX_COUNT).collect();
+    let search = parse(&words.join(" "));
+    let remark = |word: &&str| {
+        let others: Vec<_> = words.iter().copied().filter(|it| it != word).collect();
+        let members = word.parse().map(&members_at).unwrap_or_default();
+        if parse(&others.join(" ")) == search {
+            Some(say!(
+                "{word} is ignored, because a search has only one condition of each kind.",
+                word
+            ))
+        } else if search.request_id.as_deref() == Some(word) && pasted_id(word).is_none() {
+            Some(say!(
+                "{word} is not a known name, address, path or status, so it is read as a request ID.",
+                word
+            ))
+        } else if !members.is_empty() {
+            let members = facts::listed(members.iter().map(|it| format!("member:{it}")));
+            Some(say!(
+                "{word} is read as a client. For the responses of that server, search for {members}.",
+                word,
+                members
+            ))
+        } else {
+            None
+        }
+    };
+    words.iter().filter_map(remark).collect()
 }
 
 /// The conditions of a search, each with its label. They show how the typed words were understood.
@@ -87,6 +132,17 @@ fn without_header_name(typed: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn words_that_do_something_unexpected_get_a_remark() {
+        let parse = |typed: &str| parse(typed, &Index::default(), |_| false);
+        let members_at = |ip: IpAddr| Vec::from_iter(ip.is_loopback().then(|| "app-1".to_owned()));
+        assert!(remarks("status:403 192.0.2.7 /cart", parse, members_at).is_empty());
+        let [ignored, unknown, server] =
+            remarks("403 429 GET 127.0.0.1", parse, members_at).try_into().unwrap();
+        assert!(ignored.starts_with("403 is ignored") && unknown.starts_with("GET is not"));
+        assert!(server.ends_with("member:app-1."));
+    }
 
     #[test]
     fn each_word_is_recognized_by_its_form() {

@@ -10,19 +10,24 @@ mod escapes;
 pub(crate) mod idn;
 
 /// List fields whose values contain no spaces or commas. Other lists take one value per line.
-const WORD_LISTS: [&str; 17] = [
+const WORD_LISTS: [&str; 22] = [
+    "addresses",
+    "allow_sources",
     "allowed_networks",
     "alpn_protocols",
     "cidrs",
     "contacts",
     "content_type",
+    "exempt_sources",
     "expect_status",
+    "member_addresses",
     "method",
     "port_ranges",
     "remove",
     "request_headers",
     "resolvers",
     "response_headers",
+    "routes",
     "scopes",
     "source",
     "trusted_proxies",
@@ -97,7 +102,7 @@ impl InputFormat {
             (Self::Text, "host" | "server_name") if field.shape == Shape::Text => Self::Host,
             (Self::Text, _) => Self::Word,
             (Self::Pairs, "add" | "set") => Self::Headers,
-            (Self::Lines(Entry::Text), "host" | "names" | "server_names") => {
+            (Self::Lines(Entry::Text), "domains" | "host" | "names" | "server_names") => {
                 Self::Lines(Entry::Host)
             }
             (Self::Lines(Entry::Text), name) if WORD_LISTS.contains(&name) => {

@@ -4,6 +4,7 @@
 pub(crate) mod answers;
 pub(crate) mod asked;
 pub(crate) mod branches;
+pub(crate) mod errors;
 pub(crate) mod problems;
 pub(crate) mod reasons;
 pub(crate) mod served;

@@ -7,6 +7,7 @@ mod apply;
 mod bulk;
 mod members;
 mod mesh;
+mod monitors;
 mod nodes;
 mod servers;
 
@@ -14,7 +15,8 @@ use std::sync::Arc;
 
 use ballast_client::{HistoryQuery, WriteOptions};
 use ballast_model::history::RollbackRequest;
-use ballast_model::{Kind, PlanOptions, Problem, ResourceRef};
+use ballast_model::{Kind, Plan, PlanOptions, Problem, ResourceRef};
+use leptos::prelude::ReadUntracked;
 use leptos::task::spawn_local;
 use serde_json::{Value, json};
 
@@ -44,6 +46,14 @@ impl Writer {
         Self { session: Session::here(), live: Live::here(), toasts: Toasts::here() }
     }
 
+    /// The plan of the stored resource that `document` would replace. `None` if there is none.
+    async fn plan_unchanged(self, kind: Kind, document: &Value) -> Option<Plan> {
+        let (client, name) = (self.session.client(), document["name"].as_str()?);
+        self.live.index.read_untracked().find(kind, name)?;
+        let stored = client.get_value(kind, name).await.ok()?;
+        client.plan(&json!({ kind.field(): [stored] }), &PlanOptions::default()).await.ok()
+    }
+
     /// Does a dry run of saving `document`. Returns the impact, or all errors with pointers into the document.
     pub(crate) async fn plan(self, kind: Kind, document: &Value) -> Result<Impact, Problem> {
         let client = self.session.client();
@@ -55,7 +65,11 @@ impl Writer {
         }
         let declaration = json!({ kind.field(): [document] });
         match client.plan(&declaration, &PlanOptions::default()).await {
-            Ok(plan) => Ok(Impact::new(&plan)),
+            Ok(plan) if plan.diagnostics.is_empty() => Ok(Impact::new(&plan)),
+            Ok(plan) => {
+                let unchanged = self.plan_unchanged(kind, document).await;
+                Ok(Impact::new(&plan).beyond(&unchanged.unwrap_or_default()))
+            }
             Err(error) => {
                 let mut problem = explain(&error);
                 let before = format!("/{}/0", kind.field());

@@ -7,7 +7,7 @@ import { expect, type Locator, type Page, test } from "@playwright/test";
 
 import { type Api, Appliance, freePort } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
-import { go, picture, row, shot, signIn } from "./support/console";
+import { go, IS_FIREFOX, picture, row, shot, signIn } from "./support/console";
 import { Operator } from "./support/operator";
 import { Origin } from "./support/origin";
 
@@ -107,6 +107,7 @@ test("/admin gets a password and an allow list in at most 8 clicks", async () =>
 
   const auth = "ada:open sesame";
   expect((await send("/admin/users")).statusCode).toBe(401);
+  expect((await send("/Admin/users")).statusCode).toBe(401);
   expect((await send("/admin/users", { auth })).statusCode).toBe(200);
   expect((await send("/admin/users", { auth, localAddress: "127.0.0.9" })).statusCode).toBe(403);
   expect((await send("/")).statusCode).toBe(200);
@@ -144,6 +145,9 @@ test("the WAF is on in 3 clicks, and blocks after one more", async () => {
   await button("Start blocking").click();
   await expect(features()).toContainText("Blocking.");
   await expect.poll(async () => (await send("/?q=attack")).statusCode).toBe(403);
+  await page.getByRole("switch", { name: "Web application firewall (WAF)" }).click();
+  await expect(dialog()).toContainText("it only detects attacks until you start blocking");
+  await button("Cancel").click();
 });
 
 test("a pool gets a health check in 4 clicks, which is tried first", async () => {
@@ -236,6 +240,90 @@ test("10% of clients go to a canary in at most 5 clicks, and its route can be tu
   await expect(row(page, "canary").first()).toContainText("Disabled");
 });
 
+test("a warning that the site already has is not shown as the impact of another change", async () => {
+  const site = await api.get("sites/shop");
+  const cache = { default_ttl: [{ statuses: ["200"], ttl_s: 60 }], ignore_cookies: true };
+  const assets = { name: "assets", when: { path: { prefix: "/assets" } }, filters: { cache } };
+  await api.put("sites/shop", { spec: { ...site.spec, routes: [assets, ...site.spec.routes] } });
+  await openShop();
+  await expect(row(page, "assets")).toContainText("Caching");
+  await page.getByRole("switch", { name: "Caching" }).click();
+  await expect(dialog()).toContainText("It stays on for the routes that have their own settings: assets");
+  await expect(dialog()).toContainText("Warnings that this change does not cause: 1");
+  await expect(dialog()).not.toContainText("Impact of this change");
+  await look("site-earlier-warnings");
+  await api.put("sites/shop", { spec: site.spec });
+});
+
+test("two people who edit a site's protections keep both of their changes", async () => {
+  const { spec } = await api.get("sites/shop");
+  const deny = (name: string) => ({ name, when: { path: { prefix: `/${name}` } }, allow_sources: ["192.0.2.1/32"] });
+  const put = (...names: string[]) => api.put("sites/shop", { spec: { ...spec, protections: names.map(deny) } });
+  await put("first", "edited", "payroll");
+  await openShop();
+  await button("Edit: edited").click();
+  await dialog().getByLabel("Allowed addresses").fill("127.0.0.1/32");
+  await put("edited", "payroll");
+  await button("Save").click();
+  await expect(dialog()).toContainText("Deleted: first");
+  await expect(dialog().getByLabel("Name", { exact: true })).toHaveValue("edited");
+  await button("Save").click();
+  await expect.poll(async () => (await send("/edited")).statusCode).toBe(200);
+  expect((await send("/payroll")).statusCode).toBe(403);
+
+  await button("Edit: payroll").click();
+  await dialog().getByLabel("Allowed addresses").fill("127.0.0.1/32");
+  await put("edited");
+  await button("Save").click();
+  await page.getByRole("radio", { name: "Keep their version" }).check();
+  await look("site-conflict");
+  await button("Merge").click();
+  await expect(page.getByText("Someone else removed this entry")).toBeVisible();
+  await api.put("sites/shop", { spec });
+});
+
+test("a second protection that would lock everybody out is refused", async () => {
+  await openShop();
+  await button("Protect a path…").click();
+  await dialog().getByLabel("Path").fill("/admin/reports");
+  await dialog().getByLabel("Allowed addresses").fill("198.51.100.7");
+  await button("Protect").click();
+  await expect(dialog()).toContainText("they allow no address in common");
+  expect((await send("/admin/reports", { auth: "ada:open sesame" })).statusCode).toBe(200);
+});
+
+test("a canary that someone else has just rolled back is not turned on unnoticed", async () => {
+  const { spec } = await api.get("sites/shop");
+  const put = (enabled: boolean) => api.put("sites/shop", { spec: { ...spec, routes: spec.routes.map((it: any) => ({ ...it, enabled })).filter((it: any) => it.name === "canary") } });
+  await put(true);
+  await openShop();
+  const planned = page.waitForResponse((it) => it.url().includes("/plan"));
+  await button("Canary…").click();
+  await dialog().getByLabel("Share of clients (%)").fill("70");
+  await planned;
+  await put(false);
+  await button("Save").click();
+  await expect(dialog()).toContainText("Someone else has just changed the same setting");
+  await expect(dialog()).toContainText("The canary is turned off");
+  expect((await api.get("sites/shop")).spec.routes[0].enabled).toBe(false);
+  await api.put("sites/shop", { spec });
+});
+
+test("maintenance keeps serving the allowed addresses, and the Overview shows it", async () => {
+  await openShop();
+  await button("Start maintenance…").click();
+  await dialog().getByLabel("Allowed addresses").fill("127.0.0.9");
+  await button("Start maintenance").click();
+  await expect.poll(async () => (await send("/")).statusCode).toBe(503);
+  expect((await send("/", { localAddress: "127.0.0.9" })).statusCode).toBe(200);
+  await open("Overview");
+  await expect(page.getByRole("region", { name: "Incident actions" })).toContainText("shop");
+  await expect(page.getByRole("region", { name: "Cluster health" })).not.toContainText("All systems operational");
+  await openShop();
+  await button("End maintenance").click();
+  await expect.poll(async () => (await send("/")).statusCode).toBe(200);
+});
+
 test("a request ID leads to its cause in 2 clicks", async () => {
   const denied = await send("/admin?token=secret", { localAddress: "127.0.0.9" });
   await send("/status/503");
@@ -253,6 +341,12 @@ test("a request ID leads to its cause in 2 clicks", async () => {
   await expect(main).toContainText("Member app-1 of pool shop responded with 503");
   await main.getByRole("rowheader").first().getByRole("button").click();
   await picture(main, "find-a-request");
+
+  await page.goto(`${appliance.url}/sites/shop`);
+  const errors = page.getByRole("list", { name: "Recent errors from rules and members" });
+  await expect(errors).toContainText("403 Rule site:shop/admin");
+  await errors.getByRole("link", { name: "503 Member app-1 of pool shop" }).click();
+  await expect(main).toContainText("Member app-1 of pool shop responded with 503");
 });
 
 test("the new pages fit a phone, in Chinese", async () => {
@@ -300,10 +394,12 @@ async function turnOn(name: string): Promise<void> {
   expect(operator.clicks).toBeLessThanOrEqual(3);
 }
 
-/** Checks the page with axe, and keeps a screenshot. */
+/** Checks the page with axe, and keeps a screenshot. Playwright cannot switch Firefox between the themes that axe checks. */
 async function look(name: string): Promise<void> {
-  await expectAccessible(page);
-  await shot(page, name);
+  if (!IS_FIREFOX) {
+    await expectAccessible(page);
+  }
+  await shot(page, IS_FIREFOX ? `firefox/${name}` : name);
 }
 
 /** The share of 200 client addresses that the canary serves. */

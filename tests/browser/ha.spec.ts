@@ -109,7 +109,7 @@ test("a group is moved by hand, and what was done is told step by step", async (
   await expect(cell(page, "blue", "node-2")).toContainText("manual failover");
   await expect(cell(page, "blue", "node-1")).toContainText("Backup");
   expect(await owners("blue")).toEqual(["node-2"]);
-  await expect(newest(page, "blue")).toContainText(/Planned failover to this node|A node with a higher priority/);
+  await expect(newest(page, "blue")).toContainText(/Planned failover to this node|Another node had a higher priority/);
 });
 
 test("the timeline is told by group and in full", async ({ page }) => {

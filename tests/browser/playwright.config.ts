@@ -7,6 +7,9 @@ import { defineConfig } from "@playwright/test";
 
 import { launchOptions } from "./support/chromium.js";
 
+/** Debian's Firefox ESR, driven with WebDriver BiDi. Playwright 1.65 sends a command that this version does not have. */
+const FIREFOX = { browserName: "firefox", channel: "moz-firefox", launchOptions: { executablePath: "/usr/bin/firefox-esr" } } as const;
+
 export default defineConfig({
   testDir: ".",
   outputDir: "test-results",
@@ -23,6 +26,6 @@ export default defineConfig({
     viewport: { width: 1360, height: 900 },
     // A trace costs a quarter more CPU time: run a test that fails again with `--trace on`.
     screenshot: "only-on-failure",
-    launchOptions,
+    ...(process.env.BALLAST_BROWSER === "firefox" ? FIREFOX : { launchOptions }),
   },
 });

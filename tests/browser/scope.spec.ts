@@ -3,7 +3,8 @@
 import { expect, test } from "@playwright/test";
 
 import { type Api, Appliance, freePort, PASSWORD } from "./support/appliance";
-import { row, signIn } from "./support/console";
+import { expectAccessible } from "./support/axe";
+import { row, shot, signIn } from "./support/console";
 
 let appliance: Appliance;
 let api: Api;
@@ -28,6 +29,18 @@ test("the members of a shared pool have no actions", async ({ page }) => {
   await expect(row(page, "web-1")).toBeVisible();
   await expect(page.getByRole("checkbox")).toHaveCount(0);
   await expect(page.getByRole("button", { name: /Add members|Disable web-1/ })).toHaveCount(0);
+});
+
+test("a team is not offered what it cannot change", async ({ page }) => {
+  await api.put("pools/b-shared", { labels: { shared: "true" }, spec: { members: [{ address: "127.0.0.1", port: 81 }, { address: "127.0.0.2", port: 81 }] } });
+  await signIn(page, `${appliance.url}/servers`, "shopkeeper");
+  await expect(row(page, "127.0.0.2")).toBeVisible();
+  await expect(row(page, "127.0.0.2").getByRole("button", { name: /Drain/ })).toHaveCount(0);
+  await row(page, "127.0.0.1").getByRole("button", { name: /Drain/ }).click();
+  await expect(row(page, "b-shared")).toContainText("you cannot change its members");
+  await page.goto(`${appliance.url}/ha`);
+  await expect(page.getByText("No traffic groups yet")).toBeVisible();
+  await expect(page.getByRole("button", { name: "New traffic group" })).toHaveCount(0);
 });
 
 test("a bulk delete leaves out shared resources", async ({ page }) => {
@@ -58,4 +71,26 @@ test("a controller's resource is marked, and links only to a web page", async ({
   await page.screenshot({ path: "screenshots/controller.png" });
   await put("javascript:alert(1)");
   await expect(link).toHaveCount(0);
+});
+
+test("an account is limited by choosing its team, and the team's page lists it", async ({ page }) => {
+  await api.put("teams/blog", { spec: { label: "team=blog", quotas: { member_max_count: 5 } } });
+  await api.put("pools/blog", { labels: { team: "blog" }, spec: { members: [{ address: "127.0.0.1", port: 81 }] } });
+  await api.put("users/bea", { labels: { team: "blog" }, spec: { role: "editor", password: PASSWORD } });
+  await signIn(page, `${appliance.url}/users/bea`);
+  await page.getByRole("button", { name: "Edit" }).click();
+  const dialog = page.getByRole("dialog");
+  await expect(dialog).toContainText("has the label of team blog, but it can access all resources");
+  await expectAccessible(page);
+  await shot(page, "user-team");
+  await dialog.getByLabel("Team", { exact: true }).selectOption("blog");
+  await expect(dialog).not.toContainText("has the label of team");
+  await dialog.getByRole("button", { name: "Save" }).click();
+  await expect.poll(async () => (await api.get("users/bea")).spec.scope).toEqual(["team=blog"]);
+
+  await page.goto(`${appliance.url}/teams/blog`);
+  await expect(page.getByRole("region", { name: "Quota usage" })).toContainText("1 of 5");
+  await expect(page.getByRole("region", { name: "Accounts" }).getByRole("link")).toHaveText(["bea"]);
+  await expectAccessible(page);
+  await shot(page, "team");
 });

@@ -1,6 +1,7 @@
 //! One test for each Playwright spec. `.config/nextest.toml` says which of them only the full suite runs.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 const FOLDER: &str = env!("CARGO_MANIFEST_DIR");
@@ -11,7 +12,7 @@ macro_rules! specs {
         $(
             #[test]
             fn $name() {
-                run(stringify!($name));
+                run(stringify!($name), "chromium");
             }
         )*
     };
@@ -32,14 +33,22 @@ fn every_spec_is_listed() {
     }
 }
 
-fn run(name: &str) {
+#[test]
+fn daily_in_firefox() {
+    assert!(Path::new("/usr/bin/firefox-esr").exists(), "apt-get install firefox-esr");
+    run("daily", "firefox");
+}
+
+fn run(name: &str, browser: &str) {
+    let results = format!("test-results/{browser}/{name}");
     let status = Command::new(format!("{FOLDER}/node_modules/.bin/playwright"))
-        .args(["test", &format!("/{name}.spec.ts"), &format!("--output=test-results/{name}")])
+        .args(["test", &format!("/{name}.spec.ts"), &format!("--output={results}")])
+        .env("BALLAST_BROWSER", browser)
         .current_dir(FOLDER)
         .status()
         .expect("Playwright is missing; `cargo xtask setup` installs it");
     assert!(
         status.success(),
-        "{name}.spec.ts failed; its screenshots are in tests/browser/test-results/{name}"
+        "{name}.spec.ts failed; its screenshots are in tests/browser/{results}"
     );
 }

@@ -64,7 +64,7 @@ pub(crate) fn cargo_deny() -> Result<()> {
 /// Builds the manual's site.
 const MDBOOK_VERSION: &str = "0.5.2";
 
-/// Installs mdBook unless that version is on the `PATH`, and returns the program.
+/// Installs mdBook unless that version is on the `PATH`, and returns its path.
 pub(crate) fn mdbook() -> Result<PathBuf> {
     let is_pinned = |program: &PathBuf| {
         let version = process::output(Command::new(program).arg("--version"));

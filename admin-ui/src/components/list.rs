@@ -433,7 +433,7 @@ fn draw(cell: &Cell, class: &'static str, edit: Option<Callback<String>>) -> Any
                 edit.inspect(|edit| edit.run(typed));
             };
             view! {
-                <td class=class>
+                <td class=class data-title=label.clone()>
                     <input class="in-place" inputmode="numeric" aria-label=label.clone() prop:value=shown on:change=change />
                 </td>
             }

@@ -151,9 +151,17 @@ pub(crate) fn Concerns(#[prop(into)] impact: Signal<Impact>) -> impl IntoView {
         view! { <li class=class>{text}</li> }
     };
     move || {
-        let Impact { concerns } = impact.get();
+        let Impact { concerns, earlier } = impact.get();
         let class = if impact.with(Impact::is_grave) { "notice bad" } else { "notice warning" };
-        (!concerns.is_empty()).then(|| {
+        let earlier = (!earlier.is_empty()).then(|| {
+            view! {
+                <details class="earlier-warnings">
+                    <summary>{say!("Warnings that this change does not cause: {count}", count = earlier.len())}</summary>
+                    <ul class="outlook">{earlier.into_iter().map(line).collect_view()}</ul>
+                </details>
+            }
+        });
+        let concerns = (!concerns.is_empty()).then(|| {
             view! {
                 <div class=class role="status">
                     <Icon symbol=Symbol::Warning />
@@ -163,7 +171,8 @@ pub(crate) fn Concerns(#[prop(into)] impact: Signal<Impact>) -> impl IntoView {
                     </div>
                 </div>
             }
-        })
+        });
+        view! { {concerns} {earlier} }
     }
 }
 

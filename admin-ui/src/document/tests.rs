@@ -1,5 +1,6 @@
 use serde_json::json;
 
+use super::merging::merged;
 use super::*;
 use crate::forms::tests::forms;
 

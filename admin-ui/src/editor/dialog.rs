@@ -14,6 +14,7 @@ use super::settings::InlineSettings;
 use super::state::{FormState, Merged};
 use super::{Content, Editor, Entry, FormRequest, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
+use crate::document::merging::rule_lists;
 use crate::forms::ENVELOPE;
 use crate::i18n::{self, say, tr};
 use crate::parts::{Deferred, LazyView, Tool};
@@ -94,7 +95,10 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject, entry: Option<Entry>) ->
     let on_key = move |event: KeyboardEvent| save_by_key(state, &event);
     let (whole, spec) = (Signal::derive(String::new), Signal::derive(|| "/spec".to_owned()));
     let fields = match entry {
-        Some((own, pointer)) => fields(state, &[(own, Signal::stored(pointer))]),
+        Some((own, pointer)) => {
+            state.entry.set(Some(pointer));
+            fields(state, &[(own, Signal::derive(move || state.entry.get().unwrap_or_default()))])
+        }
         None => fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)]),
     };
     view! {
@@ -102,7 +106,7 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject, entry: Option<Entry>) ->
             {if kind == Kind::Script { script_test::beside(state, fields) } else { fields }}
             {foot(state, view! { <Button text=tr!("Cancel") press=move || editor.leave() /> }.into_any())}
         </form>
-        {(kind == Kind::Policy).then(|| conflict_dialog(state))}
+        {(!rule_lists(kind).is_empty()).then(|| conflict_dialog(state))}
     }
 }
 

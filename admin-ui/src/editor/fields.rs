@@ -105,6 +105,9 @@ pub(super) fn control(place: Place) -> AnyView {
         _ => {}
     }
     let manner = InputFormat::of_field(state.forms, field);
+    if let (Kind::User | Kind::Token, "scope", Some(manner)) = (state.kind, &*field.name, manner) {
+        return super::scope::scope(place, text(place, manner));
+    }
     match (shape, field.refers) {
         (Shape::List(_), Some(kind)) => return names(place, kind),
         (Shape::Number { .. }, _) if field.is_timestamp() => return moment(place),

@@ -124,11 +124,27 @@ pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
             {names.map(|(_, list)| list)}
             {create_button(place)}
             {is_key.then(|| key_buttons(place, is_masked))}
+            {(state.kind == Kind::Notifier && field.name == "secret").then(|| secret_removal(place))}
             {(manner == InputFormat::Escaped).then(|| view! { <p class="hint">{tr!("Type \\r, \\n, \\t or \\x00 for a control character, and \\\\ for a backslash.")}</p> })}
         }
         .into_any()
     };
     framed(place, id, is_bare, error, input)
+}
+
+/// A checkbox that removes a stored signing secret. An empty input keeps it.
+fn secret_removal(Place { state, at, .. }: Place) -> AnyView {
+    let is_removed = move || state.read(at, |value| value.is_some_and(|it| it == ""));
+    let set = move |event| state.write(at, event_target_checked(&event).then(|| Value::from("")));
+    view! {
+        <Show when=move || state.revision.get().is_some()>
+            <label class="check">
+                <input type="checkbox" prop:checked=is_removed on:change=set />
+                {tr!("Remove the stored secret")}
+            </label>
+        </Show>
+    }
+    .into_any()
 }
 
 /// Generates an API key, or shows the one that was typed.

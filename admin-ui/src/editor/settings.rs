@@ -6,6 +6,7 @@ use ballast_model::Kind;
 use leptos::prelude::*;
 use leptos_router::hooks::use_query_map;
 
+use super::conflicts::conflict_dialog;
 use super::dialog::{foot, save_by_key};
 use super::fields::{Place, below, one};
 use super::policy::follow;
@@ -73,6 +74,7 @@ pub(super) fn InlineSettings(editor: Editor, kind: Kind, subject: Subject) -> im
                 <Show when=move || is_unsaved.get()>{foot(state, cancel())}</Show>
             </div>
         </div>
+        {(kind == Kind::Site).then(|| conflict_dialog(state))}
     }
 }
 

@@ -69,6 +69,8 @@ pub(super) struct FormState {
     pub(super) problem: RwSignal<Option<Problem>>,
     pub(super) merged: RwSignal<Option<Merged>>,
     pub(super) busy: RwSignal<bool>,
+    /// The pointer to the only list entry that the form shows. A merge can move it.
+    pub(super) entry: RwSignal<Option<String>>,
     /// The position of the policy rule that is being edited.
     pub(super) open_rule: RwSignal<Option<usize>>,
     /// What is typed as that rule's new position, until it is applied.
@@ -109,6 +111,7 @@ impl FormState {
             problem: RwSignal::new(None),
             merged: RwSignal::new(None),
             busy: RwSignal::new(false),
+            entry: RwSignal::new(None),
             open_rule: RwSignal::new(None),
             typed_position: RwSignal::new(None),
             arrangement: RwSignal::new(0),
@@ -311,6 +314,18 @@ impl FormState {
         }
     }
 
+    /// Whether the planned document is a changed monitor that all members of a pool fail. If so, that joins the impact.
+    async fn fails_members(self) -> Option<bool> {
+        let document = self.planned.try_get_untracked()?.filter(|_| self.kind == Kind::Monitor)?;
+        if self.base.with_untracked(|base| base["spec"] == document["spec"]) {
+            return Some(false);
+        }
+        let sent = document::outgoing(self.forms, self.kind, &document);
+        let warning = self.writer.try_monitor(&sent).await?;
+        self.impact.try_update(|impact| impact.concerns.insert(0, warning))?;
+        Some(true)
+    }
+
     /// Whether the error is only a reference to a resource that is still a draft.
     fn is_drafted(self, fault: &FieldError, document: &Value) -> bool {
         let name = document.pointer(&fault.pointer).and_then(Value::as_str);
@@ -390,7 +405,8 @@ impl FormState {
         self.busy.set(true);
         spawn_local(async move {
             if !is_warned && self.kind.is_declarable() {
-                let is_grave = self.plan().await.is_some_and(|impact| impact.is_grave());
+                let is_grave = self.plan().await.is_some_and(|impact| impact.is_grave())
+                    || self.fails_members().await == Some(true);
                 let is_faulty =
                     self.api_errors.try_with_untracked(|api_errors| !api_errors.is_empty());
                 if is_grave {

@@ -135,7 +135,7 @@ pub(super) fn readable(name: &str) -> String {
         "http1" => "HTTP/1.1".to_owned(),
         "alpn" | "crl" | "dn" | "dns" | "grpc" | "http" | "https" | "hsts" | "id" | "ip"
         | "jwks" | "jwt" | "ldap" | "oidc" | "pem" | "tcp" | "tls" | "ttl" | "udp" | "uri"
-        | "url" => word.to_uppercase(),
+        | "url" | "waf" => word.to_uppercase(),
         "ipv4" => "IPv4".to_owned(),
         "ipv6" => "IPv6".to_owned(),
         other => other.to_owned(),

@@ -21,7 +21,7 @@ pub(crate) mod shadows;
 mod summary;
 
 #[cfg(any(test, feature = "app"))]
-pub(crate) use summary::{Span, action, condition};
+pub(crate) use summary::{Span, action, checks, condition, filters};
 
 /// JSON pointer to the rules of a policy.
 pub(crate) const RULES: &str = "/spec/rules";

@@ -5,7 +5,6 @@ mod user;
 
 use std::sync::Arc;
 
-use ballast_client::ListQuery;
 use ballast_model::{Kind, Problem, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -19,39 +18,13 @@ use crate::components::{
 use crate::i18n::tr;
 use crate::kind;
 use crate::list::{Cell, Row};
-use crate::live::Live;
-use crate::session::{Session, explain};
+use crate::live::{Live, Read, read_all};
+use crate::session::Session;
 use crate::writing::Writer;
 use rules::RulesCard;
 use user::{Reset, ResetDialog};
 
 pub(crate) use user::User;
-
-/// All resources of a kind, or the error from loading them. `None` until the first response.
-type Read = Option<Result<Arc<Vec<Value>>, Problem>>;
-
-/// Loads all resources of a kind, and reloads on every change. With `status`, includes the status that nodes report.
-fn read_all(kind: Kind, status: bool) -> RwSignal<Read> {
-    let (session, live) = (Session::here(), Live::here());
-    let read: RwSignal<Read> = RwSignal::new(None);
-    Effect::new(move |_| {
-        live.index.track();
-        let client = session.client();
-        spawn_local(async move {
-            let query = ListQuery { status, ..ListQuery::default() };
-            let found = match client.list_values(kind, query).await {
-                Err(error) if error.status() == Some(401) => return session.expired(),
-                found => found.map(Arc::new).map_err(|error| explain(&error)),
-            };
-            // If a reload fails, keep the loaded list and its search.
-            let is_read = read.try_with_untracked(|read| matches!(read, Some(Ok(_))));
-            if found.is_ok() || is_read == Some(false) {
-                read.try_set(Some(found));
-            }
-        });
-    });
-    read
-}
 
 /// The lowest role that must use 2FA. Reloaded on every configuration change.
 fn required_from() -> RwSignal<Option<Role>> {

@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::certificate::upload::explained;
 use crate::components::{Button, Concerns, Dialog, Failure, Look};
+use crate::document::merging::{ListChoices, Rebased};
 use crate::document::remove_member_states;
 use crate::i18n::{self, tr};
 use crate::impact::Impact;
@@ -178,12 +179,28 @@ impl EditState {
         is_grave == Some(false) && self.faults.try_with_untracked(Vec::is_empty) == Some(true)
     }
 
+    /// Whether the edit would overwrite a change that someone else made after the dialog opened.
+    fn overwrites(self, latest: &Value) -> bool {
+        self.base.try_get_untracked().flatten().zip(self.changed()).is_some_and(|(base, mine)| {
+            let rebased = Rebased::new(self.kind, [&base, &mine, latest], &ListChoices::new());
+            !rebased.is_resolved || !rebased.both.is_empty()
+        })
+    }
+
     async fn apply(self) {
         for left in (0..TRY_MAX_COUNT).rev() {
             let mut document = match self.load_latest().await {
                 Ok(document) => document,
                 Err(problem) => return self.refused(&Value::Null, problem),
             };
+            if self.overwrites(&document) {
+                let text = tr!(
+                    "Someone else has just changed the same setting. Check the dialog again, and then save."
+                );
+                self.problem.try_set(Some(Problem::new(0, "changed_since", "", text)));
+                self.base.try_set(Some(document));
+                return;
+            }
             let revision = document.get("revision").and_then(Value::as_u64);
             let is_change = self.edit.try_with_value(|edit| untrack(|| edit(&mut document)));
             if is_change != Some(true) {

@@ -17,11 +17,15 @@ use serde_json::{Value, json};
 use super::changes::ReviewDialog;
 use super::name_page;
 use super::settings::save_as;
-use crate::components::{Button, Empty, Failure, Loading, Look, SelectField, Symbol, TextField};
+use crate::components::{
+    Button, Empty, Failure, Icon, Loading, Look, SelectField, Symbol, TextField,
+};
 use crate::editor::Editor;
-use crate::i18n::{self, tr};
+use crate::i18n::{self, say, tr};
+use crate::live::Live;
 use crate::session::{Session, explain};
 use crate::writing::BulkChange;
+use crate::{facts, kind};
 use report::{Report, ReportCard};
 use sources::{Source, Sources};
 
@@ -214,6 +218,23 @@ fn result(imported: Imported, form: Form, wanted: RwSignal<Option<BulkChange>>) 
     let Imported { configuration, report, yaml } = imported;
     let is_complete = configuration.is_some();
     let configuration = configuration.map(Arc::new);
+    let (live, imported) = (Live::here(), configuration.clone());
+    let replaced = move || {
+        let (index, imported) = (live.index.read(), imported.clone()?);
+        let names = Kind::ALL.iter().flat_map(|&kind| {
+            let resources = imported[kind.field()].as_array().into_iter().flatten();
+            resources.filter_map(move |it| Some((kind, it["name"].as_str()?)))
+        });
+        let taken: Vec<_> = names
+            .filter(|(kind, name)| index.find(*kind, name).is_some())
+            .map(|(kind, name)| kind::title(kind, name))
+            .collect();
+        let text = say!(
+            "Applying this replaces existing resources, also for the sites that use them: {names}. To keep them, enter a name prefix.",
+            names = facts::listed(taken.iter().cloned())
+        );
+        (!taken.is_empty()).then(|| view! { <div class="notice warning" role="status"><Icon symbol=Symbol::Warning /><p>{text}</p></div> })
+    };
     let review = move || wanted.set(configuration.clone().map(BulkChange::Declaration));
     let file = yaml.clone();
     let download = move || save_as("ballast.yaml", file.as_bytes());
@@ -227,6 +248,7 @@ fn result(imported: Imported, form: Form, wanted: RwSignal<Option<BulkChange>>) 
                 <pre class="import-text" tabindex="0">{yaml}</pre>
             </details>
             <p class="quiet">{if is_complete { tr!("After you apply it, check the members on the overview and try some requests before you move any traffic.") } else { tr!("To apply the result, add the missing certificates and variables.") }}</p>
+            {replaced}
             <div class="button-row start">
                 <Button look=Look::Primary text=tr!("Review changes…") press=review disabled />
                 <Button text=tr!("Download YAML") press=download />

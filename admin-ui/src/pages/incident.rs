@@ -2,6 +2,7 @@
 
 use ballast_client::{ActionOptions, WriteOptions};
 use ballast_model::incident::{ActionType, IncidentAction};
+use ballast_model::spec::site::Maintenance;
 use ballast_model::{Cidr, Kind, Problem, ResourceRef, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -11,6 +12,7 @@ use crate::components::{
 };
 use crate::i18n::{say, tr};
 use crate::live::{Live, clock};
+use crate::pasted::half_width;
 use crate::session::{Session, explain_write};
 use crate::{format, kind};
 
@@ -55,6 +57,18 @@ impl Actions {
         self.toasts.taken(say!("{title}: {state}", title, state), &written.not_applied);
         Ok(())
     }
+
+    /// Ends the resource's action, or a region's block of `network`.
+    fn end(self, resource: ResourceRef, network: Option<Cidr>) {
+        let mut options = ActionOptions::default();
+        options.networks.extend(network);
+        spawn_local(async move {
+            if let Err(problem) = self.set(&resource, None, options).await {
+                let title = kind::title(resource.kind, &resource.name);
+                self.toasts.bad(format::sentence(&title), &problem);
+            }
+        });
+    }
 }
 
 /// The actions in effect: all of them, or those `of` one resource. Shows nothing if there are none.
@@ -95,16 +109,7 @@ fn row(actions: Actions, action: IncidentAction) -> AnyView {
     let IncidentAction { action, resource, network, actor, note, since_ms, until_ms, .. } = action;
     let title = kind::title(resource.kind, &resource.name);
     let (label, target) = (say!("End the action on {title}", title), resource.clone());
-    let press = move || {
-        let (target, title) = (target.clone(), title.clone());
-        let mut options = ActionOptions::default();
-        options.networks.extend(network);
-        spawn_local(async move {
-            if let Err(problem) = actions.set(&target, None, options).await {
-                actions.toasts.bad(format::sentence(&title), &problem);
-            }
-        });
-    };
+    let press = move || actions.end(target.clone(), network);
     let end =
         actions.may_change(&resource).then(|| view! { <Button text=tr!("End") label press /> });
     let actor = actor.unwrap_or_else(|| tr!("Set in the configuration").to_owned());
@@ -169,10 +174,19 @@ pub(super) fn start_button(resource: ResourceRef) -> Option<AnyView> {
     let (actions, open) = (Actions::here(), RwSignal::new(false));
     let title = say!("{title}: {state}", title = resource.name, state = text);
     let resource = StoredValue::new(resource);
+    let is_in_maintenance = Memo::new(move |_| {
+        let status = actions.live.status.read();
+        let mut all = status.iter().flat_map(|it| &it.actions);
+        action == ActionType::Maintenance && all.any(|it| it.resource == *resource.read_value())
+    });
+    let button = move || match is_in_maintenance.get() {
+        true => {
+            view! { <Button text=tr!("End maintenance") press=move || actions.end(resource.get_value(), None) /> }
+        }
+        false => view! { <Button text=format!("{text}…") press=move || open.set(true) /> },
+    };
     let view = view! {
-        <Show when=move || actions.may_change(&resource.read_value())>
-            <Button text=format!("{text}…") press=move || open.set(true) />
-        </Show>
+        <Show when=move || actions.may_change(&resource.read_value())>{button}</Show>
         <Dialog title=Signal::stored(title) open dismiss=Callback::new(move |()| open.set(false))>
             {move || open.get().then(|| form(actions, resource.get_value(), (action, text, hint), open))}
         </Dialog>
@@ -186,7 +200,8 @@ fn form(
     (action, text, hint): (ActionType, &'static str, &'static str),
     open: RwSignal<bool>,
 ) -> AnyView {
-    let is_block = action == ActionType::Block;
+    let (is_block, is_maintenance) =
+        (action == ActionType::Block, action == ActionType::Maintenance);
     let (network, note) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let (duration_s, busy) = (RwSignal::new(Some(3_600)), RwSignal::new(false));
     let (error, problem) = (RwSignal::new(None::<String>), RwSignal::new(None::<Problem>));
@@ -196,16 +211,22 @@ fn form(
         move |event: leptos::ev::SubmitEvent| {
             event.prevent_default();
             let mut options = ActionOptions::default();
-            options.networks.extend(network.get_untracked().trim().parse::<Cidr>().ok());
-            options.duration_s = duration_s.get_untracked();
-            options.note = Some(note.get_untracked()).filter(|it| !it.trim().is_empty());
-            let is_missing = is_block && options.networks.is_empty();
-            error.set(is_missing.then(|| {
+            let typed = half_width(&network.read_untracked());
+            let words = typed.split([',', ';', ' ']).filter(|it| !it.is_empty());
+            let networks = words.map(str::parse).collect::<Result<Vec<Cidr>, _>>().ok();
+            let networks = networks.filter(|it| !is_block || !it.is_empty());
+            error.set(networks.is_none().then(|| {
                 tr!("Enter an IP address or a network, such as 203.0.113.0/24.").to_owned()
             }));
-            if is_missing {
-                return;
+            match networks {
+                None => return,
+                Some(networks) if is_maintenance => {
+                    options.maintenance.insert(Maintenance::default()).allow_sources = networks;
+                }
+                Some(networks) => options.networks = networks,
             }
+            options.duration_s = duration_s.get_untracked();
+            options.note = Some(note.get_untracked()).filter(|it| !it.trim().is_empty());
             busy.set(true);
             let resource = resource.clone();
             spawn_local(async move {
@@ -221,6 +242,10 @@ fn form(
         <form class="stack" on:submit=submit>
             <p>{hint} " " {tr!("Applying a configuration file or rolling back does not end this action.")}</p>
             {is_block.then(|| view! { <TextField label=tr!("Network") value=network error focus=true /> })}
+            {is_maintenance.then(|| view! {
+                <TextField label=tr!("Allowed addresses") value=network error placeholder="192.0.2.0/24, 198.51.100.7"
+                    hint=tr!("These clients are still served, so that you can test the site.") />
+            })}
             <SelectField label=tr!("Duration") value=duration_s choices />
             <TextField label=tr!("Reason") value=note />
             {move || problem.get().map(|problem| view! { <Failure title=tr!("Could not start the action") problem /> })}

@@ -448,6 +448,7 @@ impl Checks {
     /// Creates the site. It stops instead if that has a risk that has not been shown yet.
     async fn write(self, form: SiteForm, site: &Site, declaration: &Value) -> Result<(), Problem> {
         let impact = self.writer.plan_all(declaration).await?;
+        impact.refusal().map_or(Ok(()), Err)?;
         let is_shown = |shown: &Impact| {
             let mut risks = impact.concerns.iter().filter(|it| RISKS.contains(&it.code.as_str()));
             risks.all(|it| shown.concerns.iter().any(|old| old.code == it.code))

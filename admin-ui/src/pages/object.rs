@@ -6,6 +6,7 @@ mod notifier;
 mod script;
 mod shared_table;
 mod tabs;
+mod team;
 mod waf_rule_set;
 
 use ballast_model::diagnostic::{Severity, Subject};
@@ -95,6 +96,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         Kind::MeshService => Some(mesh_link(&name)),
         Kind::Monitor => Some(entries::checked_members(name.clone())),
         Kind::Notifier => Some(notifier::card(&name)),
+        Kind::Team => Some(team::cards(name.clone())),
         Kind::WafRuleSet => Some(waf_rule_set::card(name.clone(), document_in(read))),
         Kind::Script => Some(script::cards(name.clone(), document_in(read))),
         Kind::Site => Some(super::virtual_server::site_cards(&name, document_in(read))),

@@ -119,9 +119,11 @@ impl Search {
                     return (offered, count);
                 }
                 let (mut shown, count) = palette::find(entries, &typed);
+                shown.extend(
+                    live.declared.read().as_ref().and_then(|it| palette::server_lookup(&typed, it)),
+                );
                 let lookup = palette::request_lookup(&typed).filter(|_| count == 0);
                 shown.extend(lookup.filter(|_| session.may(Role::Operator)));
-                shown.extend(palette::server_lookup(&typed));
                 let count = count.max(shown.len());
                 (shown, count)
             })

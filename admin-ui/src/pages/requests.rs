@@ -1,5 +1,8 @@
 //! Find a request: searches the failed, denied and slow requests that the nodes have kept.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use ballast_model::requests::RecentRequests;
 use ballast_model::{Problem, Role};
 use gloo_timers::callback::Timeout;
@@ -54,8 +57,21 @@ fn search() -> AnyView {
         let pools = declared.iter().flat_map(|declared| &declared.pools);
         pools.flat_map(|pool| &pool.spec.members).any(|member| member.name() == word)
     };
-    let wanted =
-        Memo::new(move |_| request_search::parse(&text.read(), &live.index.read(), is_member));
+    let members_at = move |address: IpAddr| {
+        let declared = live.declared.read();
+        let members = declared.iter().flat_map(|it| &it.pools).flat_map(|it| &it.spec.members);
+        let members = members.filter(|it| it.socket_address().ip() == address);
+        Vec::from_iter(members.map(|it| it.name().into_owned()).collect::<BTreeSet<_>>())
+    };
+    let parse = move |typed: &str| request_search::parse(typed, &live.index.read(), is_member);
+    let wanted = Memo::new(move |_| parse(&text.read()));
+    let remarks = move || {
+        let remarks = request_search::remarks(&text.read(), parse, members_at);
+        remarks
+            .into_iter()
+            .map(|text| view! { <p class="hint attention">{text}</p> })
+            .collect_view()
+    };
     let understood = move || {
         let conditions = request_search::conditions(&wanted.read());
         let one =
@@ -99,6 +115,7 @@ fn search() -> AnyView {
     view! {
         <Finder text hint=tr!("Request ID, client address, site, host, path or status ( / )") count />
         {understood}
+        {remarks}
         <div class="watch-bar">
             <div class="tabs" role="group" aria-label=tr!("Show")>{classes.collect_view()}</div>
             <span class="spacer"></span>

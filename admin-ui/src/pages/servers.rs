@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ballast_client::MemberAction;
-use ballast_model::Role;
-use ballast_model::servers::{self, PoolMembers, Server, ServerState};
+use ballast_model::servers::{self, PoolMembers, Server, ServerMember, ServerState};
 use ballast_model::status::Health;
+use ballast_model::{AdminState, Kind, Role};
 use leptos::prelude::*;
 
 use super::name_page;
 use crate::components::{Button, Column, Empty, List, Loading, RowActions, Symbol};
 use crate::i18n::{say, tr};
 use crate::list::{Cell, Row, State};
-use crate::live::Live;
+use crate::live::{Live, clock};
 use crate::session::Session;
 use crate::{facts, format};
 
@@ -29,9 +29,25 @@ struct Page {
     /// The address and the action that await confirmation.
     asked: RwSignal<Option<(String, MemberAction)>>,
     session: Session,
+    live: Live,
 }
 
 impl Page {
+    /// Whether the member is in a pool that is only shared with the user's team.
+    fn is_shared(self, member: &ServerMember) -> bool {
+        let index = self.live.index.read();
+        index
+            .find(Kind::Pool, &member.pool)
+            .is_some_and(|it| !self.live.scope.read().owns(&it.labels))
+    }
+
+    /// The members at `address` whose state the user may change.
+    fn changeable(self, address: &str) -> Vec<ServerMember> {
+        let server = self.find(address).filter(|_| self.session.may(Role::Operator));
+        let members = server.into_iter().flat_map(|it| it.members);
+        members.filter(|it| !it.is_discovered && !self.is_shared(it)).collect()
+    }
+
     fn find(self, address: &str) -> Option<Server> {
         let (servers, address) = (self.servers.get()?, address.parse().ok()?);
         let position = servers.binary_search_by_key(&address, |it| it.address).ok()?;
@@ -64,7 +80,7 @@ pub(crate) fn Servers() -> impl IntoView {
         Some(Arc::new(servers::collect(pools, &status.as_ref()?.nodes)))
     });
     let (opened, asked) = (RwSignal::new(None), RwSignal::new(None));
-    let page = Page { servers, opened, asked, session: Session::here() };
+    let page = Page { servers, opened, asked, session: Session::here(), live };
     let is_empty = Memo::new(move |_| servers.read().as_ref().map(|it| it.is_empty()));
     let content = move || match is_empty.get() {
         None => view! { <Loading /> }.into_any(),
@@ -113,10 +129,7 @@ fn list(page: Page) -> AnyView {
         let address = StoredValue::new(address.to_owned());
         // Whether it has members to enable, and members to drain.
         let can = Memo::new(move |_| {
-            let server =
-                page.find(&address.read_value()).filter(|_| page.session.may(Role::Operator));
-            let members =
-                server.into_iter().flat_map(|it| it.members).filter(|it| !it.is_discovered);
+            let members = page.changeable(&address.read_value()).into_iter();
             members.fold((false, false), |can, it| {
                 (can.0 || !it.is_enabled(), can.1 || it.is_enabled())
             })
@@ -150,6 +163,21 @@ fn row(server: &Server) -> Row {
     Row::new(&server.address.to_string(), String::new(), &note, cells).also_found_by(&searched)
 }
 
+/// Until when an idle server can still get the clients that are stuck to it.
+fn returning_clients(server: &Server) -> String {
+    let open = server.members.iter().filter(|it| it.admin_state != AdminState::ForcedOffline);
+    match open.map(|it| it.drain_until_ms.unwrap_or(u64::MAX)).max() {
+        None => String::new(),
+        Some(u64::MAX) => {
+            say!("Clients with a persistent session can return until you force it offline.")
+        }
+        Some(until_ms) => say!(
+            "Clients with a persistent session can return until {time}.",
+            time = clock(until_ms)
+        ),
+    }
+}
+
 fn state(server: &Server) -> Cell {
     let enabled = || server.members.iter().filter(|it| it.is_enabled());
     let (count, all) = (enabled().count(), server.members.len());
@@ -175,7 +203,7 @@ fn state(server: &Server) -> Cell {
             ),
         ),
         ServerState::Draining => (3, State::Waiting, tr!("Draining"), String::new()),
-        ServerState::Idle => (4, State::Off, tr!("Idle"), String::new()),
+        ServerState::Idle => (4, State::Off, tr!("Idle"), returning_clients(server)),
     };
     Cell::State { rank, state, text: text.to_owned(), reason }
 }

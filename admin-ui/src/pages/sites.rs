@@ -150,7 +150,9 @@ fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms
     let state = observed.state(site);
     let domains: Vec<_> = site.domains.iter().map(|domain| shown(domain)).collect();
     let link = |kind, names: &[String]| match names.first() {
-        Some(first) => Cell::Link(listed(names.iter().cloned()), kind::path(kind, first)),
+        Some(first) if names.len() == 1 => Cell::Link(first.clone(), kind::path(kind, first)),
+        // The site's page links to each of them.
+        Some(_) => Cell::Text(listed(names.iter().cloned())),
         None => Cell::Text("–".to_owned()),
     };
     let facts = site.certificates.iter().filter_map(|it| hosts.validities.get(it)?.facts.as_ref());

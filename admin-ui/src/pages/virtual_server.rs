@@ -4,6 +4,7 @@
 mod cache;
 mod connections;
 mod conversion;
+mod errors;
 mod packet_tester;
 mod packets;
 mod request_path;
@@ -30,6 +31,8 @@ use super::name_page;
 use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
 use crate::components::{Empty, Loading, MetricsHistory, Symbol, Uses};
 use crate::declared::{PoolView, ServerView};
+use crate::editor::spans;
+use crate::forms::rules;
 use crate::i18n::{say, tr};
 use crate::kind;
 use crate::live::Live;
@@ -65,6 +68,8 @@ struct Site {
     policies: RwSignal<Vec<Value>>,
     /// Whether its own filters include the cache.
     has_cache: RwSignal<bool>,
+    /// The virtual server's own filters.
+    filters: RwSignal<Value>,
     /// The error from loading the branches and policies.
     problem: RwSignal<Option<Problem>>,
     seen: Memo<ReportedStatus>,
@@ -101,6 +106,7 @@ impl Site {
             branches,
             policies: RwSignal::new(Vec::new()),
             has_cache: RwSignal::new(false),
+            filters: RwSignal::new(Value::Null),
             problem,
             seen: Memo::new(move |_| seen(live, server, branches)),
             past: MetricsHistory::follow(Signal::stored(View::new(Subject::VirtualServer(
@@ -155,8 +161,9 @@ impl Site {
                     return;
                 }
                 match read {
-                    Ok((branches, policies, has_cache)) => {
-                        self.has_cache.set(has_cache);
+                    Ok((branches, policies, filters)) => {
+                        self.has_cache.set(filters.get("cache").is_some());
+                        self.filters.set(filters);
                         self.policies.set(policies);
                         self.branches.set(branches);
                         self.problem.set(None);
@@ -172,15 +179,14 @@ impl Site {
 async fn read_branches(
     client: &Client,
     name: &str,
-) -> Result<(Vec<Branch>, Vec<Value>, bool), ClientError> {
+) -> Result<(Vec<Branch>, Vec<Value>, Value), ClientError> {
     let server = client.get_value(Kind::VirtualServer, name).await?;
     let names = server.pointer("/spec/policies").and_then(Value::as_array);
     let mut policies = Vec::new();
     for policy in names.into_iter().flatten().filter_map(Value::as_str) {
         policies.push(client.get_value(Kind::Policy, policy).await?);
     }
-    let has_cache = server.pointer("/spec/http/filters/cache").is_some();
-    Ok((branches(&server, &policies), policies, has_cache))
+    Ok((branches(&server, &policies), policies, server["spec"]["http"]["filters"].clone()))
 }
 
 fn seen(
@@ -264,13 +270,17 @@ fn found(site: Site) -> AnyView {
     };
     let is_shared_with_user = Memo::new(move |_| site.is_of_other_teams());
     let uses = view! { <Uses kind=Kind::VirtualServer name /> };
+    let filters = move || {
+        let description = rules::filters(&site.filters.read());
+        (!description.is_empty()).then(|| pair(tr!("Filters"), spans(description).into_any()))
+    };
     view! {
         {verdict::draw(site)}
         {request_path::draw(site)}
         {move || (!is_shared_with_user.get()).then(of_requests)}
         {conversion::draw(site)}
         <section class="card" aria-label=tr!("Summary")>
-            <dl class="facts-list">{pair(tr!("Uses"), uses.into_any())}</dl>
+            <dl class="facts-list">{pair(tr!("Uses"), uses.into_any())} {filters}</dl>
         </section>
     }
     .into_any()

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 use super::unused_name;
 use crate::document::{edit_list, write};
-use crate::forms::rules::{name, unreachable};
+use crate::forms::rules::{is_final, name, unreachable};
 
 pub(crate) const ROUTES: &str = "/spec/routes";
 pub(crate) const PROTECTIONS: &str = "/spec/protections";
 /// The name of the route that the canary dialog manages.
 const CANARY: &str = "canary";
-/// The fields of a protection that check nothing by themselves.
+/// The fields of a protection that only name it or select its requests.
 const SELECTORS: [&str; 3] = ["name", "when", "except"];
 /// The fields of a protection that a policy rule has in `filters`.
 const PROTECTING_FILTERS: [&str; 5] = ["basic_auth", "api_key", "forward_auth", "waf", "challenge"];
@@ -56,11 +56,22 @@ pub(crate) fn shadowed_routes(site: &Value) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The prefix that a typed path stands for. `/admin/*` means `/admin`. `None` if it is a pattern or has a query.
-pub(crate) fn typed_prefix(typed: &str) -> Option<&str> {
+/// The first route that keeps requests from `route`, if `route` seems to apply to all: it has no condition and continues.
+pub(crate) fn route_that_precedes(site: &Value, route: &Value) -> Option<String> {
+    let earlier = entries(site, ROUTES).iter().take_while(|it| name(it) != name(route));
+    let taker = earlier.filter(|it| it["enabled"] != false).find(|it| is_final(it))?;
+    (route["when"].is_null() && !is_final(route)).then(|| name(taker).to_owned())
+}
+
+/// The percent-encoded prefix that a typed path stands for. `/admin/*` means `/admin`. `None` if it is a pattern or has a query.
+pub(crate) fn typed_prefix(typed: &str) -> Option<String> {
     let typed = typed.trim();
     let prefix = typed.strip_suffix("/*").map_or(typed, |it| if it.is_empty() { "/" } else { it });
-    (!prefix.contains(['*', '?', '#'])).then_some(prefix)
+    let encoded = prefix.bytes().map(|byte| match byte.is_ascii_graphic() {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    });
+    (!prefix.contains(['*', '?', '#'])).then(|| encoded.collect())
 }
 
 /// Turns a filter of the whole site on with its defaults, or off.
@@ -72,9 +83,20 @@ pub(crate) fn set_filter(site: &mut Value, name: &str, is_on: bool) -> bool {
     is_change
 }
 
-/// The settings of the first protection that has a WAF.
-pub(crate) fn waf(site: &Value) -> Option<&Value> {
-    entries(site, PROTECTIONS).iter().map(|it| &it["waf"]).find(|it| it.is_object())
+/// The settings of the site's strictest WAF, and whether it inspects all requests.
+pub(crate) fn waf(site: &Value) -> Option<(&Value, bool)> {
+    let all = entries(site, PROTECTIONS).iter().chain([&site["spec"]["filters"]]);
+    let wafs = all.filter(|it| it["waf"].is_object()).map(|it| {
+        (&it["waf"], ["when", "except", "routes"].iter().all(|field| it[field].is_null()))
+    });
+    wafs.max_by_key(|(waf, is_whole)| (waf["mode"] == "block", waf["mode"] != "off", *is_whole))
+}
+
+/// The protection that the site's own filters amount to, in the form of a rule. `None` if they protect nothing.
+pub(crate) fn filters_as_rule(site: &Value) -> Option<Value> {
+    let mut filters = site["spec"]["filters"].as_object()?.clone();
+    filters.retain(|name, it| PROTECTING_FILTERS.contains(&name.as_str()) && it.is_object());
+    (!filters.is_empty()).then(|| json!({ "filters": filters }))
 }
 
 /// A protection that inspects all requests, and only records what it finds.
@@ -84,18 +106,19 @@ pub(crate) fn waf_protection(rule_set: &str) -> Value {
 
 /// Sets the mode of every WAF of the site. `off` keeps their settings.
 pub(crate) fn set_waf_mode(site: &mut Value, mode: &str) -> bool {
+    let protections =
+        (0..entries(site, PROTECTIONS).len()).map(|at| format!("{PROTECTIONS}/{at}/waf"));
     let mut is_change = false;
-    edit_list(site, PROTECTIONS, |entries| {
-        for waf in entries.iter_mut().filter_map(|it| it.get_mut("waf")).filter(|it| it.is_object())
-        {
+    for pointer in protections.chain(["/spec/filters/waf".to_owned()]) {
+        if let Some(waf) = site.pointer_mut(&pointer).filter(|it| it.is_object()) {
             is_change |= waf["mode"] != mode;
             waf["mode"] = mode.into();
         }
-    });
+    }
     is_change
 }
 
-/// A protection of the paths that start with `prefix`, named after it.
+/// A protection of the paths that start with `prefix`, named after it. It ignores case, as many backends do.
 pub(crate) fn path_protection(
     prefix: &str,
     sources: &[String],
@@ -105,7 +128,8 @@ pub(crate) fn path_protection(
     let name: String =
         words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(40).collect();
     let name = Some(name.trim_end_matches('-')).filter(|it| !it.is_empty()).unwrap_or("all");
-    let mut protection = json!({ "name": name, "when": { "path": { "prefix": prefix } } });
+    let mut protection =
+        json!({ "name": name, "when": { "path": { "prefix_ignore_case": prefix } } });
     if !sources.is_empty() {
         protection["allow_sources"] = json!(sources);
     }
@@ -143,6 +167,11 @@ pub(crate) fn canary(site: &Value) -> Option<(&str, u64)> {
     let route = entries(site, ROUTES).iter().find(|it| it["name"] == CANARY)?;
     let share = route.pointer("/action/split/pools/1")?;
     Some((share["pool"].as_str()?, share["percent"].as_u64()?))
+}
+
+/// Whether the site has a canary route that is turned off.
+pub(crate) fn is_canary_off(site: &Value) -> bool {
+    entries(site, ROUTES).iter().any(|it| it["name"] == CANARY && it["enabled"] == false)
 }
 
 /// Sends `percent` of the clients that no other route takes to `pool`, and the others to the site's pool. A canary route
@@ -193,15 +222,26 @@ mod tests {
             routes[0]["enabled"] = false.into();
             routes.push(json!({ "name": "api", "when": { "path": { "prefix": "/api" } } }));
         });
-        assert!(shadowed_routes(&site).is_empty());
+        assert!(is_canary_off(&site) && shadowed_routes(&site).is_empty());
         assert!(set_canary(&mut site, "next", 10));
         assert_eq!(shadowed_routes(&site)["api"], "canary");
     }
 
     #[test]
+    fn the_waf_switch_covers_the_filters_of_the_site_too() {
+        let protection =
+            json!({ "when": { "path": { "prefix": "/wp" } }, "waf": { "mode": "detect" } });
+        let mut site = json!({ "spec": { "protections": [protection], "filters": { "waf": { "mode": "block" } } } });
+        assert_eq!(waf(&site), Some((&json!({ "mode": "block" }), true)));
+        assert!(set_waf_mode(&mut site, "off") && !set_waf_mode(&mut site, "off"));
+        assert_eq!(waf(&site).unwrap().0["mode"], "off");
+    }
+
+    #[test]
     fn a_trailing_wildcard_means_the_prefix_and_other_patterns_are_refused() {
-        let prefixes = [" /a/* ", "/*", "/a", "/a*", "/*.php", "/a?b"].map(typed_prefix);
-        assert_eq!(prefixes, [Some("/a"), Some("/"), Some("/a"), None, None, None]);
+        let prefixes = [" /a/* ", "/*", "/é b", "/a*", "/*.php", "/a?b"].map(typed_prefix);
+        let expected = [Some("/a"), Some("/"), Some("/%C3%A9%20b"), None, None, None];
+        assert_eq!(prefixes.each_ref().map(Option::as_deref), expected);
     }
 
     #[test]

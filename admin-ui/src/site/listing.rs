@@ -54,7 +54,9 @@ impl Listed {
         };
         let ordered = spec["acme"].is_object().then(|| certificate_name(name));
         let mut pools = Vec::from_iter(spec["pool"].as_str().map(str::to_owned));
-        add(&mut pools, references(&spec["routes"], Kind::Pool));
+        let routes =
+            spec["routes"].as_array().into_iter().flatten().filter(|it| it["enabled"] != false);
+        add(&mut pools, routes.flat_map(|route| references(route, Kind::Pool)));
         Self {
             name: name.to_owned(),
             is_resource: true,

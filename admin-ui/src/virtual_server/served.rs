@@ -187,6 +187,9 @@ impl Served {
             _ if has_reason && pool.is_empty() && !rule.is_empty() => {
                 say!("Rule {rule} matched.", rule)
             }
+            _ if has_reason && member.is_empty() && !pool.is_empty() => {
+                say!("It was meant for pool {pool}.", pool)
+            }
             _ if has_reason => return None,
             Some(us) if !member.is_empty() => {
                 let time = format::duration(us);

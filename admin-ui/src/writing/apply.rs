@@ -62,8 +62,10 @@ impl Writer {
             let mut document = read.map_err(|error| explain(&error))?;
             remove_member_states(&mut document);
             edit(&mut document);
+            let unchanged = self.plan_unchanged(resource.kind, &document).await.unwrap_or_default();
             let mut declaration = created.clone();
             declaration[resource.kind.field()] = Value::Array(vec![document]);
+            self.plan_all(&declaration).await?.beyond(&unchanged).refusal().map_or(Ok(()), Err)?;
             apply_at(&client, &declaration, index).await
         };
         let mut tried = attempt().await;

@@ -33,13 +33,16 @@ export async function go(page: Page, title: string, press = (what: Locator) => w
   await press(link);
 }
 
+/** Whether the tests run in Firefox. */
+export const IS_FIREFOX = process.env.BALLAST_BROWSER === "firefox";
+
 /** Saves a picture for the manual, of the window or of one part. Copy it to `docs/images` if the console has changed. */
 export async function picture(of: Page | Locator, name: string): Promise<void> {
   const page = "page" in of ? of.page() : of;
   const hideToasts = (hide: boolean) => page.locator(".toaster").evaluate((it, hide) => (it.style.opacity = hide ? "0" : ""), hide);
   await page.evaluate(() => window.scrollTo(0, 0));
   await hideToasts(true);
-  await of.screenshot({ path: path.join(__dirname, "../screenshots/manual", `${name}.png`), animations: "disabled" });
+  await of.screenshot({ path: path.join(__dirname, "../screenshots", IS_FIREFOX ? "firefox" : "manual", `${name}.png`), animations: "disabled" });
   await hideToasts(false);
 }
 

@@ -147,7 +147,13 @@ const PACKAGES: &[Package] = &[
     program("jq", Purpose::Test, "jq"),
     program("prometheus", Purpose::Test, "promtool"),
     program("python3", Purpose::Test, "python3"),
+    Package {
+        name: "python3-yaml",
+        purpose: Purpose::Test,
+        probe: Probe::File("/usr/lib/python3/dist-packages/yaml"),
+    },
     program("chromium-headless-shell", Purpose::Test, "chromium-headless-shell"),
+    program("firefox-esr", Purpose::Test, "firefox-esr"),
     Package {
         name: "fonts-noto-cjk",
         purpose: Purpose::Test,

@@ -1,19 +1,19 @@
 //! Merges the edits into a newer version after a save was refused. The result is saved only by saving again.
 
 use ballast_client::HistoryQuery;
-use ballast_model::Kind;
 use leptos::prelude::*;
 use serde_json::Value;
 
 use super::FormState;
-use crate::document::{merged, merged_policy, merged_rules};
+use crate::document::merging::{ListChoices, Rebased, rule_lists};
 use crate::forms::rules;
 use crate::forms::rules::changes::Changes;
-use crate::forms::rules::merge::{Choices, Merge};
+use crate::i18n::tr;
 use crate::impact::Impact;
 use crate::index::reference;
 use crate::past::who;
 use crate::session::explain;
+use crate::site::edits::entries;
 
 /// The result of merging with other users' changes.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,7 +49,7 @@ impl FormState {
                 // The form may have been closed meanwhile.
                 if self.document.try_with_untracked(|_| ()).is_some() {
                     self.apply_position();
-                    self.merge(newest, &Choices::new());
+                    self.merge(newest, &ListChoices::new());
                 }
             }
             Err(error) if error.status() == Some(404) => {
@@ -62,9 +62,9 @@ impl FormState {
         }
     }
 
-    /// Who saved that version of a policy, if the history says.
+    /// Who saved that version of a policy or site, if the history says.
     async fn author(self, document: &Value) -> Option<String> {
-        if self.kind != Kind::Policy {
+        if rule_lists(self.kind).is_empty() {
             return None;
         }
         let mut query = HistoryQuery::default();
@@ -75,26 +75,33 @@ impl FormState {
         Some(who(&last.origin.actor))
     }
 
-    /// The rules that result from these choices.
-    pub(in crate::editor) fn preview(self, newest: &Newest, choices: &Choices) -> Merge {
+    /// The result of these choices.
+    pub(in crate::editor) fn preview(self, newest: &Newest, choices: &ListChoices) -> Rebased {
         let (base, mine) = (self.base.read_untracked(), self.document.read_untracked());
-        merged_rules(&base, &mine, &newest.document, choices)
+        Rebased::new(self.kind, [&base, &mine, &newest.document], choices)
     }
 
     /// Rebases the edits on `newest`, or asks for the choices that are missing.
-    pub(in crate::editor) fn merge(self, newest: Newest, choices: &Choices) {
-        let (base, mine) = (self.base.get_untracked(), self.document.get_untracked());
-        let ((document, both), rule_changes, renamed) = if self.kind == Kind::Policy {
-            let merge = self.preview(&newest, choices);
-            if !merge.is_resolved(choices) {
-                return self.conflicting.set(Some(newest));
+    pub(in crate::editor) fn merge(self, newest: Newest, choices: &ListChoices) {
+        let (rebased, base) = (self.preview(&newest, choices), self.base.get_untracked());
+        if !rebased.is_resolved {
+            return self.conflicting.set(Some(newest));
+        }
+        if let Some(pointer) = self.entry.get_untracked() {
+            let moved = rebased.follow(&self.document.read_untracked(), &pointer);
+            if moved.is_none() {
+                self.toasts.good(tr!("Someone else removed this entry, so nothing was saved."));
+                return self.editor.opened.set(None);
             }
-            let theirs = rules::of(&newest.document);
-            let changes = Changes::new(rules::of(&base), theirs).lines(theirs);
-            (merged_policy(&base, &mine, &newest.document, merge.rules), changes, merge.renamed)
-        } else {
-            (merged(&base, &mine, &newest.document), Vec::new(), Vec::new())
-        };
+            self.entry.set(moved);
+        }
+        let Rebased { document, both, lists, .. } = rebased;
+        let (mut rule_changes, mut renamed) = (Vec::new(), Vec::new());
+        for (list, merge) in lists {
+            let theirs = entries(&newest.document, list);
+            rule_changes.extend(Changes::new(entries(&base, list), theirs).lines(theirs));
+            renamed.extend(merge.renamed);
+        }
         let Newest { document: newest, author } = newest;
         // The draft predates the merge, and would come back if no edit is left.
         if document == newest

@@ -1,4 +1,4 @@
-//! The three-way merge of a policy's rules.
+//! The three-way merge of a policy's rules, or of a site's routes or protections.
 //!
 //! Invariant: a change of either side is dropped only as the result of a reported conflict. A rule is merged as a whole,
 //! because its condition and action make sense only together; only its name is independent.
@@ -46,6 +46,8 @@ pub(crate) struct Merge {
     pub(crate) conflicts: Vec<Conflict>,
     /// Old and new names of own rules whose name the other side has taken.
     pub(crate) renamed: Vec<(String, String)>,
+    /// For each own rule, its position in `rules`.
+    pub(crate) positions: Vec<Option<usize>>,
 }
 
 /// Identifies a rule across the three versions.
@@ -98,7 +100,7 @@ impl Merge {
         let surviving = |ids: Vec<Id>| -> Vec<Id> {
             ids.into_iter().filter(|id| kept.contains_key(id)).collect()
         };
-        let order = match order(&surviving(my_ids), &surviving(their_ids)) {
+        let order = match order(&surviving(my_ids.clone()), &surviving(their_ids)) {
             Ok(order) => order,
             Err([mine, theirs]) => {
                 let names = |ids: &[Id]| ids.iter().map(|id| name(&kept[id]).to_owned()).collect();
@@ -107,6 +109,8 @@ impl Merge {
                 if choices.get(&Topic::Order) == Some(&Side::Mine) { mine } else { theirs }
             }
         };
+        let positions: BTreeMap<_, _> = order.iter().zip(0..).collect();
+        merge.positions = my_ids.iter().map(|id| positions.get(id).copied()).collect();
         merge.rules = order.iter().filter_map(|id| kept.remove(id)).collect();
         merge
     }

@@ -21,7 +21,14 @@ pub(crate) enum Span {
 /// Which requests a rule matches.
 pub(crate) fn condition(rule: &Value) -> Vec<Span> {
     let mut line = Line::default();
-    line.condition(&rule["when"], false);
+    if is_set(&rule["routes"]) {
+        line.text(tr!("Served by route ")).list(&rule["routes"]);
+        if is_set(&rule["when"]) {
+            line.text(tr!(" AND ")).condition(&rule["when"], true);
+        }
+    } else {
+        line.condition(&rule["when"], false);
+    }
     line.0
 }
 
@@ -33,6 +40,24 @@ pub(crate) fn action(rule: &Value) -> Vec<Span> {
     line.overrides(rule);
     line.filters(&rule["filters"]);
     line.action(&rule["action"]);
+    line.0
+}
+
+/// What a protection checks. `rule` is the protection in the form of a rule.
+pub(crate) fn checks(rule: &Value) -> Vec<Span> {
+    let mut line = Line::default();
+    line.checks(rule);
+    line.filters(&rule["filters"]);
+    if is_set(&rule["action"]) {
+        line.action(&rule["action"]);
+    }
+    line.0
+}
+
+/// What a set of filters does. Empty if there are none.
+pub(crate) fn filters(filters: &Value) -> Vec<Span> {
+    let mut line = Line::default();
+    line.filters(filters);
     line.0
 }
 
@@ -295,14 +320,10 @@ impl Line {
     /// Names every filter, with the directory or resource that it uses.
     fn filters(&mut self, filters: &Value) {
         let configured = filters.as_object().into_iter().flatten().filter(|(_, it)| it.is_object());
-        for (at, (name, settings)) in configured.enumerate() {
-            if at == 0 {
-                self.step(tr!("Filters "))
-            } else {
-                self.text(", ")
-            };
-            self.value(&name.as_str().into());
-            let sources = ["root", "credential_set", "pool"].map(|field| &settings[field]);
+        for (name, settings) in configured {
+            self.step(filter_title(name, settings).unwrap_or(name));
+            let sources =
+                ["root", "credential_set", "pool", "rule_set"].map(|field| &settings[field]);
             if let Some(source) = sources.into_iter().find(|it| it.is_string()) {
                 self.text(" (").value(source).text(")");
             } else if is_set(&settings["scripts"]) {
@@ -378,6 +399,29 @@ impl Line {
         }
         self
     }
+}
+
+/// What a filter is called in a description. `None` for a filter that only a newer node knows.
+fn filter_title(name: &str, settings: &Value) -> Option<&'static str> {
+    Some(match name {
+        "api_key" => tr!("Require an API key"),
+        "basic_auth" => tr!("Require a password"),
+        "cache" => tr!("Caching"),
+        "cache_purge" => tr!("Accept PURGE requests"),
+        "challenge" => tr!("Browser challenge"),
+        "compression" => tr!("Compression"),
+        "cors" => "CORS",
+        "error_pages" => tr!("Error pages"),
+        "forward_auth" => tr!("Forward authentication"),
+        "lua" => tr!("Lua scripts"),
+        "static_files" => tr!("Static files"),
+        "substitution" => tr!("Body substitution"),
+        "url_mapping" => tr!("URL mapping"),
+        "waf" if settings["mode"] == "block" => tr!("WAF, blocking"),
+        "waf" if settings["mode"] == "off" => tr!("WAF, off"),
+        "waf" => tr!("WAF, detecting only"),
+        _ => return None,
+    })
 }
 
 /// A value without quotes; an ellipsis if it is still missing.

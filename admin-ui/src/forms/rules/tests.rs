@@ -46,7 +46,7 @@ fn filters_and_overrides_are_summarized() {
     assert_eq!(
         text(action(&rule)),
         "Set variables tile · Expires in 60 s for status 404, 200-299 · Access log off · \
-         Filters static_files (/srv) · Disable filters cache · Close without a response"
+         Static files (/srv) · Disable filters cache · Close without a response"
     );
     assert_eq!(unreachable(&[rule, json!({ "name": "later" })]), BTreeMap::from([(1, 0)]));
 }

@@ -5,10 +5,11 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde_json::Value;
 
-use super::{Read, role_text};
+use super::role_text;
 use crate::accounts::SignInSecurity;
 use crate::components::{Button, Failure, Look, SelectField};
 use crate::i18n::{say, tr};
+use crate::live::Read;
 use crate::session::Session;
 use crate::writing::Writer;
 

@@ -6,13 +6,13 @@ use leptos::task::spawn_local;
 use leptos_router::hooks::use_params_map;
 use serde_json::Value;
 
-use super::{read_all, required_from, role_text};
+use super::{required_from, role_text};
 use crate::accounts::{SignInSecurity, role_of, scope_of};
 use crate::components::{Button, Dialog, Empty, Failure, Look, Symbol};
 use crate::i18n::{say, tr};
 use crate::kind;
 use crate::list::Cell;
-use crate::live::clock;
+use crate::live::{clock, read_all};
 use crate::pages::name_page;
 use crate::pages::object::{BackToAll, ObjectHead, ObjectTabs, pair};
 use crate::session::{Session, may_be_done};
@@ -80,15 +80,11 @@ fn facts(user: &Value, required_from: Option<Role>) -> AnyView {
     };
     let since = user.pointer("/spec/second_factor/enrolled_at_ms").and_then(Value::as_u64);
     let since = since.map(|at_ms| pair(tr!("2FA enabled since"), clock(at_ms).into_any()));
-    let labels = match scope_of(user) {
-        labels if labels.is_empty() => tr!("all resources").to_owned(),
-        labels => labels,
-    };
     view! {
         {pair(tr!("Sign-in method"), guard.into_any())}
         {since}
         {pair(tr!("Role"), role_text(role_of(user)).into_any())}
-        {pair(tr!("Scope"), labels.into_any())}
+        {pair(tr!("Scope"), scope_of(user).into_any())}
     }
     .into_any()
 }

@@ -24,7 +24,11 @@ pub(crate) struct QuickChange {
     name: StoredValue<String>,
     /// The title and the edit that the dialog is about.
     asked: RwSignal<Option<(String, Edit)>>,
+    /// What the dialog says about the edit, besides its impact.
+    note: RwSignal<Option<String>>,
     open: RwSignal<bool>,
+    /// The titles of the edits that are being saved.
+    saving: StoredValue<Vec<String>>,
     session: Session,
     writer: Writer,
     toasts: Toasts,
@@ -36,7 +40,9 @@ impl QuickChange {
             kind,
             name: StoredValue::new(name.to_owned()),
             asked: RwSignal::new(None),
+            note: RwSignal::new(None),
             open: RwSignal::new(false),
+            saving: StoredValue::new(Vec::new()),
             session: Session::here(),
             writer: Writer::here(),
             toasts: Toasts::here(),
@@ -50,9 +56,16 @@ impl QuickChange {
         edit: impl Fn(&mut Value) -> bool + Send + Sync + 'static,
     ) {
         let (name, edit): (_, Edit) = (self.name.get_value(), Arc::new(edit));
+        // The second half of a double click would conflict with the first.
+        if self.saving.with_value(|it| it.contains(&title)) {
+            return;
+        }
+        self.saving.update_value(|it| it.push(title.clone()));
         spawn_local(async move {
-            if self.save(&name, &edit).await.is_none() {
-                self.show(title, edit);
+            let saved = self.save(&name, &edit).await;
+            self.saving.try_update_value(|it| it.retain(|it| *it != title));
+            if saved.is_none() {
+                self.show(title, None, edit);
             }
         });
     }
@@ -61,12 +74,14 @@ impl QuickChange {
     pub(crate) fn ask(
         self,
         title: String,
+        note: Option<String>,
         edit: impl Fn(&mut Value) -> bool + Send + Sync + 'static,
     ) {
-        self.show(title, Arc::new(edit));
+        self.show(title, note, Arc::new(edit));
     }
 
-    fn show(self, title: String, edit: Edit) {
+    fn show(self, title: String, note: Option<String>, edit: Edit) {
+        self.note.try_set(note);
         self.asked.try_set(Some((title, edit)));
         self.open.try_set(true);
     }
@@ -94,7 +109,7 @@ impl QuickChange {
             Arc::new(move |document| self.asked.get().is_some_and(|(_, edit)| edit(document)));
         view! {
             <ChangeDialog kind=self.kind name=self.name.get_value() title open=self.open edit>
-                ""
+                {move || self.note.get().map(|text| view! { <p>{text}</p> })}
             </ChangeDialog>
         }
         .into_any()

@@ -29,6 +29,8 @@ struct Findings {
     problem_groups: Vec<ProblemGroup>,
     /// Number of virtual servers that are unavailable.
     unserved_count: usize,
+    /// Number of sites in maintenance.
+    maintenance_count: usize,
     errors: Option<RecentErrors>,
     /// Whether clients are being rejected, or the cluster is read-only.
     is_grave: bool,
@@ -43,6 +45,11 @@ impl Findings {
         Self {
             problem_groups: problem_groups(&problems),
             unserved_count: summary::unserved(status).len(),
+            maintenance_count: status
+                .actions
+                .iter()
+                .filter(|it| it.resource.kind == Kind::Site)
+                .count(),
             errors,
             is_grave: is_critical || has_grave_concern || has_grave_errors || !status.writable,
             is_writable: status.writable,
@@ -67,6 +74,9 @@ impl Findings {
             (0, None, 0) if !self.is_grave && is_empty => {
                 tr!("Ready for your first site").to_owned()
             }
+            (0, None, 0) if !self.is_grave && self.maintenance_count > 0 => {
+                say!("Sites in maintenance: {count}", count = self.maintenance_count)
+            }
             (0, None, 0) if !self.is_grave => tr!("All systems operational").to_owned(),
             // Count at least 1: address problems are not included here, because they appear with their traffic groups.
             (0, None, count) => i18n::problem_count(count.max(1)),
@@ -76,7 +86,7 @@ impl Findings {
     fn look(&self) -> (&'static str, Symbol) {
         if self.is_grave {
             ("verdict bad", Symbol::Warning)
-        } else if self.actionable_count() > 0 || self.errors.is_some() {
+        } else if self.actionable_count() + self.maintenance_count > 0 || self.errors.is_some() {
             ("verdict warning", Symbol::Warning)
         } else {
             ("verdict good", Symbol::Up)

@@ -2,7 +2,7 @@
 
 use ballast_client::MemberAction;
 use ballast_model::servers::{Server, ServerMember};
-use ballast_model::{AdminState, Kind, Problem, Role};
+use ballast_model::{AdminState, Kind, Problem};
 use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -25,7 +25,7 @@ pub(super) fn members(page: Page) -> AnyView {
     let title = Signal::derive(move || page.opened.get().unwrap_or_default());
     let dismiss = Callback::new(move |()| page.opened.set(None));
     let buttons = move || {
-        let address = page.opened.get().filter(|_| page.session.may(Role::Operator))?;
+        let address = page.opened.get().filter(|it| !page.changeable(it).is_empty())?;
         Some(view! {
             <div class="dialog-foot">
                 {page.button(&address, tr!("Disable…"), MemberAction::Disable)}
@@ -36,7 +36,7 @@ pub(super) fn members(page: Page) -> AnyView {
     };
     view! {
         <Dialog title open dismiss wide=true>
-            <div class="stack">{move || server.read().as_ref().map(table)} {buttons}</div>
+            <div class="stack">{move || server.read().as_ref().map(|it| table(page, it))} {buttons}</div>
         </Dialog>
     }
     .into_any()
@@ -122,12 +122,19 @@ fn form(page: Page, server: &Server, action: MemberAction) -> AnyView {
         true => view! { <Button look=Look::Danger text=anyway submit=true busy /> },
         false => view! { <Button look text submit=true busy /> },
     };
+    let failure = |problem: Problem| {
+        let title = match problem.code.as_str() {
+            "owner_not_updated" => tr!("The change did not reach every node"),
+            _ => tr!("Could not change the server"),
+        };
+        view! { <Failure title problem /> }
+    };
     view! {
         <form class="stack" on:submit=submit>
             <p>{intro}</p>
-            {table(server)}
+            {table(page, server)}
             {is_drain.then(|| deadline_field(deadline))}
-            {move || problem.get().map(|problem| view! { <Failure title=tr!("Could not change the server") problem /> })}
+            {move || problem.get().map(failure)}
             <div class="dialog-foot">
                 <Button text=tr!("Cancel") press=move || page.asked.set(None) />
                 {button}
@@ -137,7 +144,7 @@ fn form(page: Page, server: &Server, action: MemberAction) -> AnyView {
     .into_any()
 }
 
-fn table(server: &Server) -> AnyView {
+fn table(page: Page, server: &Server) -> AnyView {
     let heads = vec![
         (tr!("Pool"), ""),
         (tr!("Member"), ""),
@@ -145,12 +152,13 @@ fn table(server: &Server) -> AnyView {
         (tr!("State"), ""),
         (tr!("In flight"), "number"),
     ];
-    let rows = server.members.iter().map(row).collect_view();
+    let rows =
+        server.members.iter().map(|member| row(member, page.is_shared(member))).collect_view();
     view! { <div class="server-members"><Table caption=tr!("Members") heads>{rows}</Table></div> }
         .into_any()
 }
 
-fn row(member: &ServerMember) -> AnyView {
+fn row(member: &ServerMember, is_shared: bool) -> AnyView {
     let condition = match member.admin_state {
         AdminState::Enabled => None,
         AdminState::Disabled => Some(Condition::Disabled),
@@ -161,9 +169,16 @@ fn row(member: &ServerMember) -> AnyView {
         Some(condition) => view! { <ConditionBadge condition /> }.into_any(),
         None => view! { <HealthBadge health=member.health /> }.into_any(),
     };
-    let note = member.is_discovered.then(|| {
-        view! { <p class="reason">{tr!("Discovered through DNS or the service mesh, so it cannot be changed here.")}</p> }
-    });
+    let note = match (member.is_discovered, is_shared) {
+        (true, _) => {
+            Some(tr!("Discovered through DNS or the service mesh, so it cannot be changed here."))
+        }
+        (false, true) => {
+            Some(tr!("This pool is shared with your team, so you cannot change its members."))
+        }
+        (false, false) => None,
+    };
+    let note = note.map(|text| view! { <p class="reason">{text}</p> });
     view! {
         <tr>
             <th scope="row"><ObjectLink resource=reference(Kind::Pool, &member.pool) /></th>

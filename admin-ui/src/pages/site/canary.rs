@@ -23,7 +23,7 @@ pub(super) fn dialog(page: Page, open: RwSignal<bool>) -> AnyView {
         if open.get() {
             let document = page.document.read_untracked();
             let (name, share) = edits::canary(&document).unwrap_or(("", PERCENT_DEFAULT));
-            pool.set(name.to_owned());
+            pool.set(if document["spec"]["pool"] == name { "" } else { name }.to_owned());
             percent.set(share.to_string());
         }
     });
@@ -74,13 +74,16 @@ pub(super) fn dialog(page: Page, open: RwSignal<bool>) -> AnyView {
     let is_blocked = Signal::derive(move || pool.read().is_empty() || share.get().is_none());
     let intro = move || {
         say!(
-            "A share of the clients goes to another pool, and the rest stay on {pool}. Each client keeps its pool. To end the canary, remove its route.",
+            "A share of the clients goes to another pool, and the rest stay on {pool}. Each client keeps its pool, and routes that name a pool are not affected. To roll back, turn off the route named canary.",
             pool = main.get()
         )
     };
     view! {
         <ChangeDialog kind=Kind::Site name=page.name.get_value() title=tr!("Canary release") open edit is_blocked>
             <p>{intro}</p>
+            <Show when=move || edits::is_canary_off(&page.document.read())>
+                <p><strong>{tr!("The canary is turned off. Saving turns it on again.")}</strong></p>
+            </Show>
             <Show when=move || { others.read().len() > OFFERED_MAX_COUNT }>
                 <TextField label=tr!("Filter pools") value=filter />
             </Show>

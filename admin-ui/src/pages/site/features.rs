@@ -2,6 +2,8 @@
 
 use ballast_model::Kind;
 use ballast_model::cache::hit_ratio;
+use ballast_model::resource::Labels;
+use ballast_model::spec::scope::SHARED_LABEL;
 use ballast_model::spec::site;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -10,9 +12,9 @@ use super::Page;
 use crate::components::{Button, Help, Switch};
 use crate::document::edit_list;
 use crate::editor::Entry;
-use crate::format;
 use crate::i18n::{say, tr};
 use crate::site::edits::{self, PROTECTIONS, ROUTES};
+use crate::{facts, format};
 
 /// What a feature is doing, and whether that needs attention.
 type FeatureStatus = (String, bool);
@@ -41,12 +43,13 @@ fn filter(
     effect: Signal<FeatureStatus>,
 ) -> AnyView {
     let is_on = Memo::new(move |_| page.document.read()["spec"]["filters"][name].is_object());
-    let is_in_routes = move || {
-        edits::entries(&page.document.read(), ROUTES)
-            .iter()
-            .any(|it| it["filters"][name].is_object())
+    let routes = move || {
+        let document = page.document.read();
+        let own =
+            edits::entries(&document, ROUTES).iter().filter(|it| it["filters"][name].is_object());
+        own.filter_map(|it| it["name"].as_str().map(str::to_owned)).collect::<Vec<_>>()
     };
-    let status = Signal::derive(move || match (is_on.get(), is_in_routes()) {
+    let status = Signal::derive(move || match (is_on.get(), !routes().is_empty()) {
         (true, _) => effect.get(),
         (false, true) => {
             let (text, needs_attention) = effect.get();
@@ -59,7 +62,18 @@ fn filter(
         match is_on {
             true => page.change.run(title.to_owned(), edit),
             false => {
-                page.change.ask(say!("{title}: turn it off and remove its settings?", title), edit);
+                let routes = Some(untrack(routes)).filter(|it| !it.is_empty());
+                let note = routes.map(|it| {
+                    say!(
+                        "It stays on for the routes that have their own settings: {routes}",
+                        routes = facts::listed(it.into_iter())
+                    )
+                });
+                page.change.ask(
+                    say!("{title}: turn it off and remove its settings?", title),
+                    note,
+                    edit,
+                );
             }
         }
     });
@@ -75,11 +89,27 @@ fn waf(page: Page) -> AnyView {
     let title = tr!("Web application firewall (WAF)");
     let mode = Memo::new(move |_| {
         edits::waf(&page.document.read())
-            .map(|it| it["mode"].as_str().unwrap_or("detect").to_owned())
+            .map(|it| it.0["mode"].as_str().unwrap_or("detect").to_owned())
     });
     let is_on = Memo::new(move |_| mode.get().is_some_and(|mode| mode != "off"));
-    let rule_sets = Memo::new(move |_| page.live.index.read().names(Kind::WafRuleSet));
+    // Another team could change what its rule set does to this site.
+    let rule_sets = Memo::new(move |_| {
+        let (index, document) = (page.live.index.read(), page.document.read());
+        let is_own = |labels: &Labels| {
+            labels.contains_key(SHARED_LABEL)
+                || labels.iter().all(|(key, value)| document["labels"][key] == *value)
+        };
+        let mut names = index.names(Kind::WafRuleSet);
+        names
+            .retain(|name| index.find(Kind::WafRuleSet, name).is_some_and(|it| is_own(&it.labels)));
+        names
+    });
     let set_mode = move |mode: &'static str| {
+        let title = match mode {
+            "block" => tr!("Start blocking"),
+            "detect" => tr!("Only detect"),
+            _ => tr!("Turn off the WAF?"),
+        };
         page.change.run(title.to_owned(), move |site| edits::set_waf_mode(site, mode));
     };
     let add = Callback::new(move |rule_set: String| {
@@ -93,6 +123,14 @@ fn waf(page: Page) -> AnyView {
         });
     });
     let set = Callback::new(move |is_on: bool| match rule_sets.get_untracked().as_slice() {
+        _ if mode.get_untracked().as_deref() == Some("block") => {
+            let note = tr!(
+                "Its settings are kept. When you turn it on again, it only detects attacks until you start blocking."
+            );
+            page.change.ask(tr!("Turn off the WAF?").to_owned(), Some(note.to_owned()), |site| {
+                edits::set_waf_mode(site, "off")
+            });
+        }
         _ if mode.get_untracked().is_some() => set_mode(if is_on { "detect" } else { "off" }),
         [] => page.editor.create_then(Kind::WafRuleSet, add),
         [only] => add.run(only.clone()),
@@ -101,7 +139,7 @@ fn waf(page: Page) -> AnyView {
             page.editor.edit_entry(Kind::Site, &page.name.read_value(), title.to_owned(), entry);
         }
     });
-    let status = Signal::derive(move || {
+    let effect = move || {
         match mode.get().as_deref() {
         None if rule_sets.read().is_empty() => {
             (tr!("Off. Turning it on first asks for a rule set, such as the OWASP Core Rule Set.").to_owned(), false)
@@ -116,6 +154,12 @@ fn waf(page: Page) -> AnyView {
             (tr!("Detecting only: attacks are recorded but not blocked. Review the matches under Security first.").to_owned(), true)
         }
     }
+    };
+    let status = Signal::derive(move || match (effect(), edits::waf(&page.document.read())) {
+        ((text, needs_attention), Some((_, false))) if is_on.get() => {
+            (say!("On for some requests. {text}", text), needs_attention)
+        }
+        (status, _) => status,
     });
     let button = move || {
         let (text, next) = match mode.get().filter(|_| page.may_change.get())?.as_str() {
@@ -163,11 +207,19 @@ fn compression_effect(page: Page) -> FeatureStatus {
 fn cache_effect(page: Page, obstacle: Option<&str>) -> FeatureStatus {
     let ratio = page.past.with(|it| hit_ratio(&it.total.as_ref()?.cache)).flatten();
     let percent = format!("{:.0}", ratio.unwrap_or_default() * 100.0);
+    let count =
+        |result| page.past.with(|it| it.total.as_ref()?.cache.get(result).copied()).flatten();
     let why = match obstacle {
+        None | Some("no-lifetime") if count("revalidated") > count("hit") => {
+            let text = tr!(
+                "Most requests still reach the backend to revalidate. Its responses expire at once, as with max-age=0, which overrides the default lifetime."
+            );
+            return (text.to_owned(), true);
+        }
         None if ratio.is_none() => return (tr!("No requests yet" @ "cache").to_owned(), false),
         None => return (say!("{percent}% hits in the last hour", percent), false),
         Some("no-lifetime") => tr!(
-            "the backend sends no lifetime. Send Cache-Control: max-age, or configure a default lifetime."
+            "the backend sends max-age=0 or no lifetime. A default lifetime applies only if it sends none."
         ),
         Some("no-store" | "private" | "x-accel-expires") => tr!("the responses forbid caching."),
         Some("set-cookie") => tr!("the responses set cookies."),

@@ -69,8 +69,8 @@ impl Input {
             set = document["name"].as_str().map(str::to_owned);
             created[Kind::CredentialSet.field()] = json!([document]);
         }
-        let prefix = edits::typed_prefix(&path).unwrap_or(&path);
-        let protection = edits::path_protection(prefix, &sources, set.as_deref());
+        let prefix = edits::typed_prefix(&path).unwrap_or(path);
+        let protection = edits::path_protection(&prefix, &sources, set.as_deref());
         let edit = |site: &mut _| {
             edit_list(site, PROTECTIONS, |list| {
                 edits::insert(list, protection.clone());
@@ -128,7 +128,7 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
     view! {
         <form class="stack" novalidate=true on:submit=submit>
             <TextField label=tr!("Path") value=path placeholder="/admin" focus=true error=error(0)
-                hint=tr!("Everything below it is protected too.") />
+                hint=tr!("Everything below it is protected too, in both upper and lower case.") />
             <TextField label=tr!("Allowed addresses") value=sources placeholder="192.0.2.0/24, 198.51.100.7" error=error(1)
                 hint=tr!("Other clients get 403. Leave this empty to allow all addresses.") />
             {choice}

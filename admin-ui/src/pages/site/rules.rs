@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Page, canary, protect};
 use crate::components::{Badge, Button, Help, Look, Switch, Symbol, Table, Tone};
 use crate::editor::{Entry, spans};
-use crate::forms::rules::{action, condition};
+use crate::forms::rules::{action, checks, condition};
 use crate::i18n::{say, tr};
 use crate::site::edits::{self, PROTECTIONS, ROUTES};
 
@@ -103,6 +103,13 @@ fn card(
         let press = move || shown_count.set(usize::MAX);
         Some(view! { <p><Button text=say!("Show {count} more", count) press /></p> })
     };
+    let of_filters = move || {
+        let rule = edits::filters_as_rule(&page.document.read()).filter(|_| list == PROTECTIONS)?;
+        let href = page.settings_url("filters");
+        Some(
+            view! { <p><a href=href>{tr!("Filters for all requests")}</a> {tr!(": ")} {spans(checks(&rule))}</p> },
+        )
+    };
     view! {
         <section class="card stack site-rules" aria-label=title>
             <div class="card-head">
@@ -118,6 +125,7 @@ fn card(
                 </Table>
             </Show>
             {more}
+            {of_filters}
         </section>
     }
     .into_any()
@@ -146,9 +154,13 @@ fn row(
         let press = move || match edit {
             // Removing a protection opens what it guards.
             Some(edit) if list == PROTECTIONS => {
-                let name = name.get_value();
-                page.change
-                    .ask(title.clone(), move |site| edits::with_entry(site, list, &name, edit));
+                let (name, note) = (
+                    name.get_value(),
+                    tr!("The requests that it matches will no longer be checked or limited by it."),
+                );
+                page.change.ask(title.clone(), Some(note.to_owned()), move |site| {
+                    edits::with_entry(site, list, &name, edit)
+                });
             }
             Some(edit) => change(title.clone(), edit),
             None => open(page, title.clone(), Entry::named(list, name.get_value())),
@@ -159,10 +171,9 @@ fn row(
     let controls = move || {
         let of_routes = (list == ROUTES).then(|| {
             let label = say!("Use route {name}", name = name.get_value());
-            let title = label.clone();
             let set = move |is_on: bool| match is_on {
-                true => change(title.clone(), |routes, at| routes[at]["enabled"] = true.into()),
-                false => change(title.clone(), |routes, at| routes[at]["enabled"] = false.into()),
+                true => change(say!("Turn on route {name}", name = name.get_value()), |routes, at| routes[at]["enabled"] = true.into()),
+                false => change(say!("Turn off route {name}", name = name.get_value()), |routes, at| routes[at]["enabled"] = false.into()),
             };
             let down = |routes: &mut Vec<Value>, at: usize| {
                 let last = routes.len() - 1;
@@ -185,15 +196,21 @@ fn row(
     let off =
         move || (!is_on.get()).then(|| view! { <div class="quiet small">{tr!("Disabled")}</div> });
     let unreachable = move || {
-        let earlier = shadowed.read().get(&*name.read_value())?.clone();
-        let text = say!("Unreachable: {earlier} matches first", earlier);
+        let text = match shadowed.read().get(&*name.read_value()) {
+            Some(earlier) => say!("Unreachable: {earlier} matches first", earlier),
+            None if list == ROUTES => {
+                let earlier = edits::route_that_precedes(&page.document.read(), &rule.read())?;
+                say!("Skipped for requests that {earlier} takes", earlier)
+            }
+            None => return None,
+        };
         Some(view! { <div><Badge tone=Tone::Warning symbol=Symbol::Warning text /></div> })
     };
     view! {
         <tr>
             <th scope="row"><span class="row-name">{name.get_value()}</span> {off} {unreachable}</th>
             <td>{move || spans(condition(&rule.read()))}</td>
-            <td>{move || spans(action(&rule.read()))}</td>
+            <td>{move || spans(if list == ROUTES { action(&rule.read()) } else { checks(&rule.read()) })}</td>
             <td class="actions">{move || page.may_change.get().then(controls)}</td>
         </tr>
     }

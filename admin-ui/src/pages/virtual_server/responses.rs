@@ -5,7 +5,7 @@ use ballast_model::measurements::MissingPart;
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use super::Site;
+use super::{Site, errors};
 use crate::components::{
     Button, Empty, Failure, Foreign, Icon, Loading, Said, Symbol, Tone, clock_to_s,
 };
@@ -40,6 +40,7 @@ pub(super) fn draw(site: Site) -> AnyView {
             {since(answers)}
             {site.is_http().then(|| classes(site, answers))}
             {failures(site, answers)}
+            {site.is_http().then(|| errors::draw(site, answers))}
         }
         .into_any(),
     };
@@ -156,10 +157,6 @@ fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
         view! { <li class=tone>{watched(site, wanted, content.into_any())}</li> }
     };
     let is_elsewhere = move || answers.with(|it| it.failed == 0 && it.of_class("5xx") > 0);
-    let has_errors = move || {
-        site.session.may(Role::Operator)
-            && answers.with(|it| it.of_class("4xx") + it.of_class("5xx") > 0)
-    };
     view! {
         <div class="health-bar answers-bar">
             <svg viewBox=format!("0 0 {BAR_WIDTH} 10") preserveAspectRatio="none" aria-hidden="true">
@@ -171,13 +168,6 @@ fn classes(site: Site, answers: Memo<ResponseStats>) -> AnyView {
         </ul>
         <Show when=is_elsewhere>
             <p class="hint">{tr!("These errors came from members or policy rules, not from a load balancer failure.")}</p>
-        </Show>
-        <Show when=has_errors>
-            <p class="hint">
-                <a class="answers-more" href=format!("/requests?q={}", site.name.read_value())>
-                    {tr!("See which rule or member caused each error")}
-                </a>
-            </p>
         </Show>
     }
     .into_any()

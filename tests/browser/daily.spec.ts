@@ -125,7 +125,7 @@ test("caching is on in 3 clicks, and says why it has no hits", async () => {
   await send("/");
   await expect.poll(async () => (await api.get("measurements?virtual_server=site:shop")).total?.cache?.miss).toBeGreaterThan(0);
   await page.reload();
-  await expect(features()).toContainText("0% hits: the backend sends no lifetime");
+  await expect(features()).toContainText("0% hits: the backend sends max-age=0 or no lifetime");
   await picture(features(), "site-features");
 });
 
@@ -165,6 +165,19 @@ test("a pool gets a health check in 4 clicks, which is tried first", async () =>
   await expect(row(page, "app-1")).toContainText("Up");
   expect(operator.clicks).toBeLessThanOrEqual(4);
   expect((await api.get("monitors/shop-check")).spec.http.path).toBe("/health");
+});
+
+test("a change to a monitor that every member fails needs a confirmation", async () => {
+  await open("Monitors");
+  await button("Edit shop-check").click();
+  await dialog().getByLabel("Path", { exact: true }).fill("/status/404");
+  await button("Save").click();
+  await expect(dialog()).toContainText("Every member of pool shop fails this check");
+  await expect(button("Save anyway")).toBeVisible();
+  await look("monitor-failing");
+  await dialog().getByLabel("Path", { exact: true }).fill("/status/200");
+  await button("Save").click();
+  await expect.poll(async () => (await api.get("monitors/shop-check")).spec.http.path).toBe("/status/200");
 });
 
 test("a pool shows its errors and response time, and weights are edited in the row", async () => {

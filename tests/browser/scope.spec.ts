@@ -90,7 +90,7 @@ test("an account is limited by choosing its team, and the team's page lists it",
 
   await page.goto(`${appliance.url}/teams/blog`);
   await expect(page.getByRole("region", { name: "Quota usage" })).toContainText("1 of 5");
-  await expect(page.getByRole("region", { name: "Accounts" }).getByRole("link")).toHaveText(["bea"]);
+  await expect(page.getByRole("region", { name: "Accounts" }).getByRole("link")).toHaveText(["user bea"]);
   await expectAccessible(page);
   await shot(page, "team");
 });

@@ -335,7 +335,7 @@ test("a team publishes a site on the port that it was given, within its domains"
   await page.getByRole("dialog").getByLabel("Enabled", { exact: true }).uncheck();
   await expect(page.getByRole("dialog").getByRole("group", { name: "Add filter" })).toBeVisible();
   await shot(page, "site-edit");
-  await page.getByRole("dialog").getByRole("button", { name: "Save" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Save anyway" }).click();
   await expect(site(page, "wiki")).toContainText("Disabled");
   await page.getByRole("button", { name: "Delete site wiki" }).click();
   await expect(list(page, "Will be deleted")).toHaveText(["Monitor wiki", "Pool wiki", "Site wiki"]);

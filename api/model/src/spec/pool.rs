@@ -27,6 +27,7 @@ pub mod dns;
 pub mod http2;
 pub mod member_down;
 pub mod member_states;
+mod monitors;
 pub mod opt_out;
 pub mod outlier;
 pub mod persistence_table;
@@ -211,6 +212,10 @@ pub struct MemberSpec {
     /// pool's `queue`. If omitted, there is no limit.
     #[field(range = 1..=MEMBER_CONNECTION_LIMIT_MAX)]
     pub connection_limit: Option<u32>,
+    /// Names of the monitors that probe this member instead of the pool's. The pool must have monitors too. If empty, the
+    /// pool's apply.
+    #[field(omit_default, count = 0..=POOL_MONITOR_MAX_COUNT, since = OPERATIONS)]
+    pub monitors: Vec<String>,
     /// Settings of the pool that do not apply to this member. If empty, all of them apply.
     #[field(count = 0..=3, since = OPERATIONS)]
     pub opt_out: Vec<PoolSetting>,
@@ -252,6 +257,7 @@ impl MemberSpec {
             weight: Self::default_weight(),
             priority: 0,
             connection_limit: None,
+            monitors: Vec::new(),
             opt_out: Vec::new(),
             admin_state: AdminState::Enabled,
             quic_server_id: None,
@@ -377,6 +383,7 @@ impl Spec for PoolSpec {
         self.validate_cgi(errors);
         self.validate_unix_members(errors);
         self.validate_health(errors);
+        self.validate_member_monitors(errors);
         self.validate_source_addresses(errors);
         if let Some(adaptive) = &self.adaptive_concurrency {
             errors.within("adaptive_concurrency", |errors| adaptive.validate(errors));
@@ -412,11 +419,7 @@ impl Spec for PoolSpec {
     }
 
     fn references(&self) -> Vec<Reference> {
-        let monitors = self.monitors.iter().enumerate();
-        monitors
-            .map(|(i, name)| Reference::new(format!("/spec/monitors/{i}"), Kind::Monitor, name))
-            .chain(self.tls.iter().flat_map(PoolTls::references))
-            .collect()
+        self.monitor_references().chain(self.tls.iter().flat_map(PoolTls::references)).collect()
     }
 
     fn inherit(&mut self, previous: &Self) {

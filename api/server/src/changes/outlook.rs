@@ -68,7 +68,7 @@ fn unchecked(now: &Config, next: &Config) -> Vec<Diagnostic> {
     });
     let problem = |pool: &Resource<PoolSpec>| ServingProblem::HealthUnknown {
         pool: pool.name.clone(),
-        monitors: pool.spec.monitors.clone(),
+        monitors: pool.spec.all_monitors().into_iter().cloned().collect(),
     };
     pools.map(|pool| problem(pool).into()).collect()
 }
@@ -90,9 +90,9 @@ fn has_same_monitors(now: &Config, next: &Config, pool: &str) -> bool {
         return false;
     };
     let revision = |config: &Config, name: &str| config.monitors.get(name).map(|it| it.revision);
-    let mut names = after.spec.monitors.iter();
-    before.spec.monitors == after.spec.monitors
-        && names.all(|name| revision(now, name) == revision(next, name))
+    let names = after.spec.all_monitors();
+    before.spec.all_monitors() == names
+        && names.iter().all(|name| revision(now, name) == revision(next, name))
 }
 
 /// Reports changed or newly used certificates that clients reject now or will reject soon.

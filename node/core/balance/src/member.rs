@@ -56,6 +56,8 @@ pub struct Member {
     pub priority: u32,
     /// The server ID in its QUIC connection IDs.
     pub quic_server_id: Option<u16>,
+    /// The monitors that probe it instead of the pool's. Empty if it has none of its own.
+    pub monitors: Box<[String]>,
     /// The pool settings that do not apply to it.
     pub(crate) opt_out: Box<[PoolSetting]>,
     /// Seeds its scores in rendezvous hashing; the same on every node.

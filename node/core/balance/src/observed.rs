@@ -46,6 +46,7 @@ impl ResolvedMember {
             weight: self.weight,
             priority: self.priority,
             connection_limit: dns.connection_limit,
+            monitors: dns.monitors.clone(),
             opt_out: dns.opt_out.clone(),
             admin_state: dns.admin_state,
             drain_until_ms: dns.drain_until_ms,

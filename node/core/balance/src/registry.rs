@@ -403,6 +403,7 @@ fn compile_member(
         weight_fraction: 1.0,
         priority: spec.priority,
         quic_server_id: spec.quic_server_id,
+        monitors: spec.monitors.as_slice().into(),
         opt_out: spec.opt_out.as_slice().into(),
         // The name only: two pools of the same members send a client to the same one, and a member
         // that moves to another address keeps its clients.

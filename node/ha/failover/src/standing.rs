@@ -255,7 +255,7 @@ fn tracked(
 /// How far apart two nodes can find that a pool's members went or came back: each begins its probes at
 /// a moment of its own, and shifts each of those that it takes by up to a tenth of the interval.
 pub(crate) fn pool_grace(config: &Config, pool: &str) -> Duration {
-    let monitors = config.pools.get(pool).into_iter().flat_map(|pool| &pool.spec.monitors);
+    let monitors = config.pools.get(pool).into_iter().flat_map(|pool| pool.spec.all_monitors());
     let monitors = monitors.filter_map(|name| config.monitors.get(name));
     let apart_ms = monitors.map(|monitor| {
         let monitor = &monitor.spec;

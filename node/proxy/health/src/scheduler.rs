@@ -170,7 +170,8 @@ impl Scheduler {
             if pool.spec().monitors.is_empty() && !self.pools.contains_key(name) {
                 continue;
             }
-            let monitors_of = pool.spec().monitors.iter().filter_map(|name| monitors.get(name));
+            let monitors_of =
+                pool.spec().all_monitors().into_iter().filter_map(|name| monitors.get(name));
             let monitors_of: Vec<_> = monitors_of.cloned().collect();
             match self.pools.get(name) {
                 Some(watched) if watched.is_current(pool, &monitors_of) => continue,

@@ -58,13 +58,13 @@ pub struct TargetDiff {
     pub changed: Vec<TargetKey>,
 }
 
-/// The targets of a pool: each member by each monitor.
+/// The targets of a pool: each member by each of its own monitors, or else by each of the pool's.
 pub fn targets_of(pool: &Pool, monitors: &Table<MonitorSpec>) -> Targets {
-    let monitors: Vec<_> =
-        pool.spec().monitors.iter().filter_map(|name| monitors.get(name)).collect();
     let monitored = pool.members().iter().filter(|member| member.uses(PoolSetting::Monitors));
     let each = monitored.flat_map(|member| {
-        monitors.iter().map(|monitor| {
+        let names =
+            if member.monitors.is_empty() { &pool.spec().monitors[..] } else { &member.monitors };
+        names.iter().filter_map(|name| monitors.get(name)).map(|monitor| {
             (TargetKey::new(pool, member, &monitor.name, &monitor.spec), Arc::clone(monitor))
         })
     });

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use super::AdminState;
 use super::opt_out::PoolSetting;
-use crate::base::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX};
+use crate::base::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MONITOR_MAX_COUNT};
 use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
@@ -55,6 +55,10 @@ pub struct DnsMember {
     /// limit.
     #[field(range = 1..=MEMBER_CONNECTION_LIMIT_MAX)]
     pub connection_limit: Option<u32>,
+    /// Names of the monitors that probe the addresses of this name instead of the pool's. The pool must have monitors too.
+    /// If empty, the pool's apply.
+    #[field(omit_default, count = 0..=POOL_MONITOR_MAX_COUNT, since = OPERATIONS)]
+    pub monitors: Vec<String>,
     /// Settings of the pool that do not apply to the addresses of this name. If empty, all of them apply.
     #[field(count = 0..=3, since = OPERATIONS)]
     pub opt_out: Vec<PoolSetting>,
@@ -141,6 +145,7 @@ impl DnsMember {
             weight: Self::default_weight(),
             priority: 0,
             connection_limit: None,
+            monitors: Vec::new(),
             opt_out: Vec::new(),
             admin_state: AdminState::Enabled,
             drain_until_ms: None,

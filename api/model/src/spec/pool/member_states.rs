@@ -114,6 +114,25 @@ impl PoolSpec {
         self.given_states = Some(GivenStates::default());
     }
 
+    /// The same, except that members which `present` lacks give their state, unless they are enabled.
+    pub(crate) fn remove_states_within(&mut self, present: &Self) {
+        let names: BTreeSet<_> = present.members.iter().map(|it| it.name()).collect();
+        let hosts: BTreeSet<_> =
+            present.dns_members.iter().map(super::dns::DnsMember::name).collect();
+        let members = self.members.iter().enumerate();
+        let members = members
+            .filter(|(_, it)| it.admin_state != AdminState::Enabled && !names.contains(&it.name()));
+        let dns_members = self.dns_members.iter().enumerate();
+        let dns_members = dns_members
+            .filter(|(_, it)| it.admin_state != AdminState::Enabled && !hosts.contains(&it.name()));
+        let given = GivenStates {
+            members: members.map(|it| it.0).collect(),
+            dns_members: dns_members.map(|it| it.0).collect(),
+        };
+        self.set_states(&given, &MemberStates::default());
+        self.given_states = Some(given);
+    }
+
     /// Gives members the states that operators have set between `before` and `after`; the others keep theirs.
     pub(crate) fn follow_states(&mut self, before: &MemberStates, after: &MemberStates) {
         for member in &mut self.members {

@@ -105,6 +105,8 @@ pub(super) struct MemberDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     connection_limit: Option<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    monitors: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     opt_out: Vec<PoolSetting>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     quic_server_id: Option<u16>,
@@ -143,6 +145,7 @@ impl TryFrom<MemberDocument> for MemberSpec {
             weight: document.weight,
             priority: document.priority,
             connection_limit: document.connection_limit,
+            monitors: document.monitors,
             opt_out: document.opt_out,
             quic_server_id: document.quic_server_id,
             admin_state: document.admin_state,
@@ -162,6 +165,7 @@ impl From<MemberSpec> for MemberDocument {
             weight: member.weight,
             priority: member.priority,
             connection_limit: member.connection_limit,
+            monitors: member.monitors,
             opt_out: member.opt_out,
             quic_server_id: member.quic_server_id,
             admin_state: member.admin_state,

@@ -257,6 +257,26 @@ async fn changed_monitor_probes_at_once_and_keeps_what_was_found() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_members_own_monitor_replaces_the_pools() {
+    let mut fixture = Fixture::new(8);
+    fixture.put_monitor("m", |_| {}).await;
+    fixture.put_monitor("own", |spec| spec.port = Some(9)).await;
+    let mut members = [1, 2].map(|port| MemberSpec::new(SocketAddr::from(([127, 0, 0, 1], port))));
+    members[1].monitors = vec!["own".to_owned()];
+    let spec =
+        PoolSpec { monitors: vec!["m".to_owned()], members: members.into(), ..PoolSpec::default() };
+    fixture.set_failing(9, true);
+    fixture.edit(Edit::put(AnyDraft::Pool(Draft::new("p", spec)), "uid-p")).await;
+    fixture.pass(5_000).await;
+    assert_eq!([0, 1].map(|it| fixture.health("p", it)), [Health::Up, Health::Down]);
+    assert_eq!(fixture.probed(2), [0; 0]);
+
+    fixture.put_monitor("own", |spec| spec.port = Some(8)).await;
+    fixture.pass(5_000).await;
+    assert_eq!(fixture.health("p", 1), Health::Up);
+}
+
+#[tokio::test(start_paused = true)]
 async fn all_monitors_must_agree_and_a_removed_one_has_no_say() {
     let mut fixture = Fixture::new(10);
     fixture.put_monitor("good", |_| {}).await;

@@ -36,6 +36,9 @@ const CERTIFICATE_PREFIX: &str = "site.";
 /// Not valid in a name, so a key never equals the name of a virtual server or policy.
 const KEY_PREFIX: &str = "site:";
 
+/// The domain of the site that gets the requests for all other hosts.
+pub const ANY_DOMAIN: &str = "*";
+
 /// A site (virtual host): domains with their own certificate, protection and routes. Many sites can share the ports of a
 /// virtual server, and nothing that one site sets affects another.
 #[settings]
@@ -46,7 +49,8 @@ pub struct SiteSpec {
     #[field(default = true)]
     pub enabled: bool,
     /// Host names that the site serves. `*.example.com` matches subdomains at any depth. A request belongs to the site
-    /// with the most specific match: an exact name comes first, and then the longest wildcard.
+    /// with the most specific match: an exact name comes first, and then the longest wildcard. `*` matches all other
+    /// hosts, which makes this the default site of its virtual servers.
     #[field(count = 1..=SITE_DOMAIN_MAX_COUNT)]
     pub domains: Vec<String>,
     /// Names of the `http` and `https` virtual servers that serve the site.
@@ -204,9 +208,10 @@ pub(crate) fn tidy_domains(domains: &mut [String]) {
     }
 }
 
-pub(crate) fn validate_domains(errors: &mut FieldErrors, domains: &[String]) {
+pub(crate) fn validate_domains(errors: &mut FieldErrors, domains: &[String], allows_any: bool) {
     errors.within("domains", |errors| {
-        for (i, domain) in domains.iter().enumerate().take(SITE_DOMAIN_MAX_COUNT) {
+        let listed = domains.iter().enumerate().take(SITE_DOMAIN_MAX_COUNT);
+        for (i, domain) in listed.filter(|(_, it)| !allows_any || *it != ANY_DOMAIN) {
             syntax::host_pattern(errors, &i.to_string(), domain);
         }
     });
@@ -265,7 +270,13 @@ impl SiteSpec {
     /// The order for its automatic certificate, if it has one.
     pub fn acme_source(&self) -> Option<AcmeSource> {
         let SiteAcme { account, key_type } = self.acme.as_ref()?;
-        Some(AcmeSource { key_type: *key_type, ..AcmeSource::new(account, &self.domains) })
+        let names: Vec<_> = self.named_domains().cloned().collect();
+        Some(AcmeSource { key_type: *key_type, ..AcmeSource::new(account, &names) })
+    }
+
+    /// The domains that a certificate can cover: all except [`ANY_DOMAIN`].
+    pub fn named_domains(&self) -> impl Iterator<Item = &String> {
+        self.domains.iter().filter(|it| *it != ANY_DOMAIN)
     }
 
     /// Its own `filters` and those of its routes. Protections have the others.
@@ -298,7 +309,9 @@ impl SiteSpec {
             errors.count("domains", self.domains.len(), 0, ACME_NAME_MAX_COUNT);
             errors.within("domains", |errors| {
                 for (i, name) in self.domains.iter().enumerate().take(ACME_NAME_MAX_COUNT) {
-                    acme::validate_name(errors, i, name);
+                    if name != ANY_DOMAIN || self.domains.len() == 1 {
+                        acme::validate_name(errors, i, name);
+                    }
                 }
             });
         }
@@ -322,7 +335,7 @@ impl Spec for SiteSpec {
     }
 
     fn check_rules(&self, errors: &mut FieldErrors) {
-        validate_domains(errors, &self.domains);
+        validate_domains(errors, &self.domains, true);
         require_distinct(errors, "virtual_servers", &self.virtual_servers);
         let can_respond = !self.routes.is_empty() || !self.filters.is_empty() || !self.is_serving();
         errors.require(can_respond || !self.pool.is_empty(), "pool", "required", || {

@@ -102,7 +102,7 @@ impl Spec for TeamSpec {
         errors.require(self.label.key() != SHARED_LABEL, "label", "not_allowed", || {
             message!("team.shared_label", "must not be the label of shared resources")
         });
-        site::validate_domains(errors, &self.domains);
+        site::validate_domains(errors, &self.domains, false);
         site::require_distinct(errors, "virtual_servers", &self.virtual_servers);
         let has_ports = !self.ports.is_empty() || !self.port_ranges.is_empty();
         for (field, other, is_missing) in [

@@ -6,6 +6,8 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::iter;
 
+use ballast_model::spec::site::ANY_DOMAIN;
+
 /// What holds by exact names, and by wildcards: `*.example.com` stands for every name that ends in
 /// `.example.com`.
 #[derive(Clone, Debug)]
@@ -47,14 +49,15 @@ impl<T> ServerNames<T> {
     }
 
     /// What holds for `name`, which is in lower case: the name itself comes before wildcards, a longer wildcard
-    /// before a shorter one.
+    /// before a shorter one, and `*` comes last.
     pub fn matching<'a, 'n>(
         &'a self,
         name: &'n str,
     ) -> impl Iterator<Item = &'a T> + use<'a, 'n, T> {
         let parents = iter::successors(name.split_once('.'), |(_, parent)| parent.split_once('.'));
         let by_wildcard = parents.filter_map(|(_, parent)| self.wildcard.get(parent));
-        self.exact.get(name).into_iter().chain(by_wildcard)
+        let any = iter::once_with(|| self.exact.get(ANY_DOMAIN)).flatten();
+        self.exact.get(name).into_iter().chain(by_wildcard).chain(any)
     }
 }
 
@@ -73,5 +76,9 @@ mod tests {
         assert_eq!(found("c.b.a.test"), [2, 1]);
         assert_eq!(found("a.test"), [1]);
         assert_eq!(found("test"), [0; 0]);
+        names.entry("*").or_insert(0);
+        for (name, expected) in [("a.test", &[1, 0][..]), ("", &[0])] {
+            assert_eq!(names.matching(name).copied().collect::<Vec<_>>(), expected);
+        }
     }
 }

@@ -104,7 +104,8 @@ impl Config {
         errors.length("name", draft.name.len(), 0, name_max);
         errors.count("labels", draft.labels.len(), 0, LABEL_MAX_COUNT - 1);
         let Some(account) = self.acme_accounts.get(&acme.account) else { return };
-        for (i, name) in draft.spec.domains.iter().enumerate() {
+        for (i, name) in draft.spec.domains.iter().enumerate().filter(|it| it.1 != site::ANY_DOMAIN)
+        {
             if let Some(why) = account.spec.challenge.name_error(name).map(StaticMessage::message) {
                 errors.at(&format!("/spec/domains/{i}"), "not_allowed", || {
                     message!(
@@ -145,7 +146,11 @@ fn rank(certificate: &CertificateSpec, domains: &[String], at_ms: u64) -> (bool,
     let Some(obtained) = &certificate.obtained else { return Default::default() };
     let count = domains.iter().filter(|it| obtained.ordered.names.contains(*it)).count();
     // A later expiry is no reason to change which of the domains are covered.
-    let until_ms = if count == domains.len() { obtained.not_after_ms } else { 0 };
+    let until_ms = if count == domains.iter().filter(|it| *it != site::ANY_DOMAIN).count() {
+        obtained.not_after_ms
+    } else {
+        0
+    };
     (obtained.not_after_ms > at_ms, count, until_ms)
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn without_certificates(
                 continue;
             }
             let mut uncovered =
-                site.spec.domains.iter().filter(|it| !new.cover(Some(site), &server.spec, it));
+                site.spec.named_domains().filter(|it| !new.cover(Some(site), &server.spec, it));
             let warning = uncovered.find_map(|domain| {
                 let was_covered = had.is_some_and(|it| {
                     old.cover(before.site_for(&server.name, domain).map(AsRef::as_ref), it, domain)

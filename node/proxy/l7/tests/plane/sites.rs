@@ -268,3 +268,33 @@ async fn a_site_does_not_name_the_user_to_a_pool_that_a_site_policy_selects() {
     let sent = plane.connect().await.ask(&get("a.test", "/portal")).await.text();
     assert!(sent.contains("X-Tenant: platform"), "{sent}");
 }
+
+#[tokio::test]
+async fn the_default_site_has_the_certificate_and_requirements_for_other_names_and_for_none() {
+    let (ca, clients) = (Ca::new("sites"), Ca::new("clients"));
+    let origin = Origin::echo().await;
+    let mut plane = Plane::start(&[origin.address]).await;
+    let client_auth = asking(&clients, ClientAuthMode::Required).client_auth;
+    let default = json!({"domains": ["*"], "certificates": ["any"], "client_auth": client_auth, "routes": tagged("any")});
+    plane.edit(&[
+        ca.issue(&["other.test", "127.0.0.1"]).put("any"),
+        ca.issue(&["a.test"]).put("a"),
+        site(&plane, "any", default),
+        site(&plane, "a", json!({"certificates": ["a"]})),
+    ]);
+    (plane.server.protocol, plane.server.sites_only, plane.server.pool) =
+        (Protocol::Https, true, String::new());
+    plane.apply().await;
+    let known = connector(&ca, Some(&clients.issue(&["me"])), ALL_VERSIONS);
+    // A client sends no server name for an address.
+    for name in ["other.test", "127.0.0.1"] {
+        let response =
+            Io::new(connect(&plane, &known, name).await.unwrap()).ask(&get(name, "/")).await;
+        assert_eq!((response.status(), response.field("X-Site")), (200, Some("any")), "{name}");
+        assert!(response.text().contains("X-Client-Verify: SUCCESS"), "{name}");
+    }
+    let mut anonymous =
+        Io::new(connect(&plane, &connector(&ca, None, ALL_VERSIONS), "a.test").await.unwrap());
+    assert_eq!(anonymous.ask(&get("a.test", "/")).await.status(), 200);
+    assert_eq!(anonymous.ask(&get("other.test", "/")).await.status(), 421);
+}

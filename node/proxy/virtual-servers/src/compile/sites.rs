@@ -202,7 +202,7 @@ impl Compiler {
         if !is_same {
             self.read_certificates(&mut site);
         }
-        site.is_covered = resource.spec.domains.iter().all(|it| site.table.covers(it));
+        site.is_covered = resource.spec.named_domains().all(|it| site.table.covers(it));
         site
     }
 
@@ -372,7 +372,7 @@ impl Compiler {
                 let Some(shared) = shared.as_ref().filter(|_| site.resource.spec.enabled) else {
                     continue;
                 };
-                let domains = site.resource.spec.domains.iter();
+                let domains = site.resource.spec.named_domains();
                 for domain in domains.filter(|it| !site.table.covers(it) && !shared.covers(it)) {
                     let uncovered = &mut faults.entry(name.clone()).or_default().uncovered_domains;
                     uncovered.extend((!uncovered.contains(domain)).then(|| domain.clone()));

@@ -86,7 +86,7 @@ impl TlsProfiles {
 
     /// What holds for clients that ask for that name (SNI), which is in lower case, or for none.
     pub fn of(&self, server_name: Option<&str>) -> &Arc<TlsProfile> {
-        let Some(name) = server_name else { return &self.default };
+        let name = server_name.unwrap_or_default();
         let shared = self.by_name.matching(name).next().unwrap_or(&self.default);
         let site = self.sites.as_ref().and_then(|sites| sites.of(name)?.site.as_ref());
         let own =

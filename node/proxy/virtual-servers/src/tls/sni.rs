@@ -227,7 +227,8 @@ impl ResolvesServerCert for Resolver {
             (self.own.load(), self.sites.load(), hello.signature_schemes());
         // rustls provides the name in lowercase.
         let Some(name) = hello.server_name() else {
-            return Some(table.default.as_ref()?.of(schemes).key());
+            let of_default_site = || sites.matching("").next()?.default.as_ref();
+            return Some(table.default.as_ref().or_else(of_default_site)?.of(schemes).key());
         };
         let site = sites.matching(name).next().map(Arc::as_ref);
         Some(select((site, &table), name, schemes, now_s())?.key())

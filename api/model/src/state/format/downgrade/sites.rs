@@ -6,13 +6,17 @@ use serde_json::{Value, json};
 
 use super::{placeholder, resources};
 use crate::config::Config;
+use crate::spec::site::ANY_DOMAIN;
 
 pub(super) fn fail_closed(config: &Config, state: &mut Value) {
     for (server, sites) in config.sites_by_server() {
         let name = format!("(sites of {server})");
         let domains: Vec<_> = sites.iter().flat_map(|site| &site.spec.domains).collect();
         let action = json!({"respond": {"status": 421}});
-        let rule = json!({"name": "moved", "when": {"host": domains}, "action": action, "keep_alive": false});
+        let mut rule = json!({"name": "moved", "action": action, "keep_alive": false});
+        if domains.iter().all(|it| *it != ANY_DOMAIN) {
+            rule["when"] = json!({"host": domains});
+        }
         let mut policy = placeholder(&json!({"rules": [rule]}));
         (policy["name"], policy["uid"]) = (json!(name), json!(name));
         // An old process compiles a policy again only when its revision differs.

@@ -77,7 +77,7 @@ impl History {
                         draft.sealed().is_some_and(|sealed| now.state.is_seal_lost(sealed));
                     if present.is_some() {
                         if is_lost || !config.is_awaited_by_site(&draft) {
-                            draft.forget_undeclared();
+                            draft.forget_undeclared_in(config);
                         }
                         draft.refresh_seal(config);
                         draft.keep_actions(config);

@@ -163,6 +163,19 @@ fn rollback_preserves_member_states() {
 }
 
 #[test]
+fn a_removed_member_returns_in_the_state_that_it_had() {
+    let mut log = Log::begun();
+    let member = |port: u16, state: &str| json!({ "address": "10.0.0.1", "port": port, "admin_state": state });
+    let pool = |members: Vec<_>| vec![put(Kind::Pool, "web", &json!({ "members": members }))];
+    let then = log.edit(pool(vec![member(80, "disabled"), member(81, "forced_offline")]));
+    log.edit(pool(vec![member(80, "enabled")]));
+    log.roll_back(then);
+    let members = &log.state.config.pools.get("web").unwrap().spec.members;
+    let states: Vec<_> = members.iter().map(|it| it.admin_state).collect();
+    assert_eq!(states, [AdminState::Enabled, AdminState::ForcedOffline]);
+}
+
+#[test]
 fn rollback_keeps_the_newest_acme_certificate() {
     let mut log = Log::begun();
     let certificate = |name: &str| {

@@ -20,6 +20,15 @@ impl AnyDraft {
             _ => {}
         }
     }
+
+    /// The same for an earlier version that replaces the one in `config`. Members that were removed since then return
+    /// with the state that they had, so that a server that was taken out of service gets no traffic.
+    pub fn forget_undeclared_in(&mut self, config: &Config) {
+        match (config.pools.get(self.name()), self) {
+            (Some(present), Self::Pool(draft)) => draft.spec.remove_states_within(&present.spec),
+            (_, other) => other.forget_undeclared(),
+        }
+    }
 }
 
 impl Config {

@@ -356,7 +356,8 @@ fn pool_warnings(config: &Config, draft: &Draft<PoolSpec>) -> Vec<Warning> {
             ),
         );
     }
-    for (code, message) in pools::warnings(config, &draft.spec) {
+    let changed = previous.and_then(|pool| pools::changed_protocol(&pool.spec, &draft.spec));
+    for (code, message) in pools::warnings(config, &draft.spec).into_iter().chain(changed) {
         warn(code, message);
     }
     if draft.spec.tls.as_ref().is_some_and(|tls| !tls.verify) {

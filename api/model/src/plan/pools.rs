@@ -1,12 +1,39 @@
 //! Warnings about pool settings that depend on the cluster, or on other settings, to work.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::base::message::Message;
 use crate::config::Config;
 use crate::message;
 use crate::spec::node::NodeRole;
-use crate::spec::pool::PoolSpec;
+use crate::spec::pool::dns::DnsMember;
+use crate::spec::pool::{MemberSpec, PoolSpec};
+
+/// Warns if TLS or the PROXY protocol is turned on or off while the members keep their ports.
+pub(super) fn changed_protocol(
+    before: &PoolSpec,
+    after: &PoolSpec,
+) -> Option<(&'static str, Message)> {
+    let is_on = |pool: &PoolSpec| {
+        [("tls", pool.tls.is_some()), ("send_proxy_protocol", pool.send_proxy_protocol.is_some())]
+    };
+    let (field, _) = is_on(after).into_iter().find(|it| !is_on(before).contains(it))?;
+    let endpoints = |pool: &PoolSpec| -> BTreeSet<_> {
+        pool.members
+            .iter()
+            .map(MemberSpec::endpoint)
+            .chain(pool.dns_members.iter().map(DnsMember::name))
+            .collect()
+    };
+    let message = message!(
+        "plan.member_protocol_changed",
+        "{field} changes, but the members keep their ports; all requests fail unless the members expect the change",
+        field
+    );
+    (!endpoints(before).is_disjoint(&endpoints(after)))
+        .then_some(("member_protocol_changed", message))
+}
 
 /// The code and message of each warning about `pool`.
 pub(super) fn warnings(config: &Config, pool: &PoolSpec) -> Vec<(&'static str, Message)> {
@@ -58,4 +85,26 @@ pub(super) fn warnings(config: &Config, pool: &PoolSpec) -> Vec<(&'static str, M
         }
     }
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn tls_on_the_same_ports_gets_a_warning() {
+        let pool = |port: u16, tls: Value| -> PoolSpec {
+            serde_json::from_value(
+                json!({"members": [{"address": "192.0.2.1", "port": port}], "tls": tls}),
+            )
+            .unwrap()
+        };
+        let warns = |after| changed_protocol(&pool(80, Value::Null), &after).is_some();
+        assert_eq!(
+            [pool(80, json!({})), pool(443, json!({})), pool(80, Value::Null)].map(warns),
+            [true, false, false]
+        );
+    }
 }

@@ -35,12 +35,10 @@ pub fn site_warnings(
         warnings.extend(access::conflicting_logins(site));
         warnings.extend(access::conflicting_allow_lists(site));
         warnings.extend(redirect_loop(config, site));
-        if !site.spec.enabled && before.sites.get(&site.name).is_some_and(|it| it.spec.enabled) {
-            let message = message!(
-                "plan.site_disabled",
-                "this disables the site, so all its requests get 404"
-            );
-            warnings.push(Warning::about("sites_unreachable", Kind::Site, &site.name, message));
+        if let Some(old) = before.sites.get(&site.name) {
+            warnings.extend(taken_offline(&old.spec, site));
+            warnings.extend(unused_pool(&old.spec, site));
+            warnings.extend(access::removed_protections(&old.spec, site));
         }
         warnings.extend(taken_domains(before, config, site));
     }
@@ -48,6 +46,7 @@ pub fn site_warnings(
         config.sites.iter().filter_map(|site| access::skipped_scripts(config, site, is_edited)),
     );
     warnings.extend(access::forgeable_identities(config, is_edited));
+    warnings.extend(access::bypassing_sites(config, is_edited));
     warnings.extend(access::locked_out(config, is_edited));
     warnings.extend(shared::warnings(before, config, is_edited));
     warnings.extend(teams::warnings(before, config, is_edited));
@@ -76,6 +75,38 @@ pub fn site_warnings(
         }
     }
     warnings
+}
+
+/// Warns about a new pool that has no effect, as while a canary route splits all requests.
+fn unused_pool(old: &SiteSpec, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let mut routes = site
+        .spec
+        .routes
+        .iter()
+        .filter(|it| it.enabled && old.pool != site.spec.pool && !site.spec.pool.is_empty());
+    let route = routes
+        .find(|it| it.action == Action::Stop || it.when.is_none() && !it.action.is_continue())?;
+    let message = message!(
+        "plan.site_pool_unused",
+        "the new pool has no effect, because route {route} takes all requests; change or remove that route",
+        route = &route.name
+    );
+    (route.action != Action::Stop)
+        .then(|| Warning::about("site_pool_unused", Kind::Site, &site.name, message))
+}
+
+fn taken_offline(old: &SiteSpec, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let message = if old.enabled && !site.spec.enabled {
+        message!("plan.site_disabled", "this disables the site, so all its requests get 404")
+    } else if old.is_serving() && !site.spec.is_serving() {
+        message!(
+            "plan.site_maintenance",
+            "this puts the site into maintenance without a deadline, so its requests get 503"
+        )
+    } else {
+        return None;
+    };
+    Some(Warning::about("sites_unreachable", Kind::Site, &site.name, message))
 }
 
 /// The warnings for policies and virtual servers that also hold for a site.

@@ -237,6 +237,42 @@ fn the_plan_warns_of_paths_that_nobody_can_reach() {
 }
 
 #[test]
+fn the_plan_warns_of_a_lost_protection_an_endless_maintenance_and_an_unused_pool() {
+    let with = |field: &str, value| {
+        let mut shop = site("shop", &["shop.test"], "https", true);
+        shop["sites"][0]["spec"]["protections"] = json!([{"name": "a", "deny": true}]);
+        shop["sites"][0]["spec"][field] = value;
+        shop
+    };
+    let config = applied(&base(), &with("enabled", json!(true)), 2).unwrap();
+    let codes =
+        |field, value| warning_codes(&config, &applied(&config, &with(field, value), 3).unwrap());
+    assert_eq!(codes("protections", json!([])), ["protection_removed"]);
+    assert_eq!(codes("protections", json!([{"name": "renamed", "deny": true}])), [""; 0]);
+    assert_eq!(codes("maintenance", json!({})), ["sites_unreachable"]);
+
+    let mut moved =
+        with("routes", json!([{"name": "all", "action": {"respond": {"status": 204}}}]));
+    moved["sites"][0]["spec"]["pool"] = json!("next");
+    moved["pools"] = json!([{"name": "next", "spec": {}}]);
+    assert_eq!(warning_codes(&config, &applied(&config, &moved, 3).unwrap()), ["site_pool_unused"]);
+}
+
+#[test]
+fn the_plan_warns_of_a_second_site_that_leaves_out_the_protections() {
+    let mut shop = site("shop", &["shop.test"], "https", true);
+    shop["sites"][0]["spec"]["protections"] = json!([{"name": "a", "deny": true}]);
+    let config = applied(&base(), &shop, 2).unwrap();
+    for (domain, expected) in [("shop.test", true), ("other.test", false)] {
+        let plain = applied(&config, &site("plain", &[domain], "http", false), 3).unwrap();
+        assert_eq!(
+            warning_codes(&config, &plain).contains(&"site_bypasses_protection".to_owned()),
+            expected
+        );
+    }
+}
+
+#[test]
 fn the_plan_says_what_a_virtual_server_or_team_does_to_sites() {
     let config = applied(&base(), &site("shop", &["shop.test"], "https", true), 2).unwrap();
     let team = json!({"teams": [{"name": "web", "spec": {"label": "team=web", "virtual_servers": ["https"]}}]});

@@ -1,6 +1,6 @@
 //! Plan warnings about the authentication of clients in sites.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::kind::Kind;
 use crate::base::message::Message;
@@ -39,6 +39,63 @@ pub(super) fn replaced_client_auth(
         Warning::about("site_replaces_client_auth", Kind::VirtualServer, &server.name, message).naming(Kind::Site, &site.name)
     });
     warnings.collect()
+}
+
+/// Warns about the protections of `old` that `site` no longer has, under any name.
+pub(super) fn removed_protections(old: &SiteSpec, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let is_kept = |was: &&Protection| {
+        let mut all = site.spec.protections.iter();
+        all.any(|it| {
+            it.name == was.name || Protection { name: was.name.clone(), ..it.clone() } == **was
+        })
+    };
+    let removed: Vec<_> =
+        old.protections.iter().filter(|it| !is_kept(it)).map(|it| it.name.as_str()).collect();
+    let message = message!(
+        "plan.protections_removed",
+        "this removes these protections, so they no longer check the requests that they match: {names}",
+        names = (!removed.is_empty()).then(|| removed.join(", "))?
+    );
+    Some(Warning::about("protection_removed", Kind::Site, &site.name, message))
+}
+
+/// Warns about a site without protections that serves the domain and a pool of a protected site, on another port.
+pub(super) fn bypassing_sites(
+    config: &Config,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let edited = config.sites.iter().filter(|it| is_edited(Kind::Site, &it.name));
+    let mut by_domain: BTreeMap<_, Vec<_>> =
+        edited.flat_map(|it| it.spec.named_domains()).map(|it| (it, Vec::new())).collect();
+    for site in config.sites.iter().filter(|it| it.spec.enabled) {
+        for domain in &site.spec.domains {
+            by_domain.get_mut(domain).into_iter().for_each(|list| list.push(site));
+        }
+    }
+    let pools = |site: &SiteSpec| needs::of_site(config, site).into_keys().collect::<BTreeSet<_>>();
+    let mut warnings = BTreeMap::new();
+    for (domain, sites) in by_domain {
+        let (open, protected): (Vec<_>, Vec<_>) =
+            sites.into_iter().partition(|it| it.spec.protections.is_empty());
+        for (site, other) in
+            open.iter().flat_map(|site| protected.iter().map(move |other| (site, other)))
+        {
+            let is_new = is_edited(Kind::Site, &site.name) || is_edited(Kind::Site, &other.name);
+            if is_new && !pools(&site.spec).is_disjoint(&pools(&other.spec)) {
+                let message = message!(
+                    "plan.site_bypasses_protection",
+                    "it serves {domain} from the same pool as {other}, but without its protections; add the virtual \
+                     server to {other} instead",
+                    domain,
+                    other = Message::resource(Kind::Site, &other.name)
+                );
+                let warning =
+                    Warning::about("site_bypasses_protection", Kind::Site, &site.name, message);
+                warnings.entry(&site.name).or_insert(warning.naming(Kind::Site, &other.name));
+            }
+        }
+    }
+    warnings.into_values().collect()
 }
 
 /// Warns about two password prompts on the same path. A request can carry only one password.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
-use crate::context::{Context, has_marker};
+use crate::context::{Context, Id, has_marker};
 use crate::files::parent;
 use crate::note::{Converted, bad_value};
 
@@ -32,8 +32,35 @@ pub(crate) fn listen_address(host: &str) -> Converted<String> {
         "localhost" => Ok("127.0.0.1".to_owned()),
         _ if has_marker(host) => Ok(host.to_owned()),
         _ => host.parse::<IpAddr>().map(|it| it.to_string()).map_err(|_| {
-            note!("Virtual servers listen on IP addresses, and `{}` is not one. Replace it, and import again.", host)
+            note!("Virtual servers listen on IP addresses, and `{}` is not one. Replace it, and import again.", host).affects("listener")
         }),
+    }
+}
+
+/// `HOST:PORT` with the address of the host, if that is a name which this machine can resolve.
+pub(crate) fn resolved(cx: &mut Context<'_>, id: Id, text: &str) -> String {
+    let (host, port) = split_port(text);
+    let is_name = listen_address(host).is_err()
+        && host.starts_with(|c: char| c.is_ascii_alphabetic())
+        && host.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+        && !text.starts_with("unix:");
+    let Some(address) =
+        (is_name && cx.spend(10_000)).then(|| cx.files.source.address(host)).flatten()
+    else {
+        return text.to_owned();
+    };
+    cx.differs(
+        id,
+        note!(
+            "`{}` has the address {} on this machine. Check that the nodes have that address too.",
+            host,
+            address
+        ),
+    );
+    match (address, port) {
+        (IpAddr::V4(_), "") => address.to_string(),
+        (IpAddr::V4(_), _) => format!("{address}:{port}"),
+        (IpAddr::V6(_), _) => format!("[{address}]:{port}"),
     }
 }
 
@@ -136,6 +163,15 @@ impl Member {
 
     pub(crate) fn is_dns(&self) -> bool {
         self.list == "dns_members"
+    }
+
+    /// Gives it these monitors, in a pool that has the `shared` ones.
+    pub(crate) fn set_monitors(&mut self, own: &[String], shared: Option<&Vec<String>>) {
+        match shared.filter(|it| *it != own) {
+            None => {}
+            Some(_) if own.is_empty() => push(&mut self.spec["opt_out"], json!("monitors")),
+            Some(_) => self.spec["monitors"] = json!(own),
+        }
     }
 
     /// Adds it to a pool. A second member with the same address adds its weight to the first.

@@ -48,6 +48,7 @@ pub(crate) struct Context<'a> {
     pub(crate) sections: Vec<Id>,
     /// Differences between the products' defaults.
     pub(crate) defaults: Vec<Note>,
+    pub(crate) copied_files: BTreeSet<String>,
     pub(crate) missing_files: BTreeSet<String>,
     /// The unset variables, in the order of their markers.
     pub(crate) unset: Vec<String>,
@@ -72,6 +73,7 @@ impl<'a> Context<'a> {
             records: Vec::new(),
             sections: Vec::new(),
             defaults: Vec::new(),
+            copied_files: BTreeSet::new(),
             missing_files: BTreeSet::new(),
             unset: Vec::new(),
             node: NodeSettings::default(),
@@ -119,6 +121,7 @@ impl<'a> Context<'a> {
     pub(crate) fn read(&mut self, path: &str) -> Converted<Rc<File>> {
         let file = self.files.find(path).ok_or_else(|| self.missing(path))?;
         self.spend(file.text.len() / 8);
+        self.copied_files.insert(file.path.clone());
         Ok(file)
     }
 

@@ -12,14 +12,14 @@ pub(crate) fn http() -> Value {
 pub(crate) fn describe_common(cx: &mut Context<'_>) {
     cx.defaults.extend([
         note!("Ballast's own errors have a short text body, and its redirects have none. Set error pages to change the former.").visible().affects("error-body"),
-        note!("Header changes for responses also apply to Ballast's own errors.").visible().affects("error-headers"),
-        note!("A malformed request gets a plain 400, without error pages or header changes.").visible().affects("malformed"),
-        note!("Rules match the normalized path without its `;` parameters. If rules test paths, requests with `..` segments or invalid escapes get 400.").visible().affects("ambiguous-path"),
-        note!("Conditions match methods in any case, so `get` counts as GET.").visible(),
-        note!("Upgrades other than WebSocket, such as SPDY, must be listed in `http.upgrades`.").visible().affects("upgrade"),
-        note!("A path that a rule copies into a header is normalized, and a query parameter is decoded."),
-        note!("Members get a CDN-Loop header, with which Ballast detects forwarding loops.").affects("request-header:cdn-loop"),
-        note!("Clients that send or read less than 240 bytes per second for 30 seconds are disconnected.").visible(),
+        note!("Header changes for responses also apply to Ballast's own errors.").visible().affects("error-headers").rare(),
+        note!("A malformed request gets a plain 400, without error pages or header changes.").visible().affects("malformed").rare(),
+        note!("Rules match the normalized path without its `;` parameters. If rules test paths, requests with `..` segments or invalid escapes get 400.").visible().affects("ambiguous-path").rare(),
+        note!("Conditions match methods in any case, so `get` counts as GET.").visible().rare(),
+        note!("Upgrades other than WebSocket, such as SPDY, must be listed in `http.upgrades`.").visible().affects("upgrade").rare(),
+        note!("A path that a rule copies into a header is normalized, and a query parameter is decoded.").rare(),
+        note!("Members get a CDN-Loop header, with which Ballast detects forwarding loops.").affects("request-header:cdn-loop").rare(),
+        note!("Clients that send or read less than 240 bytes per second for 30 seconds are disconnected.").visible().rare(),
     ]);
 }
 
@@ -29,6 +29,7 @@ pub(crate) fn describe_compression(cx: &mut Context<'_>) {
     );
     let why = why
         .visible()
+        .rare()
         .affects("response-header:vary")
         .affects("response-header:etag")
         .affects("compressed-status");

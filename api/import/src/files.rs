@@ -34,6 +34,10 @@ pub trait Source {
     fn link(&self, _path: &str) -> Option<String> {
         None
     }
+    /// The address that a host name has on this machine.
+    fn address(&self, _host: &str) -> Option<std::net::IpAddr> {
+        None
+    }
     /// The value of an environment variable.
     fn variable(&self, name: &str) -> Option<String>;
     /// The path by which the written configuration refers to a file.

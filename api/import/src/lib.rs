@@ -31,6 +31,7 @@ mod output;
 mod policy;
 mod probe;
 mod report;
+mod site;
 mod stream;
 mod tls;
 mod units;

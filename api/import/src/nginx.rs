@@ -1,16 +1,19 @@
-//! nginx: `parse` reads the blocks, `listen` makes virtual servers, and `location` turns their servers into rules.
+//! nginx: `parse` reads the blocks, `listen` makes virtual servers and sites, and `location` turns servers into routes.
 
 mod access;
 mod cache;
+mod certbot;
 mod client;
 mod content;
 mod expires;
 mod fallback;
 mod files;
 mod headers;
+mod hosts;
 mod index;
 mod keywords;
 mod lexer;
+mod links;
 mod listen;
 mod location;
 mod parse;
@@ -49,6 +52,8 @@ struct Config<'a> {
     maps: HashMap<String, &'a Directive>,
     /// The name and settings of each pool, by its upstream and protocol.
     pools: RefCell<HashMap<String, (String, serde_json::Value)>>,
+    /// The directories that symbolic links lead into, by the root that has the links.
+    link_targets: RefCell<HashMap<String, Vec<String>>>,
 }
 
 pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Error> {
@@ -95,7 +100,13 @@ impl<'a> Config<'a> {
         let maps = maps
             .filter_map(|it| Some((it.words.last()?.strip_prefix('$')?.to_ascii_lowercase(), *it)))
             .collect();
-        Self { top: Scope(vec![Level::new(lines)]), is_http, maps, pools: RefCell::default() }
+        Self {
+            top: Scope(vec![Level::new(lines)]),
+            is_http,
+            maps,
+            pools: RefCell::default(),
+            link_targets: RefCell::default(),
+        }
     }
 
     /// The top-level block or directive with this name and first argument.

@@ -22,6 +22,7 @@ pub(crate) struct Note {
     template: &'static str,
     arguments: Vec<String>,
     pub(crate) clients_notice: bool,
+    pub(crate) is_rare: bool,
     pub(crate) effects: Vec<String>,
 }
 
@@ -33,12 +34,18 @@ impl Note {
         for argument in &mut arguments {
             *argument = shortened(argument, ARGUMENT_MAX_CHARS);
         }
-        Self { template, arguments, clients_notice: false, effects: Vec::new() }
+        Self { template, arguments, clients_notice: false, is_rare: false, effects: Vec::new() }
     }
 
     /// Marks a difference that clients can notice.
     pub(crate) fn visible(mut self) -> Self {
         self.clients_notice = true;
+        self
+    }
+
+    /// Marks a difference that matters only for unusual requests or applications.
+    pub(crate) fn rare(mut self) -> Self {
+        self.is_rare = true;
         self
     }
 
@@ -121,7 +128,7 @@ pub(crate) fn suggests_restriction(path: &str) -> Option<Note> {
 /// The difference of every algorithm that hashes.
 pub(crate) fn other_hash() -> Note {
     note!("The hash function differs, so clients move to another member once, at the cutover.")
-        .affects("member")
+        .affects("hash")
 }
 
 /// The difference of everything that handles a failure to reach a member.

@@ -74,7 +74,7 @@ impl Resources {
         (text, spec): (String, Value),
     ) -> String {
         // Two pools with the same members but different names are still two pools.
-        let is_own = matches!(kind, "virtual_servers" | "monitors" | "pools");
+        let is_own = matches!(kind, "virtual_servers" | "sites" | "monitors" | "pools");
         let key = (kind, if is_own { format!("{name} {text}") } else { text });
         if let Some(name) = self.known.get(&key) {
             return name.clone();
@@ -92,6 +92,11 @@ impl Resources {
     /// The spec of a resource that was added.
     pub(crate) fn spec(&mut self, kind: &str, name: &str) -> Option<&mut Value> {
         self.lists.get_mut(kind)?.iter_mut().rfind(|it| it["name"] == name)?.get_mut("spec")
+    }
+
+    /// Whether a resource of this kind contains the text.
+    pub(crate) fn mention(&self, kind: &str, text: &str) -> bool {
+        self.known.keys().any(|(own, spec)| *own == kind && spec.contains(text))
     }
 
     pub(crate) fn has_http(&self) -> bool {
@@ -175,7 +180,10 @@ fn resolve(cx: &mut Context<'_>, document: &mut Value) -> bool {
         is_complete &= !fields.contains_key("$env") && !fields.contains_key("$env-value");
         let Some(Value::String(path)) = fields.get("$file") else { return };
         match cx.files.open(path).filter(|file| cx.spend(file.text.len() / 4)) {
-            Some(file) => *value = json!(file.text),
+            Some(file) => {
+                cx.copied_files.insert(file.path.clone());
+                *value = json!(file.text);
+            }
             None => {
                 cx.missing(path);
                 is_complete = false;
@@ -199,10 +207,12 @@ fn report(mut cx: Context<'_>, document: &Value, language: Language) -> Report {
             copy
         ));
     }
+    cx.defaults.sort_by_key(|it| (it.is_rare, !it.clients_notice));
     cx.missing_files.append(&mut cx.files.dangling);
     let remark = |note: &Note| Remark {
         text: cx.unmarked(&note.text(language)),
         clients_notice: note.clients_notice,
+        rare: note.is_rare,
         effects: note.effects.iter().map(|it| cx.unmarked(it)).collect(),
     };
     let mut summary = Summary::default();
@@ -234,6 +244,7 @@ fn report(mut cx: Context<'_>, document: &Value, language: Language) -> Report {
         resource_counts: counts.collect(),
         entries,
         defaults: cx.defaults.iter().map(remark).collect(),
+        copied_files: cx.copied_files.iter().map(|it| cx.unmarked(it)).collect(),
         missing_files: cx.missing_files.iter().map(|it| cx.unmarked(it)).collect(),
         missing_variables: cx.unset.clone(),
         node_settings: cx.unmarked(&cx.node.toml()),

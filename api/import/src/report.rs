@@ -41,6 +41,9 @@ pub struct Report {
     pub entries: Vec<Entry>,
     /// Differences that come from the products' defaults and not from a directive.
     pub defaults: Vec<Remark>,
+    /// Files whose contents become part of the result, such as certificates, password files and maps. Ballast does not see
+    /// later changes to them.
+    pub copied_files: Vec<String>,
     /// Files that the configuration refers to and that were not found.
     pub missing_files: Vec<String>,
     /// Environment variables that the configuration uses and that are not set.
@@ -114,6 +117,8 @@ pub struct Remark {
     pub text: String,
     /// Whether clients can notice the difference.
     pub clients_notice: bool,
+    /// Whether it matters only for unusual requests or applications.
+    pub rare: bool,
     /// The parts of the traffic that differ, for tools that compare traffic. Examples are `request-header:NAME`,
     /// `response-header:NAME`, `path:PREFIX`, `port:NUMBER` and `error-body`.
     pub effects: Vec<String>,

@@ -6,6 +6,7 @@ mod keepalived;
 mod limits;
 mod nginx;
 mod restrictions;
+mod sites;
 mod syntax;
 mod translations;
 

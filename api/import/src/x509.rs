@@ -1,5 +1,6 @@
 //! Looks for the few things in a certificate that decide whether a node accepts the result.
 
+use ballast_model::spec::site::ANY_DOMAIN;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -62,6 +63,11 @@ fn read(cx: &mut Context<'_>, path: &str) -> Option<Leaf> {
 
 pub(crate) fn has_ocsp_responder(cx: &mut Context<'_>, path: &str) -> bool {
     read(cx, path).is_some_and(|it| it.has_ocsp_responder)
+}
+
+/// Whether the certificate in a file covers all named domains. A file that cannot be read is assumed to.
+pub(crate) fn covers(cx: &mut Context<'_>, path: &str, domains: &[String]) -> bool {
+    read(cx, path).is_none_or(|leaf| domains.iter().all(|it| it == ANY_DOMAIN || leaf.covers(it)))
 }
 
 /// Reports the names with TLS settings of their own that no certificate of their virtual server covers.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use ballast_import::{Imported, Options, Product};
+use ballast_import::{Entry, Imported, Options, Product};
 use ballast_model::words::counted;
 use clap::{Args, ValueEnum};
 use serde_json::json;
@@ -25,7 +25,8 @@ Examples:
 
 Exit codes:
   0  the configuration was converted; read the report
-  1  the original has errors, the result is empty, or --strict found something to resolve; it is written anyway
+  1  the original has errors, a listener is missing from the result, or --strict found something to resolve;
+     the result is written anyway
   2  invalid arguments, or a file cannot be read";
 
 /// Convert an HAProxy, nginx, keepalived or BIG-IP configuration offline, and report on each directive
@@ -54,7 +55,7 @@ pub(crate) struct Import {
     /// Add a label to every resource. Can be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
-    /// Also list the directives that were converted without a difference, or are not needed
+    /// Also list the differences that rarely matter, and the directives that were converted or are not needed
     #[arg(long)]
     all: bool,
     /// Also fail if a directive is not converted, or a file or variable is missing
@@ -102,6 +103,11 @@ impl Import {
             )))
         } else if report.resource_counts.values().all(|it| *it == 0) {
             Err(Failure::Unfinished("nothing could be converted; read the report".to_owned()))
+        } else if let Some(entry) = report.entries.iter().find(|it| is_lost_listener(it)) {
+            let (file, line) = (crate::text::safe(&entry.file), entry.line);
+            Err(Failure::Unfinished(format!(
+                "the listener at {file}:{line} is missing from the result; read the report"
+            )))
         } else if self.strict && open > 0 {
             Err(Failure::Unfinished(format!(
                 "{} to be resolved (--strict)",
@@ -146,6 +152,11 @@ impl Import {
         let path = crate::text::safe(&path);
         output.print(&format!("\nWrote {path}. Preview it with: ballastctl plan -f {path}"))
     }
+}
+
+fn is_lost_listener(entry: &Entry) -> bool {
+    let mut effects = entry.notes.iter().flat_map(|it| &it.effects);
+    effects.any(|it| it == "listener")
 }
 
 /// Writes a file that only its owner can read, because it may contain passwords from the original.

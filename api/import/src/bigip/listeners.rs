@@ -110,6 +110,16 @@ impl<'a> Listener<'a> {
             let address = without_route_domain(own.map_or(file_name(name), |it| it.arg(0))).0;
             let is_network =
                 address.parse::<u8>().is_ok() || is_in("any any6 0.0.0.0 ::", &address);
+            // With a port and a pool, this is how a service listens on the addresses that a cloud assigns.
+            let is_wildcard = is_in("any any6 0.0.0.0 ::", &address)
+                && ports != [ANY_PORT]
+                && object.child("pool").is_some()
+                && object.child("translate-address").is_none_or(|it| it.arg(0) != "disabled");
+            if is_wildcard && !forwards {
+                addresses
+                    .push(if is_in("any6 ::", &address) { "::" } else { "0.0.0.0" }.to_owned());
+                continue;
+            }
             if forwards || !is_host || is_network {
                 return Err(whole_networks());
             }

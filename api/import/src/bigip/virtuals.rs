@@ -372,10 +372,11 @@ fn setting<'a>(
             );
         }
         "vlans" => {
-            let why = note!(
-                "The address is served on every interface of the node. If other networks must not reach it, add connection rules or firewall rules."
-            );
-            cx.mark_all(line, Outcome::Different, Some(&why.visible()));
+            cx.mark_all(line, Outcome::Converted, None);
+            if !line.children().is_empty() {
+                spec["enabled"] = json!(false);
+                cx.denied(line.id, note!("A virtual server cannot be limited to VLANs, so it is disabled. Keep other networks out with connection rules or a firewall, and enable it."));
+            }
         }
         "ip-protocol" if value == "any" => cx.differs(line.id, only_tcp()),
         name if is_in(RESTRICTIONS, name) => {

@@ -288,7 +288,8 @@ impl Scope<'_, '_> {
                 let exactly = |count| match count {
                     0 => self.request.header(&name).matches(Pattern::Present).not(),
                     _ if self.request.has_changed(&name) => unsupported(&call.name).into(),
-                    _ => Cond::HeaderCount(name.clone(), count),
+                    _ if call.name == "req.fhdr_cnt" => Cond::HeaderCount(name.clone(), count),
+                    _ => has_values(&self.request.header(&name), count),
                 };
                 let holds_above = test(1 << 20);
                 Cond::any((0..16).filter(|it| test(*it) != holds_above).map(exactly))
@@ -400,4 +401,14 @@ fn negate(list: &[Alternative]) -> Vec<Alternative> {
         Alternative { cond: others.and(&cond.not()), special: None },
         Alternative { cond: others.and(cond), special: Some((special.clone(), !is_negated)) },
     ]
+}
+
+/// Whether all lines of a header together have exactly `count` values, which commas outside of quotes separate.
+fn has_values(header: &Expr, count: u64) -> Cond {
+    const VALUE: &str = r#"(?:[^,"]|"[^"]*")*"#;
+    let lines = header.capture("^(.*)$", 1);
+    let matches =
+        lines.matches_regex(&format!(r#"^(?:{VALUE},){{{}}}{VALUE}(?:"[^"]*)?$"#, count - 1));
+    let is_empty = header.matches(Pattern::Present).and(&lines.is_set().not());
+    matches.or(&is_empty.and(&Cond::Const(count == 1)))
 }

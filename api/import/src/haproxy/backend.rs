@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::bind::{TlsOptions, socket_name};
-use super::{Config, Proxy, checks, settings};
+use super::{Config, Proxy, checks, limits, settings};
 use crate::address::{Member, port, push, split_port};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
@@ -25,18 +25,8 @@ const KNOWN: &str = "agent-check agent-inter agent-port agent-send alpn backup c
     resolve-opts resolve-prefer resolvers rise send-proxy send-proxy-v2 slowstart sni source ssl ssl-m*-ver tcp-ut tfo track \
     verify verifyhost weight ws";
 /// Options that Ballast sets for a whole pool.
-const POOL_WIDE: [&str; 10] = [
-    "ca-file",
-    "crt",
-    "fall",
-    "inter",
-    "proto",
-    "rise",
-    "send-proxy-v2",
-    "slowstart",
-    "sni",
-    "verifyhost",
-];
+const POOL_WIDE: [&str; 7] =
+    ["ca-file", "crt", "proto", "send-proxy-v2", "slowstart", "sni", "verifyhost"];
 
 /// A `server` or `server-template` line, with the options of `default-server`.
 pub(super) struct Server<'a> {
@@ -169,22 +159,20 @@ fn spec<'a>(
     connections(cx, backend, is_http, &mut spec);
     server_settings(cx, config, backend, servers, &mut spec);
     let monitors = checks::monitors(cx, config, backend, servers);
+    let shared = monitors.iter().find(|it| !it.is_empty());
+    let keeps_one = limits::has_one_key(backend);
+    let is_ordered = keeps_one || backend.last("balance").is_some_and(|it| it.arg(0) == "first");
     let has_backups = servers.iter().any(|it| it.has("backup"));
     let uses_all_backups = backend.option(cx, "allbackups").is_some();
-    let (mut backup_priority, check_port) = (100_u64, checks::port(servers));
-    for server in servers {
+    let mut backup_priority = 100_u64;
+    for (i, server) in servers.iter().enumerate() {
         let member = member(cx, config, server, default_port);
         let Some(mut member) = cx.settle(server.line.id, member) else { continue };
         member.spec["weight"] =
             json!(server.get("weight").and_then(|it| it.parse::<u64>().ok()).filter(|it| *it != 1));
         member.spec["connection_limit"] =
             json!(server.get("maxconn").and_then(|it| it.parse::<u64>().ok()).filter(|it| *it > 0));
-        let is_misjudged =
-            server.has("check") && server.check_port() != check_port.unwrap_or(server.port());
-        if is_misjudged {
-            cx.differs(server.line.id, note!("A pool's monitor cannot use this server's own check port, so the member is forced offline. Use an external monitor, or the same port for all.").visible().affects("member"));
-        }
-        if is_misjudged || server.has("disabled") || backend.last("disabled").is_some() {
+        if server.has("disabled") || backend.last("disabled").is_some() {
             member.spec["admin_state"] = json!("forced_offline");
             let why = note!(
                 "The member stays offline until you enable it, even if you apply a file without `admin_state`."
@@ -195,29 +183,27 @@ fn spec<'a>(
             // HAProxy uses one backup at a time.
             backup_priority = if uses_all_backups { 99 } else { backup_priority.saturating_sub(1) };
         }
-        if has_backups {
+        if has_backups || is_ordered {
+            let own = 100 + if is_ordered { servers.len() - 1 - i } else { 0 };
             member.spec["priority"] =
-                json!(if server.has("backup") { backup_priority } else { 100 });
+                if server.has("backup") { json!(backup_priority) } else { json!(own) };
         }
-        opt_out(server, &spec, !monitors.is_empty(), &mut member);
+        opt_out(server, &spec, &mut member);
+        member.set_monitors(&monitors[i], shared);
         member.spec[crate::output::ORIGIN] = json!(server.line.id.0);
         member.add_to(cx, &mut spec, Some(server.line.arg(0)));
     }
-    if has_backups {
+    if has_backups || is_ordered {
         spec["priority_min_members"] = json!(1);
-        if backend.all("stick").any(|it| it.arg(1) == "dst") {
-            spec["failback"] = json!(false);
-        }
+        spec["failback"] = json!(keeps_one.then_some(false));
     }
-    spec["monitors"] = json!((!monitors.is_empty()).then_some(monitors));
+    spec["monitors"] = json!(shared);
     spec
 }
 
 /// Exempts a member from the settings of the pool that its server does not have.
-fn opt_out(server: &Server<'_>, pool: &Value, has_monitors: bool, member: &mut Member) {
-    let is_checked = ["check", "track", "agent-check"].iter().any(|it| server.has(it));
+fn opt_out(server: &Server<'_>, pool: &Value, member: &mut Member) {
     let exceptions = [
-        ("monitors", has_monitors && !is_checked),
         (
             "send_proxy_protocol",
             !pool["send_proxy_protocol"].is_null() && server.proxy_protocol().is_none(),
@@ -244,9 +230,17 @@ fn member(
     }
     let address = server.address.split_once('@').map_or(server.address, |it| it.1);
     let (host, own_port) = split_port(address);
-    if own_port.starts_with(['+', '-']) && own_port != "+0" || host == "0.0.0.0" || host == "*" {
+    if own_port.starts_with(['+', '-']) && own_port != "+0" {
         return Err(no_equivalent(address));
     }
+    let is_local = ["", "*", "0.0.0.0"].contains(&host);
+    if is_local {
+        cx.differs(
+            server.line.id,
+            note!("The member is 127.0.0.1, and not the address that the client connected to."),
+        );
+    }
+    let host = if is_local { "127.0.0.1" } else { host };
     let is_service = host.starts_with('_');
     let text = if has_no_port(address) {
         [default_port, server.get("port").unwrap_or(""), "80"]
@@ -309,15 +303,17 @@ fn balance(cx: &mut Context<'_>, backend: &Proxy<'_>, spec: &mut Value) {
         .remove(0);
     let hash = |key: Value| Ok(("consistent_hash", key));
     let result = match call.name.as_str() {
-        "roundrobin" | "static-rr" | "" => return cx.converted(line.id),
+        // The members of `first` get priorities.
+        "roundrobin" | "static-rr" | "first" | "" => return cx.converted(line.id),
         "leastconn" => Ok(("least_connections", Value::Null)),
         "random" => Ok((if call.arg(0) == "1" { "random" } else { "p2c" }, Value::Null)),
         "source" | "src" => Ok(("source_hash", Value::Null)),
         "uri" | "path" | "pathq" | "url" => hash(json!({ "type": "path" })),
-        "url_param" | "urlp" => hash(json!({ "type": "query", "name": if call.args.is_empty() { line.arg(1) } else { call.arg(0) } })),
+        "url_param" | "urlp" => hash(
+            json!({ "type": "query", "name": if call.args.is_empty() { line.arg(1) } else { call.arg(0) } }),
+        ),
         "hdr" | "req.hdr" | "req.fhdr" => hash(json!({ "type": "header", "name": call.arg(0) })),
         "req.cook" | "cook" => hash(json!({ "type": "cookie", "name": call.arg(0) })),
-        "first" => Err(note!("Round robin is used. To fill servers in order, give them priorities and connection limits.").affects("member")),
         other => Err(no_equivalent(&format!("balance {other}")).affects("member")),
     };
     let Some((algorithm, key)) = cx.settle(line.id, result) else { return };
@@ -502,7 +498,10 @@ pub(super) fn tls(cx: &mut Context<'_>, config: &Config<'_>, server: &Server<'_>
             let why = note!(
                 "With the system's CAs, Ballast also checks the name in a member's certificate. Set the pool's `tls.server_name`, or requests fail."
             );
-            cx.differs(id, why.visible().affects("status:502").affects("status:503"));
+            cx.differs(
+                id,
+                why.visible().affects("status:502").affects("status:503").affects("health-check"),
+            );
         } else if name.is_none() && sni.is_none() {
             tls["verify_name"] = json!(false);
         }

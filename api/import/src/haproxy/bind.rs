@@ -107,7 +107,8 @@ fn address(
     if !family.is_empty() && !is_in("ipv4 ipv6 quic4 quic6 tcp tcp4 tcp6", family) {
         return Err(no_equivalent(text));
     }
-    let (host, ports) = split_port(rest);
+    let rest = crate::address::resolved(cx, id, rest);
+    let (host, ports) = split_port(&rest);
     let host = if family.ends_with('6') && (host.is_empty() || host == "*") { "::" } else { host };
     Ok((listen_address(host)?, if ports.contains('-') { json!(ports) } else { port(ports)? }))
 }
@@ -123,7 +124,9 @@ fn options(
     let is_tls = options.iter().any(|it| it == "ssl");
     let mut tls = TlsOptions::default();
     if is_tls {
-        spec["http"]["http2"] = json!(false);
+        let why = note!("A `bind` with `ssl` and without `alpn` offers HTTP/2, as HAProxy does since version 2.8. To turn that off, set `http.http2: false`.").visible();
+        let is_stated = options.iter().any(|it| is_in("alpn no-alpn", it));
+        cx.defaults.extend((!is_stated && !cx.defaults.contains(&why)).then_some(why));
         tls.defaults(cx, config, "bind");
     }
     let mut words = options.iter().map(String::as_str);
@@ -139,6 +142,7 @@ fn options(
                 tls.settings["alpn_protocols"] = json!(value.split(',').collect::<Vec<_>>());
             }
             "alpn" => {}
+            "no-alpn" => spec["http"]["http2"] = json!(false),
             "accept-proxy" => {
                 spec["accept_proxy_protocol"] = json!({ "trusted_sources": ["0.0.0.0/0", "::/0"] });
             }

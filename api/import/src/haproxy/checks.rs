@@ -1,5 +1,7 @@
 //! Health checks.
 
+use std::collections::HashMap;
+
 use serde_json::{Value, json};
 
 use super::backend::{self, Server};
@@ -7,73 +9,75 @@ use super::{Config, Proxy};
 use crate::address::{merge, push};
 use crate::context::Context;
 use crate::directive::{Directive, after, is_in, word};
-use crate::note::{Converted, no_equivalent};
+use crate::note::{Converted, no_equivalent, undefined};
 use crate::policy::regex::{Regex, is_match, unescape};
 use crate::probe;
 use crate::units::duration_ms;
 
 const KINDS: &str = "httpchk tcp-check ssl-hello-chk mysql-check pgsql-check redis-check smtpchk ldap-check external-check";
 
-/// Adds the monitors of a backend, and returns their names.
+/// Adds the monitors of a backend, and returns the names of each server's.
 pub(super) fn monitors<'a>(
     cx: &mut Context<'_>,
     config: &Config<'a>,
     backend: &Proxy<'a>,
     servers: &[Server<'a>],
-) -> Vec<String> {
-    let mut names = Vec::new();
-    if let Some(server) = servers.iter().find(|it| it.has("check")) {
-        names.extend(monitor(cx, config, backend, server, port(servers)));
-    } else {
-        names.extend(tracking_monitor(cx, config, servers));
-    }
-    if let Some(server) = servers.iter().find(|it| it.has("agent-check")) {
-        let interval_ms =
-            server.get("agent-inter").and_then(|it| duration_ms(it, 1).ok()).unwrap_or(2_000);
-        let port = server.get("agent-port").and_then(|it| it.parse::<u16>().ok());
-        let spec = json!({ "type": "agent", "port": port, "interval_ms": interval_ms.max(100), "agent": { "send": server.get("agent-send") } });
-        names.push(cx.add_described(
-            "monitors",
-            &format!("{}-agent", backend.name()),
-            server.line.id,
-            "",
-            spec,
-        ));
-    }
-    names
+) -> Vec<Vec<String>> {
+    let mut tracked = HashMap::new();
+    let of_server = |server: &Server<'a>| {
+        let own = match server.get("track") {
+            _ if !cx.spend(backend.lines.len()) => None,
+            Some(name) => tracking_monitor(cx, config, backend, (server, name), &mut tracked),
+            None if server.has("check") => monitor(cx, config, backend, server, server.get("port")),
+            None => None,
+        };
+        own.into_iter()
+            .chain(server.has("agent-check").then(|| agent(cx, backend, server)))
+            .collect()
+    };
+    servers.iter().map(of_server).collect()
 }
 
-/// The monitor of the backend whose servers these track.
-fn tracking_monitor(
+fn agent(cx: &mut Context<'_>, backend: &Proxy<'_>, server: &Server<'_>) -> String {
+    let interval_ms =
+        server.get("agent-inter").and_then(|it| duration_ms(it, 1).ok()).unwrap_or(2_000);
+    let port = server.get("agent-port").and_then(|it| it.parse::<u16>().ok());
+    let spec = json!({ "type": "agent", "port": port, "interval_ms": interval_ms.max(100), "agent": { "send": server.get("agent-send") } });
+    cx.add_described("monitors", &format!("{}-agent", backend.name()), server.line.id, "", spec)
+}
+
+/// The monitor of the server `[BACKEND/]SERVER` that `own` tracks. `known` has the servers of backends, by their names.
+fn tracking_monitor<'a>(
     cx: &mut Context<'_>,
-    config: &Config<'_>,
-    servers: &[Server<'_>],
+    config: &Config<'a>,
+    backend: &Proxy<'a>,
+    (own, name): (&Server<'a>, &str),
+    known: &mut HashMap<String, Vec<Server<'a>>>,
 ) -> Option<String> {
-    let (name, _) = servers.iter().find_map(|it| it.get("track")?.split_once('/'))?;
-    let other = config.backend(name)?;
-    let tracked = backend::servers(cx, other);
-    cx.spend(servers.len() * tracked.len());
-    let pairs = servers.iter().filter_map(|own| {
-        let (_, name) = own.get("track")?.split_once('/')?;
-        Some((own, tracked.iter().find(|it| it.line.arg(0) == name && it.has("check"))?))
+    let (other, server) = match name.split_once('/') {
+        Some((other, server)) => (config.backend(other), server),
+        None => (Some(backend), name),
+    };
+    let found = other.and_then(|other| {
+        let servers =
+            known.entry(other.name().to_owned()).or_insert_with(|| backend::servers(cx, other));
+        cx.spend(servers.len());
+        Some((other, servers.iter().find(|it| it.line.arg(0) == server && it.has("check"))?))
     });
-    let pairs: Vec<_> = pairs.collect();
-    let first = pairs.first()?.1;
-    let port =
-        pairs.iter().any(|(own, it)| own.port() != it.check_port()).then(|| first.check_port());
-    for (own, _) in pairs.iter().filter(|(own, it)| {
-        own.host() != it.host() || port.is_some_and(|port| port != it.check_port())
-    }) {
-        cx.differs(own.line.id, note!("Monitors probe the member's own address.").visible());
+    let (other, tracked) =
+        cx.settle(own.line.id, found.ok_or_else(|| undefined(name).affects("health-check")))?;
+    if own.host() != tracked.host() {
+        cx.differs(
+            own.line.id,
+            note!("Monitors probe the member's own address.")
+                .visible()
+                .affects("health-check")
+                .affects("failover"),
+        );
     }
-    monitor(cx, config, other, first, port)
-}
-
-/// The port that the monitor probes, unless it is each member's own.
-pub(super) fn port<'a>(servers: &[Server<'a>]) -> Option<&'a str> {
-    let mut checked = servers.iter().filter(|it| it.has("check"));
-    let first = checked.clone().next()?.get("port");
-    first.filter(|_| checked.any(|it| it.check_port() != it.port()))
+    let port =
+        if own.port() == tracked.port() { tracked.get("port") } else { Some(tracked.check_port()) };
+    monitor(cx, config, other, tracked, port)
 }
 
 fn monitor(
@@ -149,7 +153,7 @@ fn kind(
         _ => {
             let command = backend
                 .setting("external-check", "command")
-                .ok_or_else(|| crate::note::undefined("external-check command"))?;
+                .ok_or_else(|| undefined("external-check command"))?;
             backend.all("external-check").for_each(|it| cx.converted(it.id));
             json!({ "type": "external", "external": { "program": cx.node.program(command.arg(1)) } })
         }

@@ -256,6 +256,17 @@ pub(super) fn stick_table<'a>(
     }
 }
 
+/// Whether a backend sticks on a key that all clients share. One server then gets all traffic until it fails.
+pub(super) fn has_one_key(backend: &Proxy<'_>) -> bool {
+    let line = backend.all("stick").find(|it| is_in("on match", it.arg(0)));
+    line.is_some_and(|it| {
+        is_in(
+            "dst dst_port be_id be_name fe_id fe_name int(*) str(*) bool(*) always_true",
+            it.arg(1),
+        )
+    })
+}
+
 /// The persistence that a backend's `stick` rules give, and the requests that it applies to.
 pub(super) fn stickiness<'f, 'a>(
     cx: &mut Context<'_>,
@@ -274,19 +285,45 @@ pub(super) fn stickiness<'f, 'a>(
     let (action, condition) = split_condition(line.args());
     let table = stick_table(flow, pass.proxy, after(action, "table"));
     pass.proxy.all("stick").chain(table).for_each(|it| cx.converted(it.id));
-    if line.arg(1) == "dst" {
-        // The pool gets `failback: false`.
+    if has_one_key(pass.proxy) {
+        // The pool gets priorities and `failback: false`.
         return None;
+    }
+    let is_shared = |other: &&Proxy<'_>| {
+        let own = after(action, "table").unwrap_or(pass.proxy.name());
+        other.name() != pass.proxy.name()
+            && other.all("stick").any(|it| after(it.args(), "table").unwrap_or(other.name()) == own)
+    };
+    if let Some(other) = flow.config.proxies.iter().take_while(|_| cx.spend(10)).find(is_shared) {
+        let why = note!(
+            "`{}` uses the same table, but each pool has its own, so a client can get different servers in the two.",
+            other.name()
+        );
+        cx.unconverted(line.id, why.visible().affects("persistence"));
+    }
+    for other in
+        pass.proxy.all("stick").filter(|it| is_in("on match", it.arg(0)) && it.id != line.id)
+    {
+        cx.unconverted(
+            other.id,
+            note!("Only the first `stick` rule of a backend is converted.").affects("persistence"),
+        );
     }
     let scope = pass.scope(false);
     let (key, cond) = (scope.sample(cx, line.arg(1)), scope.condition(cx, condition));
+    if !is_http && !condition.is_empty() {
+        cx.differs(
+            line.id,
+            note!("All TCP connections persist, whatever the condition.").affects("persistence"),
+        );
+    }
     let mut persistence = match key.field() {
         Some(Field::Client) => json!({ "type": "source" }),
         _ if !is_http => {
             cx.differs(
                 line.id,
                 note!("TCP connections can persist only by the client's address, so that is used.")
-                    .affects("member"),
+                    .affects("persistence"),
             );
             json!({ "type": "source" })
         }

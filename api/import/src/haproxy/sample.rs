@@ -55,9 +55,12 @@ pub(super) fn calls(text: &str) -> Vec<Call> {
 }
 
 pub(super) fn unsupported(name: &str) -> Note {
-    match name.starts_with("lua.") {
-        true => crate::note::code(),
-        false => note!("Rules cannot compute `{}`. Use a Lua script (docs/scripts.md).", name),
+    match name {
+        _ if name.starts_with("lua.") => crate::note::code(),
+        "lower" | "upper" => {
+            note!("Rules can ignore case when they compare a value, but cannot change its case.")
+        }
+        _ => note!("Rules cannot compute `{}`. Use a Lua script (docs/scripts.md).", name),
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
     crate::defaults::describe_common(cx);
     cx.defaults.extend([
         note!("Conditions on a host name ignore its port, and a redirect to another scheme drops the port.").visible().affects("host-port"),
-        note!("Conditions also split a header at commas inside quotes.").visible(),
+        note!("Conditions also split a header at commas inside quotes.").visible().rare(),
         note!("A failed connection is always retried on another member, as with `option redispatch`."),
         note!("If connecting to the members fails, the status is 502 instead of 503, and the error page for 502 is used.").visible().affects("status:502"),
     ]);

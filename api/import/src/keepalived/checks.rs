@@ -14,38 +14,24 @@ pub(super) fn is_check(line: &Directive) -> bool {
     is_in("*_CHECK HTTP_GET SSL_GET", line.name())
 }
 
-/// Adds the monitors of the first real server that has checks, and returns their names.
-pub(super) fn monitors(cx: &mut Context<'_>, server: &Directive, name: &str) -> Value {
-    let (mut first, mut names) = (None, Vec::new());
-    for real in server.all("real_server").filter(|it| it.children().iter().any(is_check)) {
-        let mut specs = Vec::new();
-        for check in real.children().iter().filter(|it| is_check(it)) {
-            cx.spend(10 * server.children().len());
-            match self::specs(cx, [server, real, check]) {
-                Ok(list) => specs.extend(list.into_iter().map(|spec| (check.id, spec))),
-                Err(why) => cx.mark_all(check, Outcome::Unconverted, Some(&why)),
-            }
-        }
-        let own: Vec<_> = specs.iter().map(|it| it.1.clone()).collect();
-        match &first {
-            None => names.extend(
-                specs
-                    .into_iter()
-                    .map(|(id, spec)| cx.add_described("monitors", name, id, "", spec)),
+/// Adds the monitors of a real server, and returns their names.
+pub(super) fn monitors(
+    cx: &mut Context<'_>,
+    server: &Directive,
+    real: &Directive,
+    name: &str,
+) -> Vec<String> {
+    let mut names = Vec::new();
+    for check in real.children().iter().filter(|it| is_check(it)) {
+        cx.spend(10 * server.children().len());
+        match specs(cx, [server, real, check]) {
+            Ok(list) => names.extend(
+                list.into_iter().map(|spec| cx.add_described("monitors", name, check.id, "", spec)),
             ),
-            Some(first) if *first == own => {}
-            Some(_) => cx.differs(
-                real.id,
-                note!(
-                    "Monitors apply to a whole pool, so the first real server's checks are used."
-                )
-                .visible()
-                .affects("member"),
-            ),
+            Err(why) => cx.mark_all(check, Outcome::Unconverted, Some(&why)),
         }
-        first.get_or_insert(own);
     }
-    json!((!names.is_empty()).then_some(names))
+    names
 }
 
 /// The monitors for one check. Its settings are inherited from the real and the virtual server.

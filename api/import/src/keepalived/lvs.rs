@@ -38,7 +38,7 @@ pub(super) fn convert(cx: &mut Context<'_>, top: &Directive, block: &Directive) 
     };
     let name = if server["protocol"] == "udp" { format!("{name}-udp") } else { name };
     let own_port = &pairs[0].1;
-    let keeps_port = members(cx, block, own_port, &mut pool);
+    let keeps_port = members(cx, (block, &name), own_port, &mut pool);
     if server["mode"] != "nat" && (!keeps_port || pairs.iter().any(|it| it.1 != *own_port))
         || own_port.is_string()
     {
@@ -53,7 +53,6 @@ pub(super) fn convert(cx: &mut Context<'_>, top: &Directive, block: &Directive) 
             cx.differs(line.id, note!("With DR and TUN, packets keep the port {}. Port {} is used only by health checks, as in LVS.", own_port, line.arg(1)));
         }
     }
-    pool["monitors"] = checks::monitors(cx, block, &name);
     server["pool"] = json!(cx.add("pools", &name, block.id, pool));
     for mut listener in listeners(&pairs) {
         crate::address::merge(&mut listener, server.clone());
@@ -221,7 +220,12 @@ fn timeouts(cx: &mut Context<'_>, top: &Directive, server: &mut Value) {
 }
 
 /// Adds the members, and returns whether all have the virtual server's port.
-fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut Value) -> bool {
+fn members(
+    cx: &mut Context<'_>,
+    (block, name): (&Directive, &str),
+    own_port: &Value,
+    pool: &mut Value,
+) -> bool {
     let lines: Vec<_> = block.all("real_server").chain(block.all("sorry_server")).collect();
     let algorithm = block.child("lb_algo").or(block.child("lvs_sched")).map_or("", |it| it.arg(0));
     let ignores_weights = is_in("rr lc fo", algorithm);
@@ -237,7 +241,11 @@ fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut
         cx.differs(block.id, note!("The weights are scaled to the range 1 to 256."));
     }
     let (has_sorry, mut keeps_port) = (block.child("sorry_server").is_some(), true);
-    for (line, weight) in lines.into_iter().zip(weights) {
+    let monitors: Vec<_> =
+        lines.iter().map(|line| checks::monitors(cx, block, line, name)).collect();
+    let shared = monitors.iter().find(|it| !it.is_empty());
+    pool["monitors"] = json!(shared);
+    for ((line, weight), own) in lines.into_iter().zip(weights).zip(&monitors) {
         let number = port(line.arg(1))
             .unwrap_or_else(|_| if own_port.is_string() { json!(80) } else { own_port.clone() });
         if own_port.is_string() && port(line.arg(1)).is_err() {
@@ -248,13 +256,12 @@ fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut
         let member = Member::new(cx, line.arg(0), number);
         let Some(mut member) = cx.settle(line.id, member) else { continue };
         let is_sorry = line.name() == "sorry_server";
-        let has_checks = |it: &Directive| it.children().iter().any(checks::is_check);
+        member.set_monitors(own, shared);
         crate::address::merge(
             &mut member.spec,
             json!({
                 "weight": (weight != 1).then_some(weight), "priority": rank.or((has_sorry && !is_sorry).then_some(1)),
                 "connection_limit": line.child("uthreshold").and_then(|it| it.arg(0).parse::<u64>().ok()).filter(|it| *it > 0),
-                "opt_out": (!has_checks(line) && block.all("real_server").any(has_checks)).then_some(["monitors"]),
                 crate::output::ORIGIN: line.id.0,
             }),
         );

@@ -12,6 +12,7 @@ use crate::directive::{Directive, is_in};
 use crate::note::{bad_value, tuning, undefined};
 use crate::units::{duration_ms, number};
 
+const UNICAST_NETWORK: &str = "vrrp";
 const ADDRESS_MAX_COUNT: usize = 64;
 
 /// The instances that become one traffic group.
@@ -198,11 +199,12 @@ fn setting(cx: &mut Context<'_>, line: &Directive, spec: &mut Value) {
         "use_vmac" => spec["virtual_mac"] = json!(true),
         "state" | "priority" => cx.differs(line.id, note!("Nodes are preferred in the order of their names. To change that, list them in the group's `nodes`.")),
         "authentication" => cx.mark_all(line, Outcome::Converted, Some(&note!("Advertisements are signed with the cluster's key, so no password is needed."))),
-        "unicast_peer" | "unicast_src_ip" => {
-            let why = note!("The group uses multicast, which many hosting networks and clouds drop. For unicast, list each node's address in its `interfaces`, and set the group's `network` and `transport`.");
+        "unicast_peer" => {
+            merge(spec, json!({ "transport": "unicast", "network": UNICAST_NETWORK }));
+            let why = note!("The peers are the cluster's nodes. The group has no owner until each node has the network `{}` with its own address in `interfaces` (docs/high-availability.md#networks-without-multicast).", UNICAST_NETWORK);
             cx.mark_all(line, Outcome::Different, Some(&why.visible()));
         }
-        "group" | "interface" | "preempt" | "preempt_delay" | "version" | "mcast_src_ip" | "lvs_sync_daemon_interface" | "accept" | "native_ipv6" => {}
+        "group" | "interface" | "preempt" | "preempt_delay" | "version" | "mcast_src_ip" | "unicast_src_ip" | "lvs_sync_daemon_interface" | "accept" | "native_ipv6" => {}
         name if name.starts_with("virtual_ipaddress") => {}
         name if is_in("garp_* gna_* debug vmac_* promote_secondaries *strict_mode skip_check_adv_addr *_advert check_unicast_src *_tracking* kernel_rx_buf_size", name) => {
             cx.not_needed(line.id, tuning());

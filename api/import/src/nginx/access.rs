@@ -474,7 +474,7 @@ fn rate_limit(
     let limit = json!({
         "key": [rules.key_part(cx, &step, &value)?], "requests": number::<u32>(count)?, "interval_s": if unit == "m" { 60 } else { 1 },
         "burst": u64::from(burst) + 1, "status": (status != 429).then_some(status),
-        "zone": crate::output::resource_name(&format!("{name}-{burst}")), "across_policies": true,
+        "zone": crate::output::resource_name(&format!("{name}-{burst}")),
     });
     rules.push(cx, &step, json!({ "rate_limits": [limit] }));
     Ok(())

@@ -165,8 +165,13 @@ fn to_upstream(
         pass.request.set_variable(&Cond::TRUE, "proxy_host", target.authority.as_str().into());
         pass.request.set_header(&Cond::TRUE, "host", target.authority.as_str().into());
     }
+    // Routes whose scripts differ from the pool's have FastCGI settings of their own.
+    let fastcgi = protocol["fastcgi"].clone();
     let (pool, persistence) =
         upstream::pool(cx, pass.config, &pass.scope, (line, &target), protocol)?;
+    if cx.resources.spec("pools", &pool).is_some_and(|it| it["fastcgi"] != fastcgi) {
+        body["fastcgi"] = fastcgi;
+    }
     let mapping = url_mapping(cx, rules, pass, &target, &uri);
     replace_path(pass, line, &uri);
     headers::request(cx, rules, pass, module, &mut body);

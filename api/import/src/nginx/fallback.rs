@@ -18,6 +18,9 @@ use crate::policy::{Cond, Expr, Field, Rules, Step, Url};
 
 const ASSETS: &str = r"(?i)\.(?:css|m?js|map|wasm|png|jpe?g|gif|svg|ico|webp|avif|woff2?|[ot]tf|eot|mp[34]|webm|ogg|txt)$";
 
+/// Parts of the names that `try_files` gets only so that it fails, without their hyphens and underscores.
+const NO_FILE: [&str; 3] = ["/dev/null", "nonexist", "notexist"];
+
 /// A search for a file.
 #[derive(Clone)]
 pub(super) struct Lookup<'p, 'a> {
@@ -100,7 +103,17 @@ fn search<'a>(
 ) {
     let paths = files::try_paths(cx, pass);
     // `try_files /nonexistent @name` is the usual way to jump to a location.
-    let is_jump = paths.iter().all(|it| !it.contains("${path}") && !it.contains(".htm"));
+    let is_jump =
+        paths.iter().all(|it| NO_FILE.iter().any(|part| it.replace(['-', '_'], "").contains(part)));
+    if let (true, Fallback::Target(id, _)) =
+        (is_jump && paths.iter().any(|it| it != "/dev/null"), fallback)
+    {
+        cx.differs(
+            *id,
+            note!("The file is assumed not to exist, so every request goes to the fallback.")
+                .rare(),
+        );
+    }
     let located = if is_jump && matches!(fallback, Fallback::Target(..)) || paths.is_empty() {
         None
     } else {

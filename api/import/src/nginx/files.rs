@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::content;
 use super::location::{Pass, Selector, selector};
+use super::{content, links};
 use crate::address::{merge, push};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
@@ -100,8 +100,10 @@ pub(super) fn settings(cx: &mut Context<'_>, pass: &Pass<'_, '_>, root: &str) ->
     if precompressed.is_some() {
         crate::defaults::describe_compression(cx);
     }
+    let targets = links::targets(cx, pass, root);
     let mut filter = json!({
         "root": root,
+        "symlink_targets": (!targets.is_empty()).then_some(targets),
         "directory_listing": scope.enabled(cx, "autoindex").map(|_| true),
         "precompressed": precompressed.map(|_| true),
         "default_content_type": scope.take(cx, "default_type").map(|it| it.arg(0)).filter(|it| *it != "application/octet-stream"),

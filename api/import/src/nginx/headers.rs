@@ -13,6 +13,10 @@ use crate::policy::{Cond, Edit, Expr, Field, Rules, Side, Step, edit_header};
 /// The statuses that `add_header` applies to without `always`.
 const USUAL_STATUSES: [u16; 10] = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 
+/// The variable that is set once rules for the whole server have changed the response headers.
+const ARE_SHARED: &str = "#shared-headers";
+const DIRECTIVES: &str = "add_header more_set_headers more_clear_headers";
+
 /// A change of a response header, for the listed statuses or for all.
 struct Change<'a> {
     line: &'a Directive,
@@ -23,6 +27,9 @@ struct Change<'a> {
 
 fn changes<'a>(cx: &mut Context<'_>, pass: &Pass<'_, 'a>) -> Vec<Change<'a>> {
     let mut list = Vec::new();
+    if pass.request.variables.contains_key(ARE_SHARED) {
+        return list;
+    }
     for line in pass.scope.list(&["add_header"]) {
         cx.converted(line.id);
         // The cache and the authentication filter send these themselves.
@@ -61,6 +68,33 @@ fn changes<'a>(cx: &mut Context<'_>, pass: &Pass<'_, 'a>) -> Vec<Change<'a>> {
         }
     }
     list
+}
+
+/// Adds the rules for a server's response headers, if all of its locations inherit them with the same values.
+pub(super) fn share(cx: &mut Context<'_>, rules: &mut Rules, pass: &mut Pass<'_, '_>) {
+    let blocks = pass.server.block.children().iter().filter(|it| it.block.is_some());
+    let inner: Vec<_> = blocks.flat_map(Directive::descendants).collect();
+    let lines: Vec<_> = DIRECTIVES.split(' ').flat_map(|it| pass.scope.everywhere(it)).collect();
+    let outer = pass.scope.0.iter().flat_map(|it| &it.lines);
+    let hidden: Vec<_> =
+        outer.chain(&inner).filter(|it| it.name().ends_with("_hide_header")).collect();
+    let is_fixed = |line: &&Directive| {
+        let text = line.args().join(" ").to_ascii_lowercase();
+        // Later rules set these headers too.
+        let is_contested = ["cache-control", "content-type", "expires", "location", "set-cookie"]
+            .iter()
+            .any(|it| text.starts_with(it))
+            || hidden.iter().any(|it| text.contains(&it.arg(0).to_ascii_lowercase()));
+        !text.contains('$') && !is_contested
+    };
+    if cx.spend(inner.len())
+        && lines.iter().all(is_fixed)
+        && !inner.iter().any(|it| is_in(DIRECTIVES, it.name()))
+    {
+        let list = changes(cx, pass);
+        edit(cx, rules, pass, "static", list, None);
+        pass.request.set_variable(&Cond::TRUE, ARE_SHARED, "1".into());
+    }
 }
 
 /// The arguments of a directive of the headers-more module.

@@ -6,7 +6,7 @@ use crate::directive::{Directive, is_in};
 use crate::note::{Note, code, logging, no_equivalent, status_page, tuning};
 
 /// Directives that are converted where they have an effect.
-const HANDLED: &str = "http stream server location upstream if limit_except include listen server_name set return rewrite \
+const HANDLED: &str = "disable_symlinks http stream server location upstream if limit_except include listen server_name set return rewrite \
     break root alias index try_files autoindex internal default_type charset expires add_header error_page allow deny \
     satisfy auth_basic auth_basic_user_file auth_request auth_request_set valid_referers limit_req limit_req_zone \
     limit_req_status limit_req_dry_run limit_conn limit_conn_zone limit_conn_status client_max_body_size client_body_timeout \

@@ -1,18 +1,18 @@
-//! Makes a virtual server for each port, from the `server` blocks that listen on it.
-
-use std::collections::{HashMap, HashSet};
+//! Makes a virtual server for each port, and a site for each `server` block that listens on it.
 
 use serde_json::{Value, json};
 
+use super::hosts::{self, Group};
 use super::location::{self, Pass};
-use super::variables::{host_patterns, precedence, set_captures};
+use super::variables::{host_patterns, set_captures};
 use super::{Config, Scope, client, settings, ssl};
-use crate::address::{listen_address, port, split_port};
-use crate::context::{Context, Id, has_marker};
+use crate::address::{listen_address, merge, port, split_port};
+use crate::context::{Context, has_marker};
 use crate::directive::Directive;
 use crate::note::{Converted, no_equivalent};
 use crate::policy::regex::Regex;
-use crate::policy::{Cond, Expr, Field, Pattern, Request, Rules, Step};
+use crate::policy::{Cond, Field, Pattern, Request, Rules, Step};
+use crate::site::{Draft, Sites};
 
 /// A `server` block.
 pub(super) struct Server<'a> {
@@ -64,8 +64,8 @@ pub(super) fn convert(cx: &mut Context<'_>, config: &Config<'_>) {
         };
         let lines: Vec<_> = server.scope.own("listen").collect();
         for line in if lines.is_empty() { vec![&implied] } else { lines } {
-            let Some(key) =
-                cx.settle(line.id, address(line.arg(0))).filter(|_| cx.spend(sockets.len()))
+            let text = crate::address::resolved(cx, line.id, line.arg(0));
+            let Some(key) = cx.settle(line.id, address(&text)).filter(|_| cx.spend(sockets.len()))
             else {
                 continue;
             };
@@ -87,9 +87,11 @@ pub(super) fn convert(cx: &mut Context<'_>, config: &Config<'_>) {
             None => groups.push((json!({ "addresses": [address], "ports": [port] }), socket)),
         }
     }
+    let mut sites = Sites::default();
     for (listener, socket) in groups {
-        virtual_server(cx, config, &servers, socket, listener);
+        virtual_server(cx, config, (&servers, socket), listener, &mut sites);
     }
+    sites.finish(cx);
 }
 
 impl Socket {
@@ -129,6 +131,29 @@ impl<'a> Server<'a> {
         Self { block, scope, names, first_name }
     }
 
+    /// Its requests on `socket`, whose virtual server has the fields in `spec`.
+    fn request(&self, cx: &mut Context<'_>, socket: &Socket, spec: &Value) -> Request {
+        let mut request = Request::new(socket.flags.contains("ssl"), spec);
+        if !socket.flags.contains("proxy_protocol")
+            && self.block.descendants().iter().any(|it| it.name() == "set_real_ip_from")
+            || spec["http"]["trusted_proxies"].is_array()
+        {
+            let trusted = spec["http"]["trusted_proxies"].as_array().into_iter().flatten();
+            let trusted: Vec<_> = trusted.filter_map(Value::as_str).collect();
+            request.variables.insert(client::TRUSTED.to_owned(), trusted.join(" ").as_str().into());
+            client::identify(cx, &self.scope, &mut request);
+        }
+        request.set_variable(&Cond::TRUE, "server_name", self.first_name.into());
+        for name in self.scope.own("server_name").flat_map(Directive::args) {
+            if let Some(pcre) = name.strip_prefix('~')
+                && let Ok(regex) = name_regex(pcre)
+            {
+                set_captures(&mut request, &Cond::TRUE, &Field::Host.into(), &regex);
+            }
+        }
+        request
+    }
+
     /// Its first name, for the names of resources and rules.
     pub(super) fn label(&self) -> &str {
         let name = self.first_name.trim_start_matches(['*', '.']);
@@ -139,18 +164,15 @@ impl<'a> Server<'a> {
 fn virtual_server<'a>(
     cx: &mut Context<'_>,
     config: &Config<'a>,
-    all: &[Server<'a>],
-    socket: &Socket,
+    (all, socket): (&[Server<'a>], &Socket),
     mut spec: Value,
+    sites: &mut Sites,
 ) {
     let default = &all[socket.default.unwrap_or(socket.servers[0])];
     let servers: Vec<_> = socket.servers.iter().map(|it| &all[*it]).collect();
-    let (is_tls, id) = (socket.flags.contains("ssl"), default.block.id);
+    let (is_tls, port) = (socket.flags.contains("ssl"), spec["ports"][0].clone());
     let protocol = if is_tls { "https" } else { "http" };
-    let is_named = servers.len() == 1 && default.label() != "default";
-    let port = spec["ports"][0].as_u64().map_or(String::new(), |it| it.to_string());
-    let name = format!("{}-{port}", if is_named { default.label() } else { protocol });
-    spec["protocol"] = json!(protocol);
+    merge(&mut spec, json!({ "protocol": protocol, "sites_only": true }));
     settings::of_listener(
         cx,
         default,
@@ -161,83 +183,30 @@ fn virtual_server<'a>(
     if is_tls {
         spec["http"]["http2"] = json!((!socket.flags.contains("http2")).then_some(false));
         spec["http"]["http3"] = json!(socket.flags.contains("quic").then_some(true));
-        ssl::listener(cx, default, &servers, &mut spec);
+        spec["tls"] = ssl::of_port(cx, default);
     }
-    let mut rules = Rules::default();
-    for (server, cond) in selection(cx, &servers, default) {
-        cx.converted(server.block.id);
-        let mut request = Request::new(is_tls, &spec);
-        if !socket.flags.contains("proxy_protocol")
-            && server.block.descendants().iter().any(|it| it.name() == "set_real_ip_from")
-            || spec["http"]["trusted_proxies"].is_array()
-        {
-            let trusted = spec["http"]["trusted_proxies"].as_array().into_iter().flatten();
-            let trusted: Vec<_> = trusted.filter_map(Value::as_str).collect();
-            request.variables.insert(client::TRUSTED.to_owned(), trusted.join(" ").as_str().into());
-            client::identify(cx, &server.scope, &mut request);
+    let mut drafts = Vec::new();
+    for Group { domains, members } in hosts::groups(cx, &servers, default) {
+        let mut rules = Rules::default();
+        for (server, cond) in &members {
+            cx.converted(server.block.id);
+            let request = server.request(cx, socket, &spec);
+            let label = if members.len() > 1 { server.label() } else { "" };
+            let pass = Pass::new(config, server, request, Step::new(server.block.id, label, cond));
+            location::server(cx, &mut rules, pass, &mut spec);
         }
-        request.set_variable(&Cond::TRUE, "server_name", server.first_name.into());
-        for name in server.scope.own("server_name").flat_map(Directive::args) {
-            if let Some(pcre) = name.strip_prefix('~')
-                && let Ok(regex) = name_regex(pcre)
-            {
-                set_captures(&mut request, &Cond::TRUE, &Field::Host.into(), &regex);
-            }
-        }
-        let label = if servers.len() > 1 { server.label() } else { "" };
-        let pass = Pass::new(config, server, request, Step::new(server.block.id, label, &cond));
-        location::server(cx, &mut rules, pass, &mut spec);
+        let members: Vec<_> = members.into_iter().map(|it| it.0).collect();
+        let Some(main) = members.last() else { continue };
+        let tls = is_tls.then(|| ssl::of_site(cx, &members, default, &domains));
+        drafts.push(Draft {
+            id: main.block.id,
+            name: main.label().to_owned(),
+            domains,
+            rules,
+            tls,
+        });
     }
-    spec["policies"] = json!(rules.finish(cx, &name, id).map(|it| [it]));
-    cx.add("virtual_servers", &name, id, spec);
-}
-
-/// The servers in the order of their rules, each with the hosts that it gets among those that earlier ones leave.
-fn selection<'s, 'a>(
-    cx: &mut Context<'_>,
-    servers: &[&'s Server<'a>],
-    default: &'s Server<'a>,
-) -> Vec<(&'s Server<'a>, Cond)> {
-    let host = Expr::from(Field::Host);
-    let mut seen = HashSet::new();
-    let mut names: HashMap<Id, Vec<&Pattern>> = HashMap::new();
-    for server in servers {
-        let own: Vec<_> = server.names.iter().filter(|it| seen.insert(*it)).collect();
-        if own.is_empty() && !std::ptr::eq(*server, default) {
-            cx.differs(server.block.id, note!("Other servers on this port have all of its names, so it gets no requests there."));
-        }
-        names.insert(server.block.id, own);
-    }
-    let mut ordered: Vec<_> =
-        servers.iter().copied().filter(|it| !std::ptr::eq(*it, default)).collect();
-    ordered.sort_by_key(|it| names[&it.block.id].iter().map(|name| precedence(name)).max());
-    let mut list = Vec::new();
-    for (at, server) in ordered.iter().enumerate() {
-        let mut own = Vec::new();
-        for name in &names[&server.block.id] {
-            let mut taken = Vec::new();
-            if !matches!(name, Pattern::Exact(_)) && cx.spend(seen.len()) {
-                let later =
-                    ordered[at + 1..].iter().chain([&default]).flat_map(|it| &names[&it.block.id]);
-                let overlaps = |other: &Pattern| match (other, name) {
-                    (Pattern::Exact(it), _) | (Pattern::Suffix(it), Pattern::Suffix(_)) => {
-                        name.accepts(it, false)
-                    }
-                    _ => true,
-                };
-                taken.extend(
-                    later
-                        .filter(|it| precedence(it) < precedence(name) && overlaps(it))
-                        .map(|it| Pattern::clone(it)),
-                );
-            }
-            own.push(
-                host.matches(Pattern::clone(name)).and(&Cond::matches(&host, taken, false).not()),
-            );
-        }
-        list.push((*server, Cond::any(own)));
-    }
-    list.retain(|it| it.1 != Cond::FALSE);
-    list.push((default, Cond::TRUE));
-    list
+    let name = format!("{protocol}-{}", port.as_u64().map_or(String::new(), |it| it.to_string()));
+    let name = cx.add_described("virtual_servers", &name, default.block.id, "", spec);
+    drafts.into_iter().for_each(|draft| sites.add(cx, draft, (&name, &port)));
 }

@@ -12,7 +12,7 @@ use super::fallback::Lookup;
 use super::listen::Server;
 use super::pcre::Pcre;
 use super::variables::set_captures;
-use super::{Config, Scope, access, client, script, settings};
+use super::{Config, Scope, access, client, headers, script, settings};
 use crate::context::{Context, Id};
 use crate::directive::Directive;
 use crate::note::Converted;
@@ -87,6 +87,7 @@ pub(super) fn server(
 ) {
     access::connection_limits(cx, &pass, spec);
     settings::apply(cx, rules, &mut pass);
+    headers::share(cx, rules, &mut pass);
     script::run(cx, rules, pass);
 }
 

@@ -87,6 +87,44 @@ fn search_again(cx: &mut Context<'_>, rules: &mut Rules, mut pass: Pass<'_, '_>)
     pass.dispatch(cx, rules);
 }
 
+/// Whether routing can start over for a rewritten request, which spares a copy of every location that it can reach.
+///
+/// The routes then treat it as if the client had sent the new path, so nothing may depend on what happened before.
+fn can_rematch(pass: &Pass<'_, '_>) -> bool {
+    let (server, path) = (pass.server.block, &pass.request.path);
+    let is_first = pass.redirect_count == 0 && pass.lookup.is_none() && pass.if_missing.is_none();
+    let is_assigned =
+        pass.location.is_some_and(|it| it.descendants().iter().any(|it| it.name() == "set"));
+    let mentions = |line: &Directive, names: &[&str]| {
+        line.words.iter().any(|word| names.iter().any(|it| word.contains(it)))
+    };
+    let sees_origin = |line: &&Directive| {
+        line.name() == "internal"
+            || mentions(line, &["request_uri"]) && line.arg(0) != "REQUEST_URI"
+    };
+    // nginx runs the server's own directives only once.
+    let would_run_again = |line: &&Directive| match line.name() {
+        "rewrite" => Pcre::new(line.arg(0), false).map_or(true, |it| it.test(path) != Cond::FALSE),
+        _ => {
+            mentions(line, &["uri", "arg", "query_string", "request_filename"])
+                && is_in("if set", line.name())
+        }
+    };
+    let own = server
+        .children()
+        .iter()
+        .filter(|it| is_in(SCRIPT, it.name()))
+        .flat_map(Directive::descendants);
+    let maps = pass.config.maps.values().flat_map(|it| it.descendants());
+    is_first
+        && !is_assigned
+        && path.constant().is_none()
+        && path.cases(1).is_some()
+        && !own.collect::<Vec<_>>().iter().any(would_run_again)
+        && !server.descendants().iter().chain(&pass.scope.0[0].lines).any(sees_origin)
+        && !maps.into_iter().any(|it| mentions(it, &["uri", "arg", "query_string"]))
+}
+
 impl<'p, 'a> Script<'_, 'p, 'a> {
     fn covers(&self, cond: &Cond) -> bool {
         self.pass.step.and(&cond.assuming(false).not()).when == Cond::FALSE
@@ -246,6 +284,8 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
             pass.request.set_variable(&Cond::TRUE, content::IS_REWRITTEN, "1".into());
             pass.step.name.clone_from(&self.pass.step.name);
             self.go_on(cx, &pass);
+        } else if cx.spend(10 * pass.server.block.children().len()) && can_rematch(&pass) {
+            self.rules.rematch(cx, &pass.step, &pass.request)?;
         } else {
             search_again(cx, self.rules, pass);
         }

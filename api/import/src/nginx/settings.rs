@@ -7,35 +7,51 @@ use super::location::Pass;
 use super::{Scope, files, waf};
 use crate::address::{merge, push};
 use crate::context::Context;
+use crate::directive::is_in;
 use crate::networks::network;
+use crate::note::Note;
 use crate::policy::{Cond, Rules, Step};
 use crate::units::size;
 
 /// Stands for `client_max_body_size 0` where an outer block sets a limit.
 const UNLIMITED_BYTES: u64 = 1 << 40;
+/// The limit of `http.buffering.request_max_bytes`.
+const BUFFER_MAX_BYTES: u64 = 64 << 20;
 
 pub(super) fn describe_defaults(cx: &mut Context<'_>) {
     crate::defaults::describe_common(cx);
-    cx.defaults.extend([
-        note!("Ballast passes the member's Server and Date headers on, and adds no Server header of its own.").visible().affects("response-header:server"),
-        note!("Request headers with underscores in their names reach the members, unless they could be mistaken for one that a rule sets.").affects("request-header:*_*"),
-        note!("Members are reached with HTTP/1.1 and keep-alive. Bodies are streamed, unless you set `http.buffering`."),
-        note!("WebSockets work in every location.").visible().affects("upgrade"),
-        note!("Redirects to a path have a relative Location header.").visible(),
-note!("In a regular expression, `$` does not match before a line feed (`%0A`) at the end of a path.").visible(),
-note!("Request headers can be longer than nginx's 8 KiB. To limit them, set `http.header_max_bytes`."),
-note!("`proxy_redirect` becomes `url_mapping`, which also maps Content-Location and WebDAV's Destination. Remove it for a WebDAV server that checks the host.").visible(),
-note!("An `if` that only sets variables does not turn off `try_files` or the settings of an earlier `if`, as it does in nginx.").visible(),
-note!("An error page gets the response headers of the request's location, and not those of its own.").visible(),
-note!("TRACE requests reach the members, a path with a backslash gets 400, and chunked request bodies stay chunked.").visible(),
-note!("X-Accel-Redirect works only for `internal` prefix locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible(),
-note!("Members get the path as the client encoded it, even if `proxy_pass` has a path.").visible(),
-    ]);
+    let has = |name: &str| {
+        cx.records.iter().any(|it| it.text.split([' ', ';', '(']).next() == Some(name))
+    };
+    let proxies = has("proxy_pass") || cx.resources.mention("sites", "\"pool\"");
+    let rare_unless = |matters: bool, note: Note| if matters { note } else { note.rare() };
+    let notes = [
+        rare_unless(proxies, note!("Ballast passes the member's Server and Date headers on, and adds no Server header of its own.").visible().affects("response-header:server")),
+        rare_unless(proxies, note!("Where the original sets none, Ballast's timeouts apply: 3 seconds to connect to a member, 10 seconds for the request headers, and 1 hour for an idle WebSocket.")),
+        rare_unless(has("error_page"), note!("An error page gets the response headers of the request's location, and not those of its own.").visible()),
+        rare_unless(has("internal"), note!("X-Accel-Redirect works only for `internal` prefix locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible()),
+        rare_unless(has("if") && has("try_files"), note!("An `if` that only sets variables does not turn off `try_files` or the settings of an earlier `if`, as it does in nginx.").visible()),
+        note!("Request headers with underscores in their names reach the members, unless they could be mistaken for one that a rule sets.").rare().affects("request-header:*_*"),
+        note!("Members are reached with HTTP/1.1 and keep-alive. Bodies are streamed, unless you set `http.buffering`.").rare(),
+        note!("WebSockets work in every location.").visible().rare().affects("upgrade"),
+        note!("Redirects to a path have a relative Location header.").visible().rare(),
+        note!("In a regular expression, `$` does not match before a line feed (`%0A`) at the end of a path.").visible().rare(),
+        note!("Request headers can be longer than nginx's 8 KiB. To limit them, set `http.header_max_bytes`.").rare(),
+        note!("`proxy_redirect` becomes `url_mapping`, which also maps Content-Location and WebDAV's Destination. Remove it for a WebDAV server that checks the host.").visible().rare(),
+        note!("TRACE requests reach the members, a path with a backslash gets 400, and chunked request bodies stay chunked.").visible().rare(),
+        note!("Members get the path as the client encoded it, even if `proxy_pass` has a path.").visible().rare(),
+    ];
+    cx.defaults.extend(notes);
     if !cx.node.directories.is_empty() {
         let why = note!(
-            "Static files have Ballast's media types and ETags. Dotfiles and PHP source are never sent, and a directory without an index gets 404. Methods other than GET and HEAD get 405 for a file or directory, and 404 for a missing one."
+            "Static files have Ballast's media types and ETags. Dotfiles and PHP source are never sent. A directory without an index counts as a missing file, and does not get 403. Methods other than GET and HEAD get 405 for a file or directory, and 404 for a missing one."
         );
         cx.defaults.push(why.visible().affects("static-files"));
+        let is_elsewhere = cx.node.directories.iter().any(|it| cx.files.source.list(it).is_none());
+        let why = note!(
+            "Symbolic links that leave the root are not followed, unless `symlink_targets` lists their targets (docs/static-files.md#symbolic-links-out-of-the-root)."
+        );
+        cx.defaults.push(rare_unless(is_elsewhere, why.visible()));
     }
 }
 
@@ -58,8 +74,8 @@ pub(super) fn of_listener(
     merge(
         &mut http,
         json!({
-            "header_timeout_ms": scope.timeout_ms(cx, "client_header_timeout").unwrap_or(60_000),
-            "body_idle_timeout_ms": 60_000, "response_idle_timeout_ms": 60_000, "tunnel_idle_timeout_ms": 60_000,
+            "header_timeout_ms": scope.timeout_ms(cx, "client_header_timeout"),
+            "body_idle_timeout_ms": 60_000, "buffering": buffering(servers),
         }),
     );
     match scope.take(cx, "keepalive_timeout").map(|it| it.arg(0)) {
@@ -97,6 +113,23 @@ pub(super) fn of_listener(
             cx.converted(line.id);
         }
     }
+}
+
+/// FastCGI and uwsgi need the length of a body, so a chunked upload has to fit in the buffer.
+fn buffering(servers: &[&Server<'_>]) -> Option<Value> {
+    let limits = servers.iter().flat_map(|server| {
+        let mut lines = server.block.descendants();
+        let needs_length = lines.iter().any(|it| is_in("fastcgi_pass uwsgi_pass", it.name()));
+        lines.extend(server.scope.peek("client_max_body_size"));
+        lines.into_iter().filter(move |it| needs_length && it.name() == "client_max_body_size")
+    });
+    let limits = limits
+        .filter_map(|it| size(it.arg(0)).ok())
+        .map(|it| if it == 0 { UNLIMITED_BYTES } else { it });
+    let bytes = limits.max().filter(|it| *it > 1 << 20)?.min(BUFFER_MAX_BYTES);
+    Some(
+        json!({ "request_max_bytes": bytes, "connection_max_bytes": (bytes > 4 << 20).then_some(bytes) }),
+    )
 }
 
 /// The proxies whose word on the client's address counts.

@@ -2,75 +2,51 @@
 
 use serde_json::{Value, json};
 
-use super::Scope;
 use super::listen::Server;
-use crate::address::push;
+use super::{Scope, certbot};
+use crate::address::merge;
 use crate::context::{Context, Id};
-use crate::policy::{Pattern, server_name};
 use crate::tls;
 
-/// Sets the certificates and TLS settings of a virtual server.
-pub(super) fn listener(
-    cx: &mut Context<'_>,
-    default: &Server<'_>,
-    servers: &[&Server<'_>],
-    spec: &mut Value,
-) {
+/// The TLS settings of a virtual server, which its default server decides. Client certificates belong to the sites.
+pub(super) fn of_port(cx: &mut Context<'_>, default: &Server<'_>) -> Value {
     let mut settings = of_server(cx, &default.scope);
-    let others = servers.iter().filter(|it| !std::ptr::eq(**it, default));
-    let (mut certificates, mut by_name) = (Vec::<(String, Vec<String>)>::new(), Value::Null);
-    for server in [&default].into_iter().chain(others) {
-        let names: Vec<_> = server.names.iter().filter_map(server_name).collect();
-        cx.spend(certificates.len());
-        for name in self::certificates(cx, &server.scope) {
-            match certificates.iter_mut().find(|it| it.0 == name) {
-                Some(known) => known.1.extend(names.iter().cloned()),
-                None => certificates.push((name, names.clone())),
-            }
+    settings["client_auth"] = Value::Null;
+    tls::tidy(settings)
+}
+
+/// The TLS fields of the site that has these servers.
+pub(super) fn of_site(
+    cx: &mut Context<'_>,
+    servers: &[&Server<'_>],
+    default: &Server<'_>,
+    domains: &[String],
+) -> Value {
+    let (mut site, mut names) = (json!({}), Vec::new());
+    for (i, server) in servers.iter().rev().enumerate() {
+        let client_auth = of_server(cx, &server.scope)["client_auth"].clone();
+        if i == 0 {
+            site["client_auth"] = client_auth;
+        } else if client_auth != site["client_auth"] {
+            site["enabled"] = json!(false);
+            cx.denied(server.block.id, note!("Client certificates cannot be set up for these server names alone, so the default site is disabled."));
         }
-        let own = of_server(cx, &server.scope);
-        if own["client_auth"] == settings["client_auth"] {
+        // Without a certificate, the handshake fails.
+        if server.scope.enabled(cx, "ssl_reject_handshake").is_some() {
             continue;
         }
-        let named = server.names.iter().filter(|it| **it != Pattern::Exact(String::new()));
-        if names.len() < named.count() && !own["client_auth"].is_null() {
-            spec["enabled"] = json!(false);
-            cx.denied(server.block.id, note!("Client certificates cannot be required for these server names, so the virtual server is disabled."));
-        } else if !names.is_empty() {
-            push(
-                &mut by_name,
-                json!({ "server_names": names, "tls": if own.is_null() { json!({}) } else { own } }),
-            );
-        }
+        let scope = if server.scope.peek("ssl_certificate").is_some() {
+            &server.scope
+        } else {
+            &default.scope
+        };
+        let own = certificates(cx, scope);
+        let own = if own.is_empty() { vec![missing_certificate(cx, server.block.id)] } else { own };
+        names.extend(own.into_iter().filter(|it| !names.contains(it)).collect::<Vec<_>>());
+        merge(&mut site, json!({ "acme": certbot::renewal(cx, scope, domains) }));
     }
-    if let Some(line) = default.scope.enabled(cx, "ssl_reject_handshake") {
-        let why = note!("A client that sends no server name still completes the handshake.");
-        cx.differs(line.id, why.visible().affects("handshake"));
-        settings["unknown_name"] = json!("refuse");
-    }
-    settings["by_name"] = by_name;
-    spec["tls"] = tls::tidy(settings);
-    if certificates.is_empty() {
-        certificates.push((missing_certificate(cx, default.block.id), Vec::new()));
-    }
-    let has_several = certificates.len() > 1;
-    for (name, mut names) in certificates {
-        // nginx selects a certificate by the server's names, and Ballast by the certificate's, unless names are listed.
-        if let Some(certificate) =
-            cx.resources.spec("certificates", &name).filter(|_| has_several && !names.is_empty())
-        {
-            names.extend(
-                certificate["server_names"]
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|it| Some(it.as_str()?.to_owned())),
-            );
-            certificate["server_names"] =
-                json!(names.into_iter().collect::<std::collections::BTreeSet<_>>());
-        }
-        push(&mut spec["certificates"], json!(name));
-    }
+    site["certificates"] = json!((!names.is_empty()).then_some(names));
+    site
 }
 
 pub(super) fn missing_certificate(cx: &mut Context<'_>, id: Id) -> String {

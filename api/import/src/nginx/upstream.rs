@@ -73,7 +73,7 @@ pub(super) fn add_unused(cx: &mut Context<'_>, config: &Config<'_>, block: &Dire
 }
 
 /// The name of the target's pool, and the persistence that its upstream asks for. `protocol` has further fields of the
-/// pool; targets that differ in them get separate pools.
+/// pool; targets that differ in them get separate pools, except for their FastCGI settings.
 pub(super) fn pool(
     cx: &mut Context<'_>,
     config: &Config<'_>,
@@ -92,7 +92,8 @@ pub(super) fn pool(
             json!(if target.module == "grpc" { "http2" } else { &target.module });
     }
     let name = target.socket.as_deref().map_or(target.authority.as_str(), crate::files::stem);
-    let key = format!("{} {:?} {protocol}", target.authority, target.socket);
+    let (tls, uwsgi) = (&protocol["tls"], &protocol["uwsgi"]);
+    let key = format!("{} {} {:?} {tls} {uwsgi}", target.module, target.authority, target.socket);
     let mut spec = protocol;
     let persistence = match (block, &target.socket) {
         (Some(block), _) => from_block(cx, config, block, &mut spec),
@@ -107,7 +108,7 @@ pub(super) fn pool(
                     || host.contains('_') && !host.contains('.')) =>
         {
             // The pool has no members, so that the rules are complete when the upstream is added.
-            cx.unconverted(line.id, undefined(host));
+            cx.unconverted(line.id, undefined(host).affects("status:503"));
             Value::Null
         }
         (None, None) => {
@@ -170,7 +171,7 @@ fn connections(
     block: Option<&Directive>,
 ) -> Value {
     let name = |suffix: &str| format!("{module}_{suffix}");
-    let mut spec = json!({ "connect_timeout_ms": scope.timeout_ms(cx, &name("connect_timeout")).unwrap_or(60_000) });
+    let mut spec = json!({ "connect_timeout_ms": scope.timeout_ms(cx, &name("connect_timeout")) });
     if let Some(line) = scope.enabled(cx, "proxy_bind") {
         let address = line.arg(0).parse::<std::net::IpAddr>().map_err(|_| {
             note!("Transparent proxying needs the kernel mode nat (docs/packets.md).")

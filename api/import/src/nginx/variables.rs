@@ -196,11 +196,7 @@ impl Variables<'_, '_> {
                     Expr::from(Field::Certificate("fingerprint")).matches(Pattern::Present);
                 Expr::when("client_verify", &is_verified, "SUCCESS".into(), "NONE".into())
             }
-            "proxy_add_x_forwarded_for" => {
-                let sent = header("x-forwarded-for");
-                let joined = Expr::concat([sent.clone(), ", ".into(), Field::Client.into()]);
-                Expr::when("forwarded_for", &sent.is_set(), joined, Field::Client.into())
-            }
+            "proxy_add_x_forwarded_for" => Field::ForwardedFor.into(),
             "document_root" | "realpath_root" if self.depth < MAP_MAX_DEPTH => {
                 let root =
                     self.scope.list(&["root", "alias"]).pop().inspect(|it| cx.converted(it.id));
@@ -229,7 +225,8 @@ impl Variables<'_, '_> {
                 Some(("http", rest)) => header(rest),
                 Some(("cookie", _)) => Field::Cookie(written["cookie_".len()..].to_owned()).into(),
                 Some(("arg", _)) => request.parameter(&written["arg_".len()..]),
-                _ => unsupported(name).into(),
+                _ if is_builtin(name) || self.config.maps.contains_key(name) => unsupported(name).into(),
+                _ => note!("`{}` is not defined in these files, or comes from a module that Ballast lacks. If a file defines it, import that too.", format!("${name}")).into(),
             },
         }
     }

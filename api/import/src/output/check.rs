@@ -29,6 +29,8 @@ const GUARDS: [&str; 10] = [
     "waf",
 ];
 
+const RULE_LISTS: [&str; 3] = ["protections", "routes", "rules"];
+
 /// The stand-ins for files and variables, by their pointers.
 type Placeholders = BTreeSet<String>;
 
@@ -49,7 +51,11 @@ pub(super) fn repair(cx: &mut Context<'_>, document: &mut Value) {
         for (path, error) in errors.into_iter().rev() {
             let path: Vec<_> = path.iter().map(|it| it.1.as_str()).collect();
             let unit =
-                pointer(&path[..path.len().min(if path.get(3) == Some(&"rules") { 5 } else { 4 })]);
+                pointer(
+                    &path[..path.len().min(
+                        if path.get(3).is_some_and(|it| RULE_LISTS.contains(it)) { 5 } else { 4 },
+                    )],
+                );
             if unit != last_unit && !last_unit.starts_with(&format!("{unit}/")) {
                 take_out(cx, document, (&path, &error), &mut reasons);
             }
@@ -84,11 +90,25 @@ fn take_out(
     });
     let why = why.clone();
     let is_guard = path.iter().skip(3).any(|it| GUARDS.contains(it));
-    let is_rule = path.first() == Some(&"policies") && path.len() > 4 && path[3] == "rules";
+    let is_in_list =
+        matches!(path, ["policies" | "sites", _, _, list, ..] if RULE_LISTS.contains(list));
+    let is_rule = is_in_list && path.len() > 4;
     let whole = document.pointer_mut(&pointer(&path[..if is_rule { 5 } else { 2 }]));
     let Some(whole) = whole else { return };
     let mut length = path.len();
-    if is_rule
+    if is_rule && path[3] == "protections" {
+        let mut protection = json!({ "name": whole["name"], "deny": true, ORIGIN: id.0 });
+        for selector in ["routes", "when"].into_iter().filter(|it| path.get(5) != Some(it)) {
+            crate::address::merge(&mut protection, json!({ selector: whole[selector] }));
+        }
+        *whole = protection;
+        return cx.denied(id, why);
+    } else if path[0] == "sites" && !is_rule && (is_guard || is_in_list) {
+        let spec = &whole["spec"];
+        whole["spec"] = json!({ "domains": spec["domains"], "virtual_servers": spec["virtual_servers"], "routes": [denial(cx, id)] });
+        whole["spec"]["routes"][0]["name"] = json!("unconverted");
+        return cx.denied(id, why);
+    } else if is_rule
         && (is_guard
             || whole[RESTRICTS] == true
             || path.get(5) == Some(&"variables") && !whole["when"].is_null())
@@ -101,7 +121,9 @@ fn take_out(
         );
         *whole = rule;
         return cx.denied(id, why);
-    } else if is_rule && path.get(5) == Some(&"action") {
+    } else if is_rule && (path.get(5) == Some(&"action") || path.get(5) == Some(&"fastcgi")) {
+        // The pool's own FastCGI settings could run other scripts.
+        whole.as_object_mut().and_then(|it| it.remove("fastcgi"));
         // Later rules are not meant for these requests.
         whole["action"] = json!({ "respond": { "status": 503 } });
         return cx.unconverted(id, why);

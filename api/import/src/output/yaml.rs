@@ -11,9 +11,9 @@ use crate::context::{Context, Id};
 
 const LINE_MAX_CHARS: usize = 110;
 /// Fields in the order in which they are written. `*` stands for all others, in alphabetical order.
-const ORDER: &str = "virtual_servers name description labels type enabled protocol mode address host path port \
-    addresses ports port_ranges when status scheme from pattern to value policies pool rules pools * members dns_members \
-    action spec";
+const ORDER: &str = "name description labels domains virtual_servers sites type enabled protocol mode address host path \
+    port addresses ports port_ranges when status scheme from pattern to value policies pool rules pools * members \
+    dns_members protections routes action spec";
 
 pub(super) fn write(cx: &Context<'_>, product: Product, document: &Value) -> String {
     let mut writer = Writer {
@@ -74,11 +74,7 @@ impl Writer<'_> {
         for (i, (key, value)) in sorted(fields).into_iter().enumerate() {
             let (pad, key) = (if i == 0 && follows_dash { 1 } else { indent }, scalar(key));
             let _ = write!(self.text, "{:pad$}{key}:", "");
-            self.value(
-                value,
-                indent,
-                if key == "spec" { LINE_MAX_CHARS } else { indent + key.len() + 2 },
-            );
+            self.value(value, indent, indent + key.len() + 2);
         }
     }
 

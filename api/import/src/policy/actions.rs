@@ -235,7 +235,7 @@ impl Rules {
                     continue;
                 }
                 if key != "host" {
-                    describe_escaping(cx, step.id, &value, "path:/");
+                    describe_escaping(cx, step.id, &value, "target");
                 }
                 if key == "path" {
                     self.reject_relative(cx, &step, &value);
@@ -247,6 +247,28 @@ impl Rules {
                 };
                 self.push(cx, &step, json!({ "rewrite": { key: rewrite } }));
             }
+        }
+        Ok(())
+    }
+
+    /// Adds the routes that start routing over with the changed path and query.
+    pub(crate) fn rematch(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: &Step,
+        request: &Request,
+    ) -> Converted {
+        let query = request.query.with_explicit_query();
+        describe_escaping(cx, step.id, &request.path, "target");
+        self.reject_relative(cx, step, &request.path);
+        for (cond, query) in
+            query.cases(CASE_MAX_COUNT).unwrap_or_else(|| vec![(Cond::TRUE, query.clone())])
+        {
+            let step = step.and(&cond);
+            describe_escaping(cx, step.id, &query, "target");
+            let mut body = json!({ "rematch": true, "rewrite": { "path": self.path(cx, &step, &request.path)? } });
+            merge(&mut body["rewrite"], json!({ "query": self.query(cx, &step, Some(&query))? }));
+            self.push(cx, &step, body);
         }
         Ok(())
     }

@@ -18,6 +18,8 @@ pub(crate) enum Field {
     Client,
     Cookie(String),
     Date,
+    /// The X-Forwarded-For header, followed by the client's address.
+    ForwardedFor,
     Header(String),
     /// In lowercase, without the port.
     Host,

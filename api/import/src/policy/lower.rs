@@ -272,6 +272,7 @@ fn field_name(field: &Field) -> String {
         Field::Parameter(name) => return format!("query.{name}"),
         Field::Client => "client_address",
         Field::Date => "date",
+        Field::ForwardedFor => "forwarded_for",
         Field::Host => "host",
         Field::Method => "method",
         Field::Path => "path",

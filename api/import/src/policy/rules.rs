@@ -84,7 +84,8 @@ impl Rules {
         body: Value,
     ) {
         cx.spend(50 + body.to_string().len() / 4);
-        self.is_complete = when.is_none() && body.get("action").is_some();
+        self.is_complete =
+            when.is_none() && (body.get("action").is_some() || body.get("rematch").is_some());
         match self.list.last_mut() {
             Some(last) if last.when == when && can_merge(&last.body, &body) => {
                 if body.get("action").is_some() {
@@ -118,18 +119,22 @@ impl Rules {
 
     /// Adds the policy to the result, unless it has no rules.
     pub(crate) fn finish(self, cx: &mut Context<'_>, name: &str, id: Id) -> Option<String> {
+        let (rules, secrets) = self.into_json(cx);
+        let mut spec = json!({});
+        let is_empty = rules.is_empty();
+        merge(&mut spec, json!({ "rules": rules, "secrets": secrets }));
+        (!is_empty).then(|| cx.add_described("policies", name, id, "", spec))
+    }
+
+    /// The rules, and their secrets if they have any.
+    pub(crate) fn into_json(self, cx: &Context<'_>) -> (Vec<Value>, Value) {
         let mut names = Names::default();
         let rules = self.list.into_iter().map(|Rule { step, when, mut body }| {
             let name = names.unique(&cx.unmarked(&step.name));
             merge(&mut body, json!({ "name": name, "when": when, ORIGIN: step.id.0 }));
             body
         });
-        let rules: Vec<_> = rules.collect();
-        let secrets = (!self.secrets.is_empty()).then_some(self.secrets);
-        let mut spec = json!({});
-        let is_empty = rules.is_empty();
-        merge(&mut spec, json!({ "rules": rules, "secrets": secrets }));
-        (!is_empty).then(|| cx.add_described("policies", name, id, "", spec))
+        (rules.collect(), json!((!self.secrets.is_empty()).then_some(self.secrets)))
     }
 }
 
@@ -153,6 +158,7 @@ pub(crate) fn denial(cx: &Context<'_>, id: Id) -> Value {
 fn can_merge(first: &Value, second: &Value) -> bool {
     let fields = second.as_object().into_iter().flatten();
     first.get("action").is_none()
+        && first.get("rematch").or(second.get("rematch")).is_none()
         && first.get("variables").is_some() == second.get("variables").is_some()
         && fields.into_iter().all(|(key, new)| match (key.as_str(), first.get(key)) {
             (_, None) => true,

@@ -119,11 +119,10 @@ fn a_server_is_never_judged_by_the_check_port_of_another() {
         );
         convert(Product::Haproxy, &text)
     };
-    assert!(resource(&pool(1, 2), "monitors", "b")["spec"]["port"].is_null());
-    assert_eq!(
-        resource(&pool(8, 9), "pools", "b")["spec"]["members"][1]["admin_state"],
-        "forced_offline"
-    );
+    let imported = pool(8, 9);
+    assert_eq!(resource(&imported, "pools", "b")["spec"]["members"][1]["monitors"], json!(["b-2"]));
+    assert_eq!(["b", "b-2"].map(|it| &resource(&imported, "monitors", it)["spec"]["port"]), [8, 9]);
+    assert_eq!(pool(8, 8).report.resource_counts["monitors"], 1);
     assert_eq!(resource(&pool(8, 8), "pools", "b")["spec"]["connect_timeout_ms"], 60_000);
 }
 
@@ -257,4 +256,81 @@ fn http_restrictions_behind_a_tcp_frontend_are_not_lost() {
     assert_eq!(rules(&switched)[0]["action"]["respond"]["status"], 403);
     let route = "use_backend b if { req.ssl_sni b.example }\nbackend b\nmode http\nhttp-request deny\nserver s 192.0.2.2:80";
     assert_eq!(lines(&frontend("tcp", "", route), Outcome::Denied), [9]);
+}
+
+#[test]
+fn a_key_that_all_clients_share_keeps_one_member_active() {
+    for (lines, failback) in [
+        ("stick on dst", json!(false)),
+        ("stick on int(1)", json!(false)),
+        ("balance first", json!(null)),
+    ] {
+        let text = format!(
+            "listen a :3306\n stick-table type ip size 1\n {lines}\n server a 192.0.2.1:1\n server b 192.0.2.2:1"
+        );
+        let imported = convert(Product::Haproxy, &text);
+        let pool = &resource(&imported, "pools", "a")["spec"];
+        assert_eq!(
+            [
+                &pool["members"][0]["priority"],
+                &pool["members"][1]["priority"],
+                &pool["priority_min_members"]
+            ],
+            [101, 100, 1]
+        );
+        assert_eq!(
+            (
+                &pool["failback"],
+                &resource(&imported, "virtual_servers", "a")["spec"]["persistence"]
+            ),
+            (&failback, &json!(null))
+        );
+    }
+}
+
+#[test]
+fn a_table_that_two_pools_share_is_reported() {
+    let text = "listen a :1\n stick-table type ip size 9\n stick on src\n server a 192.0.2.1:1\n\
+        listen b :2\n stick on src table a\n server a 192.0.2.1:2";
+    assert_eq!(lines(&convert(Product::Haproxy, text), Outcome::Unconverted), [3, 6]);
+}
+
+#[test]
+fn each_server_keeps_its_own_check_or_the_one_that_it_tracks() {
+    let imported = convert(Product::Haproxy, include_str!("../../samples/haproxy/database.cfg"));
+    let pool = &resource(&imported, "pools", "replicas")["spec"];
+    let check = |names: &Value| {
+        let spec = &resource(&imported, "monitors", names[0].as_str().unwrap())["spec"];
+        (spec["port"].clone(), spec["http"]["path"].clone())
+    };
+    assert_eq!(
+        (check(&pool["monitors"]), &pool["members"][0]["monitors"]),
+        ((json!(8008), json!("/one")), &Value::Null)
+    );
+    assert_eq!(check(&pool["members"][1]["monitors"]), (json!(8008), json!("/two")));
+    assert_eq!(check(&pool["members"][2]["monitors"]), (json!(9200), Value::Null));
+}
+
+#[test]
+fn hdr_cnt_counts_values_and_fhdr_cnt_lines() {
+    let yaml = |fetch| {
+        convert(
+            Product::Haproxy,
+            &format!("listen a :80\n mode http\n http-request deny if {{ {fetch}(x) eq 2 }}"),
+        )
+        .yaml
+    };
+    assert!(yaml("req.fhdr_cnt").contains("count: 2"));
+    let by_values = yaml("hdr_cnt");
+    let pattern = by_values.split('\'').nth(1).unwrap();
+    for (value, expected) in [
+        ("a,b", true),
+        ("a, b", true),
+        (r#""a,b",c"#, true),
+        ("a", false),
+        (r#""a,b""#, false),
+        ("a,b,c", false),
+    ] {
+        assert_eq!(is_match(pattern, value), expected, "{value}");
+    }
 }

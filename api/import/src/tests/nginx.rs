@@ -9,7 +9,7 @@ const PROXY: &str = "proxy_pass http://192.0.2.1;";
 const PHP: &str = "fastcgi_pass 192.0.2.1:9000;";
 const PASSWORD: &str = "auth_basic a; auth_basic_user_file users;";
 
-fn server(text: &str) -> Imported {
+pub(super) fn server(text: &str) -> Imported {
     let text = text.replace("PROXY", PROXY).replace("PHP", PHP).replace("PASSWORD", PASSWORD);
     let text = format!("server {{ root /srv; {text} }}");
     try_import(
@@ -20,7 +20,19 @@ fn server(text: &str) -> Imported {
 }
 
 fn rules(imported: &Imported) -> &[Value] {
-    resource(imported, "policies", "http-80")["spec"]["rules"].as_array().unwrap()
+    resource(imported, "sites", "default")["spec"]["routes"].as_array().unwrap()
+}
+
+/// Asserts that the password protects the first route with this text.
+#[track_caller]
+fn assert_protected(imported: &Imported, text: &str) {
+    let protections =
+        resource(imported, "sites", "default")["spec"]["protections"].as_array().unwrap();
+    let mut names = protections
+        .iter()
+        .filter(|it| it["basic_auth"].is_object())
+        .flat_map(|it| it["routes"].as_array().unwrap());
+    assert!(names.any(|it| *it == rule(imported, text)["name"]), "{}", imported.yaml);
 }
 
 /// The first rule whose JSON contains the text.
@@ -38,8 +50,7 @@ fn a_fallback_runs_only_its_own_script() {
         "if (!-e $request_filename) { rewrite ^(.*)$ /index.php?s=$1 last; }",
     ] {
         let imported = server(&format!(r"index index.php; {fallback} location ~ \.php$ {{ PHP }}"));
-        let pool = rules(&imported).last().unwrap()["action"]["pool"].as_str().unwrap();
-        let settings = &resource(&imported, "pools", pool)["spec"]["fastcgi"];
+        let settings = &rules(&imported).last().unwrap()["fastcgi"];
         assert_eq!(settings["script_extensions"], json!([]), "{fallback}");
         assert_eq!(settings["front_controller"], "/index.php", "{fallback}");
     }
@@ -50,11 +61,11 @@ fn a_fallback_runs_only_its_own_script() {
 #[test]
 fn index_files_and_fallback_pages_keep_their_access_rules() {
     let imported = server("location / { } location = /a/index.html { PASSWORD }");
-    assert!(rule(&imported, r#""exact":"/a/""#).to_string().contains("basic_auth"));
+    assert_protected(&imported, r#""exact":"/a/""#);
     let imported = server("location / { } location = /a/index.html { deny all; }");
     assert_eq!(rule(&imported, r#""exact":"/a/""#)["filters"]["static_files"]["index"], json!([]));
     let imported = server("location / { try_files $uri /a/b.html; } location /a/ { PASSWORD }");
-    assert!(rule(&imported, "/a/b.html").to_string().contains("basic_auth"), "{}", imported.yaml);
+    assert_protected(&imported, "/a/b.html");
 }
 
 #[test]
@@ -75,7 +86,10 @@ fn a_cache_key_is_complete_or_nothing_is_cached() {
             "location / {{ set $k $uri$cookie_id; proxy_cache c; proxy_cache_key {key}; PROXY }}"
         ))
     };
-    assert_eq!(rule(&cached("$k"), "cache")["filters"]["cache"]["key"]["cookies"], json!(["id"]));
+    assert_eq!(
+        resource(&cached("$k"), "sites", "default")["spec"]["filters"]["cache"]["key"]["cookies"],
+        json!(["id"])
+    );
     assert!(!cached("$uri$remote_addr").yaml.contains("cache:"));
 }
 
@@ -85,8 +99,11 @@ fn a_server_trusts_only_its_own_proxies() {
         "set_real_ip_from 192.0.2.9; real_ip_header X-Forwarded-For; }
          server { server_name b; allow 10.0.0.0/8; deny all; location / { PROXY }",
     );
-    rule(&imported, "${peer_address}");
-    assert!(!rule(&imported, "403").to_string().contains("source"));
+    let site = resource(&imported, "sites", "b").to_string();
+    assert!(
+        site.contains("${peer_address}") && site.contains("403") && !site.contains("source"),
+        "{site}"
+    );
 }
 
 #[test]
@@ -164,7 +181,7 @@ fn a_client_cannot_supply_a_header_that_comes_from_the_auth_service() {
             location /open { auth_request off; PROXY } }",
     );
     assert_eq!(
-        rule(&imported, "forward_auth")["filters"]["forward_auth"]["copy_headers_as"],
+        resource(&imported, "sites", "default")["spec"]["protections"][0]["forward_auth"]["copy_headers_as"],
         json!({ "x-user": "A" })
     );
     rule(&imported, r#""remove":["B","C"]"#);
@@ -199,6 +216,10 @@ fn locations_keep_what_the_original_does() {
             r#""pool":"192.0.2.2""#,
         ),
         (
+            "location / { try_files /maint.on @a; } location @a { PROXY }",
+            r#""try_paths":["/maint.on"]"#,
+        ),
+        (
             "location / { error_page 404 = @b; return 404; } location @b { return 201; }",
             r#""status":201"#,
         ),
@@ -217,7 +238,8 @@ fn locations_keep_what_the_original_does() {
         (r"location ~ ^/a/.$ { deny all; }", "%.."),
         ("if ($ssl_client_serial = 0A) { return 403; }", "(?i)^0A$"),
     ] {
-        rule(&server(text), expected);
+        let site = resource(&server(text), "sites", "default").to_string();
+        assert!(site.contains(expected), "{text}: {site}");
     }
 }
 

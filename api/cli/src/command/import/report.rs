@@ -26,7 +26,9 @@ const SECTIONS: [(Outcome, Tone, &str); 6] = [
 pub(super) fn render(report: &Report, lists_all: bool, colours: bool) -> String {
     let mut blocks = Vec::new();
     for (outcome, tone, title) in SECTIONS.into_iter().take(if lists_all { 6 } else { 4 }) {
-        let entries: Vec<_> = report.entries.iter().filter(|it| it.outcome == outcome).collect();
+        let is_listed = |it: &&Entry| it.outcome == outcome && (lists_all || !is_rare(it));
+        let mut entries: Vec<_> = report.entries.iter().filter(is_listed).collect();
+        entries.sort_by_key(|it| !it.notes.iter().any(|it| it.clients_notice));
         if !entries.is_empty() {
             let title = tone.paint(&format!("{title} ({})", entries.len()), colours);
             blocks.push(format!(
@@ -39,7 +41,21 @@ pub(super) fn render(report: &Report, lists_all: bool, colours: bool) -> String 
         blocks.extend((!lines.is_empty()).then(|| format!("{title}\n{}", lines.join("\n"))));
     };
     let indented = |text: &str| format!("  {}", safe(text));
-    list("Defaults that differ", report.defaults.iter().map(|it| remark(it, "  ")).collect());
+    let (defaults, hidden): (Vec<_>, Vec<_>) =
+        report.defaults.iter().partition(|it| lists_all || !it.rare);
+    let mut lines: Vec<_> = defaults.into_iter().map(|it| remark(it, "  ")).collect();
+    let hidden_count =
+        hidden.len() + report.entries.iter().filter(|it| !lists_all && is_rare(it)).count();
+    lines.extend(
+        (hidden_count > 0).then(|| {
+            format!("  Differences that rarely matter: {hidden_count} (--all lists them)")
+        }),
+    );
+    list("Defaults that differ", lines);
+    list(
+        "Copied once: Ballast does not see later changes to these files",
+        report.copied_files.iter().map(|it| indented(it)).collect(),
+    );
     list(
         "Missing files: put them in place, or next to the main file, and import again",
         report.missing_files.iter().map(|it| indented(it)).collect(),
@@ -54,6 +70,11 @@ pub(super) fn render(report: &Report, lists_all: bool, colours: bool) -> String 
     );
     blocks.push(summary(report, colours));
     blocks.join("\n\n")
+}
+
+/// Whether a directive was converted, with differences that rarely matter.
+fn is_rare(entry: &Entry) -> bool {
+    entry.outcome == Outcome::Different && entry.notes.iter().all(|it| it.rare)
 }
 
 fn section(entries: &[&Entry], lists_all: bool) -> String {

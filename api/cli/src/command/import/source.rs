@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read};
+use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use ballast_import::{INPUT_MAX_BYTES, Product, Source};
@@ -30,6 +31,10 @@ impl Source for Disk {
 
     fn link(&self, path: &str) -> Option<String> {
         fs::read_link(path).ok()?.into_os_string().into_string().ok()
+    }
+
+    fn address(&self, host: &str) -> Option<IpAddr> {
+        (host, 0).to_socket_addrs().ok()?.map(|it| it.ip()).min_by_key(IpAddr::is_ipv6)
     }
 
     fn variable(&self, name: &str) -> Option<String> {

@@ -1,0 +1,181 @@
+//! Moves the access checks of a site's rules into protections.
+//!
+//! A check applies to the requests that reach its rule and match it. Each of them ends in a later route with a final
+//! action, so the protection names those routes.
+//!
+//! Invariant: where conditions cannot be compared, a protection names too many routes, and never too few.
+
+use std::collections::HashSet;
+
+use serde_json::{Value, json};
+
+use super::{has_only, is_final, items, origin, take};
+use crate::address::merge;
+use crate::context::Context;
+use crate::output::{Names, ORIGIN};
+
+const FILTERS: [&str; 3] = ["basic_auth", "forward_auth", "waf"];
+/// Most routes that one protection can name.
+const ROUTE_MAX_COUNT: usize = 256;
+
+/// A protection, before it has a name.
+struct Check {
+    /// The rule that it comes from first.
+    at: usize,
+    field: &'static str,
+    settings: Value,
+    /// Null if the conditions of the routes imply it.
+    when: Value,
+    routes: Vec<Value>,
+}
+
+pub(super) fn extract(cx: &mut Context<'_>, spec: &mut Value) {
+    let Value::Array(mut routes) = spec["routes"].take() else { return };
+    let has_error_pages = routes.iter().any(|it| !it["filters"]["error_pages"].is_null());
+    let (mut checks, mut allow_lists) = (Vec::<Check>::new(), HashSet::new());
+    // Later allow lists come first, because they stop being routes that a protection can name.
+    for at in (0..routes.len()).rev().filter(|_| !has_error_pages) {
+        let Some((sources, when)) = allow_list(&routes[at]) else { continue };
+        let check = covering(cx, &routes, (at, &when), ("allow_sources", sources), &allow_lists);
+        if check.when.is_null() && !check.routes.is_empty() {
+            allow_lists.insert(at);
+            add(&mut checks, check);
+        }
+    }
+    for (at, route) in routes.iter().enumerate() {
+        let filters = FILTERS.map(|name| (name, &route["filters"][name]));
+        for (field, settings) in [("rate_limits", &route["rate_limits"])].into_iter().chain(filters)
+        {
+            if !settings.is_null() {
+                let when = conjuncts(&route["when"]);
+                add(
+                    &mut checks,
+                    covering(cx, &routes, (at, when), (field, settings), &allow_lists),
+                );
+            }
+        }
+    }
+    checks.sort_by_key(|it| it.at);
+    let final_count =
+        routes.iter().filter(|it| !it["action"].is_null()).count() - allow_lists.len();
+    let (mut names, mut protections) = (Names::default(), Vec::new());
+    for Check { at, field, settings, when, routes: named } in checks {
+        let is_everywhere = when.is_null() && named.len() == final_count;
+        for chunk in named.chunks(if is_everywhere { usize::MAX } else { ROUTE_MAX_COUNT }) {
+            let name = names.unique(&field.replace('_', "-"));
+            let mut protection =
+                json!({ "name": name, field: settings, ORIGIN: routes[at][ORIGIN] });
+            merge(
+                &mut protection,
+                json!({ "when": when, "routes": (!is_everywhere).then_some(chunk) }),
+            );
+            protections.push(protection);
+        }
+    }
+    routes.iter_mut().for_each(remove_checks);
+    let kept = routes
+        .into_iter()
+        .enumerate()
+        .filter(|(at, it)| !allow_lists.contains(at) && !has_only(it, &[]));
+    spec["routes"] = kept.map(|it| it.1).collect();
+    merge(spec, json!({ "protections": (!protections.is_empty()).then_some(protections) }));
+}
+
+/// The check of the rule at position `at`, for the requests that match all of `when`. The rules in `skipped` go away.
+fn covering(
+    cx: &mut Context<'_>,
+    routes: &[Value],
+    (at, when): (usize, &[Value]),
+    (field, settings): (&'static str, &Value),
+    skipped: &HashSet<usize>,
+) -> Check {
+    let includes = |all: &[Value], some: &[Value]| some.iter().all(|it| all.contains(it));
+    let (mut named, mut replacements, mut is_implied) = (Vec::new(), Vec::new(), true);
+    let first = at + usize::from(field == "allow_sources");
+    for (i, route) in routes.iter().enumerate().skip(first).take_while(|_| cx.spend(5)) {
+        let (own, filters) = (conjuncts(&route["when"]), &route["filters"]);
+        if i > at
+            && (!filters[field].is_null() || items(&filters["disable"]).contains(&json!(field)))
+        {
+            replacements.push(own);
+        }
+        if !is_final(route) || skipped.contains(&i) {
+            continue;
+        }
+        if route["rematch"] != true && !replacements.iter().any(|it| includes(own, it)) {
+            named.push(route["name"].clone());
+            is_implied &= includes(own, when);
+        }
+        if includes(when, own) {
+            break;
+        }
+    }
+    let when = match when {
+        _ if is_implied => Value::Null,
+        [only] => only.clone(),
+        _ => json!({ "all": when }),
+    };
+    Check { at, field, settings: settings.clone(), when, routes: named }
+}
+
+/// Adds a check, or its routes to an equal one.
+fn add(checks: &mut Vec<Check>, mut check: Check) {
+    let is_same = |it: &&mut Check| {
+        it.field == check.field && it.settings == check.settings && it.when == check.when
+    };
+    match checks.iter_mut().find(is_same) {
+        Some(known) => {
+            check.routes.retain(|it| !known.routes.contains(it));
+            let position = if check.at < known.at { 0 } else { known.routes.len() };
+            known.routes.splice(position..position, check.routes);
+            known.at = known.at.min(check.at);
+        }
+        None => checks.push(check),
+    }
+}
+
+/// The networks that a rule admits and its other conditions, if all that it does is to refuse other clients.
+fn allow_list(route: &Value) -> Option<(&Value, Vec<Value>)> {
+    let refuses =
+        route["action"] == json!({ "respond": { "status": 403 } }) && has_only(route, &["action"]);
+    let all = conjuncts(&route["when"]);
+    let list = all.iter().find(|it| refuses && it["not"]["source"].is_array())?;
+    Some((&list["not"]["source"], all.iter().filter(|it| *it != list).cloned().collect()))
+}
+
+fn conjuncts(when: &Value) -> &[Value] {
+    match when {
+        Value::Null => &[],
+        _ => when["all"].as_array().map_or(std::slice::from_ref(when), Vec::as_slice),
+    }
+}
+
+fn remove_checks(route: &mut Value) {
+    take(route, &["rate_limits"]);
+    for name in FILTERS {
+        take(route, &["filters", name]);
+    }
+    if let Some(Value::Array(mut names)) = take(route, &["filters", "disable"]) {
+        names.retain(|it| FILTERS.iter().all(|name| it != name));
+        if !names.is_empty() {
+            route["filters"]["disable"] = names.into();
+        }
+    }
+}
+
+/// Reports the rate limits whose zone is among the `zones` of earlier sites, and adds this site's.
+pub(super) fn report_shared_zones(cx: &mut Context<'_>, spec: &Value, zones: &mut HashSet<String>) {
+    let limits = items(&spec["protections"]).iter().flat_map(|protection| {
+        items(&protection["rate_limits"])
+            .iter()
+            .filter_map(|it| Some((origin(protection)?, it["zone"].to_string())))
+    });
+    let limits: Vec<_> = limits.collect();
+    for (id, _) in limits.iter().filter(|it| zones.contains(&it.1)) {
+        let why = note!(
+            "Each site counts its own requests. For one limit across sites, use the virtual server's `site_policies`."
+        );
+        cx.differs(*id, why.visible());
+    }
+    zones.extend(limits.into_iter().map(|it| it.1));
+}

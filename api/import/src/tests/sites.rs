@@ -1,0 +1,219 @@
+//! nginx's servers as sites that people can read and change.
+
+use serde_json::{Value, json};
+
+use super::nginx::server;
+use super::{convert, lines, resource, try_import};
+use crate::{Imported, Options, Outcome, Product, Source, import};
+
+fn nginx(text: &str) -> Imported {
+    let text = text
+        .replace("PROXY", "proxy_pass http://192.0.2.1;")
+        .replace("TLS", "listen 443 ssl; ssl_certificate CHAIN;");
+    let chain = "/etc/letsencrypt/live/a/fullchain.pem";
+    let pem = "-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n";
+    try_import(Product::Nginx, &[("main", &text.replace("CHAIN", chain)), (chain, pem)]).unwrap()
+}
+
+fn site<'a>(imported: &'a Imported, name: &str) -> &'a Value {
+    &resource(imported, "sites", name)["spec"]
+}
+
+#[test]
+fn each_server_is_a_site_and_the_default_one_gets_all_other_hosts() {
+    let imported = nginx(
+        r"server { server_name wiki.test; location /private { allow 10.0.0.0/8; deny all; PROXY } location / { PROXY } }
+          server { server_name .git.test; location / { PROXY } }
+          server { server_name ~^w\d+$ old.test; return 410; }",
+    );
+    assert_eq!(imported.report.resource_counts.get("policies"), None);
+    let git = site(&imported, "git.test");
+    assert_eq!(
+        (&git["domains"], &git["pool"]),
+        (&json!(["git.test", "*.git.test"]), &json!("192.0.2.1"))
+    );
+    let wiki = site(&imported, "wiki.test");
+    assert_eq!(wiki["domains"], json!(["wiki.test", "old.test", "*"]));
+    assert_eq!(
+        wiki["protections"],
+        json!([{ "name": "allow-sources", "allow_sources": ["10.0.0.0/8"], "routes": ["wiki.test-private"] }])
+    );
+}
+
+#[test]
+fn a_server_on_two_ports_is_one_site() {
+    let imported = nginx(
+        "server { listen 80; TLS server_name a.test; location / { proxy_set_header P $scheme; PROXY } }",
+    );
+    let site = site(&imported, "a.test");
+    assert_eq!(
+        (&site["virtual_servers"], &site["redirect_to_https"]),
+        (&json!(["https-443", "http-80"]), &json!(false))
+    );
+    assert_eq!(site["routes"][0]["request_headers"]["set"]["P"], "${scheme}");
+}
+
+#[test]
+fn certbots_two_servers_become_one_site_that_renews_its_certificate() {
+    let text = "server { server_name a.test; TLS location / { PROXY } }
+        server { if ($host = a.test) { return 301 https://$host$request_uri; } listen 80; server_name a.test; return 404; }";
+    let imported = nginx(text);
+    assert_eq!(imported.report.resource_counts["sites"], 1);
+    let own = site(&imported, "a.test");
+    assert_eq!(
+        (&own["acme"], &own["certificates"]),
+        (&json!({ "account": "letsencrypt" }), &json!(["a"]))
+    );
+    assert_eq!(own["redirect_to_https"], Value::Null);
+    assert_eq!(imported.report.copied_files, ["/etc/letsencrypt/live/a/fullchain.pem"]);
+
+    // A wildcard needs the DNS challenge.
+    let imported = nginx(&text.replace("server_name a.test", "server_name *.a.test"));
+    assert_eq!(
+        (&site(&imported, "a.test")["acme"], lines(&imported, Outcome::Unconverted)),
+        (&Value::Null, vec![1])
+    );
+    // A redirect with an exception stays a route.
+    let imported = nginx(&text.replace("if ($host = a.test)", "if ($uri != /open)"));
+    assert!(site(&imported, "a.test-http")["routes"].is_array());
+}
+
+#[test]
+fn a_location_has_at_most_two_routes_on_average_and_an_upstream_one_pool() {
+    let imported = server(
+        r"index index.html index.php;
+          location / { try_files $uri $uri/ /index.html; }
+          location /docs/ { rewrite ^/docs/(.*)$ /$1.html last; }
+          location = /private.html { deny all; }
+          location /static/ { expires 1h; }
+          location ~ \.php$ { PHP }",
+    );
+    assert!(
+        site(&imported, "default")["routes"].as_array().unwrap().len() <= 2 * 5,
+        "{}",
+        imported.yaml
+    );
+    assert_eq!(
+        (imported.yaml.matches("status: 403").count(), imported.report.resource_counts["pools"]),
+        (1, 1)
+    );
+}
+
+#[test]
+fn routing_starts_over_only_if_nothing_needs_the_original_request() {
+    let rewrite = "location /a/ { rewrite ^/a/(.*) /b/$1 last; }";
+    for (rest, expected) in [
+        ("location /b/ { PROXY }", true),
+        ("location /b/ { internal; PROXY }", false),
+        ("location /b/ { proxy_set_header U $request_uri; PROXY }", false),
+        ("if ($uri ~ ^/b/) { return 403; } location /b/ { PROXY }", false),
+        ("rewrite ^/b/ /c; location /b/ { PROXY }", false),
+    ] {
+        assert_eq!(
+            server(&format!("{rewrite} {rest}")).yaml.contains("rematch"),
+            expected,
+            "{rest}"
+        );
+    }
+}
+
+#[test]
+fn a_protection_covers_exactly_the_locations_that_inherit_it() {
+    let imported = server(
+        "PASSWORD location /open { auth_basic off; PROXY } location /a { PROXY } location / { PROXY }",
+    );
+    assert_eq!(site(&imported, "default")["protections"][0]["routes"], json!(["a", "root"]));
+    let imported = server("PASSWORD location /a { PROXY } location / { PROXY }");
+    assert_eq!(site(&imported, "default")["protections"][0]["routes"], Value::Null);
+}
+
+#[test]
+fn a_protection_that_is_not_valid_denies_its_routes() {
+    let text = "limit_req_zone $binary_remote_addr zone=z:1m rate=0r/s;
+        server { location /a { limit_req zone=z; proxy_pass http://192.0.2.1; } location / { return 204; } }";
+    let imported = convert(Product::Nginx, text);
+    assert_eq!(
+        site(&imported, "default")["protections"],
+        json!([{ "name": "rate-limits", "deny": true, "routes": ["a"] }])
+    );
+    assert_eq!(imported.report.summary.denied, 1);
+}
+
+#[test]
+fn a_chunked_upload_to_php_fits_in_the_buffer() {
+    let imported = server(r"client_max_body_size 8m; location ~ \.php$ { PHP }");
+    assert_eq!(
+        resource(&imported, "virtual_servers", "http-80")["spec"]["http"]["buffering"]["request_max_bytes"],
+        8 << 20
+    );
+}
+
+#[test]
+fn a_simple_proxy_has_few_differences_that_matter() {
+    let report = nginx("server { listen 80; location / { PROXY } }").report;
+    assert_eq!(report.defaults.iter().filter(|it| !it.rare).count(), 3, "{:#?}", report.defaults);
+}
+
+/// A machine with Laravel's link from `public/storage`, and the host `lb1`.
+struct Machine(&'static str);
+
+impl Source for Machine {
+    fn read(&self, path: &str) -> Option<Vec<u8>> {
+        (path == "main").then(|| self.0.into())
+    }
+
+    fn list(&self, directory: &str) -> Option<Vec<String>> {
+        match directory {
+            "/shop/public" => Some(vec!["inner".to_owned(), "storage".to_owned()]),
+            "/shop/storage/app" => Some(Vec::new()),
+            _ => None,
+        }
+    }
+
+    fn link(&self, path: &str) -> Option<String> {
+        let name = path.strip_prefix("/shop/public/")?;
+        Some(if name == "storage" { "../storage/app" } else { "./storage/a.png" }.to_owned())
+    }
+
+    fn address(&self, host: &str) -> Option<std::net::IpAddr> {
+        (host == "lb1").then(|| [192, 0, 2, 7].into())
+    }
+
+    fn variable(&self, _: &str) -> Option<String> {
+        None
+    }
+}
+
+fn on_machine(product: Product, text: &'static str) -> Imported {
+    import(product, &["main".to_owned()], &Machine(text), &Options::default()).unwrap()
+}
+
+#[test]
+fn links_that_leave_the_root_are_followed() {
+    let imported = on_machine(Product::Nginx, "server { root /shop/public; }");
+    assert_eq!(
+        site(&imported, "default")["routes"][0]["filters"]["static_files"]["symlink_targets"],
+        json!(["/shop/storage/app"])
+    );
+    assert!(imported.report.node_settings.contains("/shop/storage/app"));
+    assert!(
+        !on_machine(Product::Nginx, "server { root /shop/public; disable_symlinks on; }")
+            .yaml
+            .contains("symlink")
+    );
+}
+
+#[test]
+fn a_listener_can_have_a_host_name() {
+    for (product, text) in [
+        (Product::Nginx, "server { listen lb1:80; }"),
+        (Product::Haproxy, "listen a\n bind lb1:80\n server a :8000"),
+    ] {
+        assert!(on_machine(product, text).yaml.contains("addresses: [192.0.2.7]"), "{text}");
+        let entries = convert(product, text).report.entries;
+        assert!(
+            entries.iter().flat_map(|it| &it.notes).any(|it| it.effects == ["listener"]),
+            "{entries:#?}"
+        );
+    }
+}

@@ -37,7 +37,9 @@ class Sampler:
         last_found = 0
         for i in range(CLIENT_MAX_COUNT):
             other = re.sub(r"(/12/345)?/[^/]*$", f"/{i}00/{i}00.png", probe.target)
-            member = self.send(replace(probe, target=other) if self.sticks_by_path else probe, next(self.clients)).member
+            member = self.send(
+                replace(probe, target=other) if self.sticks_by_path else probe, next(self.clients)
+            ).member
             if member and member not in reached:
                 reached.add(member)
                 last_found = i

@@ -35,10 +35,10 @@ def compare(arguments: argparse.Namespace, files: list[Path], binaries: Path) ->
         return REJECTED
     ballast.load(arguments.edit)
     listeners = probes.listeners(product, prepared.text)
-    requests = probes.derive(product, prepared.text, listeners, ballast.stream_ports())
+    requests = probes.derive(prepared.text, listeners, ballast.stream_ports())
     if arguments.quick:
         # TLS handshakes take most of the time.
-        requests = [it for i, it in enumerate(requests) if not it.is_tls or it.raw or (it.count, i % 5) == (1, 0)]
+        requests = [it for i, it in enumerate(requests) if not it.is_tls or it.raw or it.is_aimed or i % 5 == 0]
     sandbox.redirect_connections([listener.port for listener in listeners])
     comparison = Comparison(peer, listeners, requests, prepared.text)
     judge = Judge(prepared.report, files[0].parent, peer.blocks)
@@ -54,7 +54,8 @@ def compare(arguments: argparse.Namespace, files: list[Path], binaries: Path) ->
     is_blind = False
     for name, configuration in damaged(ballast.configuration) if arguments.damage and not unnamed else []:
         ballast.replace(configuration)
-        found = next(comparison.unreported(ballast, judge), None)
+        observe = comparison.unreported_refusals if name.startswith("no restriction") else comparison.unreported
+        found = next(observe(ballast, judge), None)
         print(f"  {name}: {f'noticed as {found[1].aspect}' if found else 'NOT NOTICED'}", flush=True)
         is_blind |= found is None
     return DIFFERENT if unnamed or is_blind else SAME

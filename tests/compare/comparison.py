@@ -28,7 +28,7 @@ class Behavior:
 
 
 class Comparison:
-    """Observes the original, which decides what is sampled and which members fail, and then compares Ballast with it."""
+    """Observes the original, which decides what is sampled and which members fail, and compares Ballast with it."""
 
     def __init__(self, peer: Peer, listeners: list[probes.Listener], requests: list[Probe], text: str) -> None:
         self.requests, self.origin = requests, Origin(text)
@@ -97,6 +97,13 @@ class Comparison:
             for i, members in expected.items():
                 yield from self.compare_members("members after a failure", i, members, reached[i], judge)
 
+    def unreported_refusals(self, ballast: Ballast, judge: Judge) -> Iterator[tuple[Probe, Difference]]:
+        """Like `unreported`, but much faster, because it sends only the requests that the original did not serve."""
+        with sandbox.watching_connections([]), ballast.running():
+            pairs = enumerate(zip(self.requests, self.expected.responses, strict=True))
+            seen = [(it, old, observe(it, self.origin, i)) for i, (it, old) in pairs if it.count > 1 or not old.member]
+        yield from ((probe, it) for probe, old, new in seen for it in judge.unnamed(probe, old, new))
+
     def compare_responses(self, new: Behavior, judge: Judge) -> Iterator[tuple[Probe, Difference]]:
         """Compares the requests that were sent once. The order in which a pool's members are used may differ."""
         old = self.expected
@@ -122,19 +129,29 @@ class Comparison:
             if spread.is_sticky != other.is_sticky and not judge.names(seen, "member", "persistence"):
                 yield probe, Difference("persistence", spread.is_sticky, other.is_sticky)
             checks = [{it for it in all.checks if machine(it.split()[0]) in self.machines(i)} for all in (old, new)]
-            if checks[0] != checks[1] and not judge.names(seen, "health-check"):
+            # A check does not show which pool it belongs to.
+            neighbors = (old.responses[k] for k in old.spreads if self.machines(k) & self.machines(i))
+            if checks[0] != checks[1] and not any(judge.names(it, "health-check") for it in neighbors):
                 yield probe, Difference("health checks", sorted(checks[0] - checks[1]), sorted(checks[1] - checks[0]))
         for (i, k), together in old.together.items():
             is_lost = together and not new.together[i, k]
             if is_lost and not any(judge.names(old.responses[it], "member", "persistence") for it in (i, k)):
-                yield self.requests[i], Difference(f"persistence shared with {self.requests[k]}", together, not together)
+                yield (
+                    self.requests[i],
+                    Difference(f"persistence shared with {self.requests[k]}", together, not together),
+                )
 
     def compare_members(
         self, aspect: str, i: int, old: frozenset[str], new: frozenset[str], judge: Judge
     ) -> Iterator[tuple[Probe, Difference]]:
         """Compares the members that a sampled request reaches. A hash of the request may select another one."""
-        effects = ["member", *(["hash"] if len(old) == len(new) else []), *(["cache"] if old > new or old < new else [])]
+        effects = [
+            "member",
+            *(["hash"] if len(old) == len(new) else []),
+            *(["cache"] if old > new or old < new else []),
+        ]
         effects += ["failover"] if aspect != "members" else []
+        effects += [] if new else ["status:502", "status:503"]
         seen = self.expected.responses[i]
         if old != new and not judge.names(seen, *effects) and (new or not judge.is_denied(seen)):
             yield self.requests[i], Difference(aspect, sorted(old), sorted(new))

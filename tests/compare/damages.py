@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 Json = dict[str, Any]
-REFUSALS = (401, 403, 404, 429)
+REFUSALS = (401, 403, 429)
 # A request that no client of the comparison sends.
 NEVER = {"path": {"exact": "/damaged"}}
 RESTRICTIONS = ("allow_sources", "deny", "basic_auth", "forward_auth", "rate_limits")

@@ -1,6 +1,7 @@
 """Compares two observations, and looks each difference up in the report's `effects`.
 
-Invariant: a directive's effect excuses only the requests that the original handled in that directive's section or block,
+Invariant: a directive's effect excuses only the requests that the original handled in that directive's section or
+block,
 and nothing excuses a request that the original refuses and Ballast serves.
 """
 
@@ -118,7 +119,9 @@ class Judge:
         denial = re.search(rb"the restriction on line (\d+) ", new.body)
         is_refused = new.status == "closed" or (new.status == "403" and not new.body)
         # A rule that stands in for a restriction names its line, and may deny more than that restriction did.
-        is_denied = any(line == int(denial[1]) for line, _ in self.denied) if denial else is_refused and self.is_denied(old)
+        is_denied = (
+            any(line == int(denial[1]) for line, _ in self.denied) if denial else is_refused and self.is_denied(old)
+        )
         for difference in differences(probe, old, new):
             covering = (effect for effect in effects if covers(effect, probe, old, new, difference))
             if effect := "denied" if is_denied else next(covering, None):

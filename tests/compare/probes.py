@@ -54,6 +54,8 @@ class Probe:
     raw: bytes | None = None
     # Sent this often from one client. The statuses are compared as a set.
     count: int = 1
+    # Whether it is meant for one rule or host, and not picked at random.
+    is_aimed: bool = False
 
     def __str__(self) -> str:
         """The request on one line."""
@@ -137,6 +139,8 @@ def variations(text: str) -> list[dict[str, object]]:
                 str(ipaddress.ip_network(word, strict=False)[-1 if "/" not in word else 1 if word[-3:] != "/32" else 0])
             )
     headers.update((("Cookie", f"{name}=1"),) for name in re.findall(r"\$cookie_(\w+)", text))
+    for name in re.findall(r"hdr_cnt\(([\w-]+)", text):
+        headers.update(((name, ", ".join(["192.0.2.9"] * count)),) for count in (1, 2, 3))
     methods = {"HEAD", "POST", "OPTIONS", "DELETE", *re.findall(r"\b(PUT|PATCH|PURGE)\b", text)}
     changes: list[dict[str, object]] = [{"headers": it} for it in sorted(headers)[:60]]
     return changes + [{"method": it} for it in sorted(methods)] + [{"source": it} for it in sorted(sources)[:30]]
@@ -177,7 +181,29 @@ def hosts_and_paths(text: str) -> tuple[list[str], list[str]]:
     return sorted(hosts), sorted(paths)
 
 
-def derive(product: str, text: str, all_listeners: list[Listener], stream_ports: set[int]) -> list[Probe]:
+def aimed(text: str) -> list[dict[str, object]]:
+    """Requests for each rule, with the host of the server and the path of the location that it is in."""
+    found: list[dict[str, object]] = []
+    host, prefix = "other.invalid", ""
+    for line in re.sub(r"(;|\s\{(?=\s*$))", "\n", text).splitlines():
+        keyword, names = next(iter(line.split()), ""), [word for _, word in words(line)][1:]
+        if keyword == "server_name":
+            host = next((name for name in names if re.fullmatch(r"[\w-]+(\.[\w-]+)+", name)), host)
+        elif keyword == "location":
+            for name in (name for name in names if re.fullmatch(r"[\w./@~-]+", name) and name[0] != "@"):
+                is_prefix = "~" not in line.replace("^~", "")
+                prefix = name if is_prefix else prefix
+                path = f"{name}probe" if name.endswith("/.") else name if name[0] == "/" else f"/file{name}"
+                paths = [path] if is_prefix else [path, prefix.rstrip("/") + path]
+                found += [{"host": host, "target": it} for it in paths]
+        elif keyword == "limit_except":
+            found += [{"host": host, "target": prefix or "/", "method": it} for it in ("POST", "DELETE")]
+        elif keyword == "limit_req" or ("http_req_rate(" in line and keyword == "http-request"):
+            found.append({"host": host, "target": prefix or "/", "count": BURST_COUNT})
+    return found
+
+
+def derive(text: str, all_listeners: list[Listener], stream_ports: set[int]) -> list[Probe]:
     """The requests for all listeners. The choice is random, but always the same."""
     hosts, paths = hosts_and_paths(text)
     changes, chance, requests = variations(text), random.Random(1), []
@@ -194,11 +220,10 @@ def derive(product: str, text: str, all_listeners: list[Listener], stream_ports:
         covering = [(host, "/") for host in hosts] + [(chance.choice(hosts), path) for path in paths]
         chosen = dict.fromkeys(covering + chance.sample(pairs, min(len(pairs), COMBINATION_MAX_COUNT)))
         plain = [replace(base, host=host, target=path) for host, path in chosen]
-        requests += plain
+        requests += [replace(it, is_aimed=it.target == "/") for it in plain]
+        requests += [replace(base, is_aimed=True, **it) for it in aimed(text)]  # type: ignore[arg-type]
         for change in changes:
             for probe in chance.sample(plain, min(len(plain), VARIATION_COUNT * (1 + 60 // len(changes)))):
                 second = chance.choice([{}, {}, chance.choice(changes)])
                 requests.append(replace(probe, **(second | change)))  # type: ignore[arg-type]
-        if re.search(r"http_req_rate" if product == "haproxy" else r"limit_req\s", text):
-            requests += [replace(probe, count=BURST_COUNT) for probe in chance.sample(plain, min(len(plain), 3))]
     return requests

@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import yaml
+
 from blocks import STATS_SOCKET, Blocks, Locations, Sections, statistics
-from damages import Json
+from damages import Json, objects
 from probes import Listener
 from sandbox import API_PORT, WORK, run
 from stubs import Prepared, Report, expand
@@ -166,9 +167,10 @@ class Ballast:
     def is_ready(self) -> bool:
         """Whether the node has found its DNS members, and every health check has a result."""
         status = run(self.cli, "status", "-o", "json")
-        pools = [it["spec"] for it in self.configuration.get("pools", [])]
-        hosts = [it["host"] for pool in pools for it in pool.get("dns_members", []) if "port" in it]
-        return all(f"{host}@" in status for host in hosts) and '"checking"' not in status
+        found = {(it.get("pool"), str(it.get("member")).partition("@")[0]) for it in objects(json.loads(status))}
+        pools = [(it["name"], it["spec"].get("dns_members", [])) for it in self.configuration.get("pools", [])]
+        wanted = {(name, it["host"]) for name, hosts in pools for it in hosts if "port" in it}
+        return wanted <= found and '"checking"' not in status
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:

@@ -106,4 +106,5 @@ def watching_connections(refused: Iterable[str]) -> Iterator[None]:
 def destinations() -> set[str]:
     """The addresses and ports that the proxies have connected to so far."""
     listed = run("nft", "--numeric", "list", "set", "ip", "watch", "seen")
-    return {f"{address}:{port}" for address, port in re.findall(r"(\d[\d.]+) \. (\d+)", listed)}
+    pairs = re.findall(r"(\d[\d.]+) \. (\d+)", listed)
+    return {f"{address}:{port}" for address, port in pairs if int(port) != API_PORT}

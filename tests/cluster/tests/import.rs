@@ -24,24 +24,39 @@ fn compare(product: &str, sample: &str, more: &[&str]) -> Result<(bool, String)>
     Ok((output.status.success(), String::from_utf8_lossy(&printed).into_owned()))
 }
 
+/// The result must differ only as reported, and the comparison must notice each of the `damages` to it.
+fn check(product: &str, sample: &str, damages: &[&str]) -> Result<()> {
+    let (passed, printed) = compare(product, sample, &["--damage"])?;
+    ensure!(passed && !printed.contains("\"denied\""), "{printed}");
+    for damage in damages {
+        ensure!(
+            printed.lines().any(|it| it.contains(damage) && it.contains("noticed as")),
+            "{damage}: {printed}"
+        );
+    }
+    Ok(())
+}
+
 #[test]
 fn haproxy_differs_only_as_reported() -> Result<()> {
-    let (passed, printed) = compare("haproxy", "shop.cfg", &[])?;
-    ensure!(passed && !printed.contains("\"denied\""), "{printed}");
-    Ok(())
+    check(
+        "haproxy",
+        "shop.cfg",
+        &["another member", "no health checks", "no persistence", "no restriction"],
+    )
+}
+
+#[test]
+fn a_status_page_excuses_no_lost_restriction_and_one_writer_stays_one() -> Result<()> {
+    check("haproxy", "database.cfg", &["no backup members", "no restriction"])
 }
 
 #[test]
 fn nginx_differs_only_as_reported() -> Result<()> {
-    let (passed, printed) = compare("nginx", "nginx.conf", &[])?;
-    ensure!(passed && !printed.contains("\"denied\""), "{printed}");
-    Ok(())
+    check("nginx", "nginx.conf", &["another member", "no request headers", "no restriction"])
 }
 
 #[test]
-fn the_comparison_finds_an_unreported_difference() -> Result<()> {
-    let (passed, printed) =
-        compare("haproxy", "small.cfg", &["--edit", "192.0.2.21", "192.0.2.99"])?;
-    ensure!(!passed && printed.contains("NOT IN THE REPORT: member"), "{printed}");
-    Ok(())
+fn nginx_servers_as_sites_differ_only_as_reported() -> Result<()> {
+    check("nginx", "sites.conf", &["no restriction allow-sources", "no restriction basic-auth"])
 }

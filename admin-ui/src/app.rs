@@ -271,7 +271,10 @@ fn NoQuorumNotice() -> impl IntoView {
         <Show when=move || is_shown.get()>
             <div class="notice warning" role="status">
                 <Icon symbol=Symbol::Warning />
-                <p>{text} " " <A href="/nodes">{tr!("Restore quorum")}</A></p>
+                <div>
+                    <p>{text} " " <A href="/nodes">{tr!("Restore quorum")}</A></p>
+                    <p><strong>{tr!("This console shows only what the reachable nodes see. The others may still be serving clients, so check from one of them before you act.")}</strong></p>
+                </div>
             </div>
         </Show>
     }

@@ -122,6 +122,15 @@ pub(crate) fn copied(document: &Value) -> Value {
     copy
 }
 
+/// Removes the field that incident actions set, such as a site's maintenance. In a copy, it would have no deadline.
+pub(crate) fn remove_incident_state(kind: Kind, document: &mut Value) {
+    if let Some(pointer) =
+        ballast_model::incident::field(kind).filter(|it| document.pointer(it).is_some())
+    {
+        write(document, pointer, None);
+    }
+}
+
 /// The name of a pool member, which defaults to its address.
 pub(crate) fn member_name(member: &Value) -> Option<String> {
     if let Some(name) = member.get("name").and_then(Value::as_str) {

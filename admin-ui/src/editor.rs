@@ -28,7 +28,7 @@ use ballast_model::{Kind, Problem, ResourceRef};
 use leptos::prelude::*;
 use serde_json::{Value, json};
 
-use crate::document::{copied, initial_document};
+use crate::document::{copied, initial_document, remove_incident_state};
 use crate::drafts::{Drafts, ResourceDraft};
 use crate::forms::Forms;
 use crate::i18n::say;
@@ -272,7 +272,11 @@ impl Editor {
                 document["name"] = Value::from(name);
                 (self.labeled(kind, document, labels), None)
             }
-            Origin::Copy(name) => (copied(&client.get_value(kind, &name).await?), None),
+            Origin::Copy(name) => {
+                let mut document = copied(&client.get_value(kind, &name).await?);
+                remove_incident_state(kind, &mut document);
+                (document, None)
+            }
             Origin::There(name) => {
                 let resource = reference(kind, &name);
                 if let Some(drafted) = self.drafts.find(&resource) {

@@ -1,7 +1,7 @@
 //! The impact of a change according to its plan, with outages first.
 
 use ballast_model::diagnostic::Severity;
-use ballast_model::{Diagnostic, Plan, Problem};
+use ballast_model::{Diagnostic, Kind, Plan, Problem};
 
 use crate::i18n::say;
 
@@ -9,11 +9,15 @@ use crate::i18n::say;
 const RULE_WARNINGS: [&str; 3] = ["guard_bypassed", "path_wildcard", "rule_unreachable"];
 
 /// The codes of the warnings that need a confirmation, like an outage.
-const GRAVE_WARNINGS: [&str; 5] = [
+const GRAVE_WARNINGS: [&str; 9] = [
     "allow_lists_conflict",
     "incident_action_ended",
     "logins_conflict",
+    "member_protocol_changed",
+    "members_enabled_again",
     "redirect_loop",
+    "site_bypasses_protection",
+    "site_pool_unused",
     "sites_unreachable",
 ];
 
@@ -64,7 +68,11 @@ impl Impact {
 }
 
 fn is_grave(concern: &Diagnostic) -> bool {
-    concern.severity == Severity::Critical || GRAVE_WARNINGS.contains(&concern.code.as_str())
+    let is_of_site = concern.resource.as_ref().is_some_and(|it| it.kind == Kind::Site.singular());
+    concern.severity == Severity::Critical
+        || GRAVE_WARNINGS.contains(&concern.code.as_str())
+        // A protection for such a path protects nothing.
+        || is_of_site && concern.code == "path_wildcard"
 }
 
 /// The console's wording for a warning that names an API option, which is a checkbox here.

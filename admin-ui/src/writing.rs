@@ -46,11 +46,14 @@ impl Writer {
         Self { session: Session::here(), live: Live::here(), toasts: Toasts::here() }
     }
 
-    /// The plan of the stored resource that `document` would replace. `None` if there is none.
+    /// The plan of the stored resource that `document` would replace, with another description. `None` if there is none.
     async fn plan_unchanged(self, kind: Kind, document: &Value) -> Option<Plan> {
         let (client, name) = (self.session.client(), document["name"].as_str()?);
         self.live.index.read_untracked().find(kind, name)?;
-        let stored = client.get_value(kind, name).await.ok()?;
+        let mut stored = client.get_value(kind, name).await.ok()?;
+        // A plan has most warnings only for the resources that it changes.
+        let is_described = stored["description"].as_str().is_some_and(|it| !it.is_empty());
+        stored["description"] = if is_described { "" } else { "-" }.into();
         client.plan(&json!({ kind.field(): [stored] }), &PlanOptions::default()).await.ok()
     }
 

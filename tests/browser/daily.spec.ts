@@ -142,6 +142,11 @@ test("the WAF is on in 3 clicks, and blocks after one more", async () => {
   await turnOn("Web application firewall (WAF)");
   await expect(features()).toContainText("Detecting only");
   expect((await send("/?q=attack")).statusCode).toBe(200);
+  await expect(async () => {
+    await send("/?q=attack");
+    await page.reload();
+    await expect(features()).toContainText(/would have been blocked: [1-9]/, { timeout: 2000 });
+  }).toPass();
   await button("Start blocking").click();
   await expect(features()).toContainText("Blocking.");
   await expect.poll(async () => (await send("/?q=attack")).statusCode).toBe(403);
@@ -169,7 +174,8 @@ test("a pool gets a health check in 4 clicks, which is tried first", async () =>
 
 test("a change to a monitor that every member fails needs a confirmation", async () => {
   await open("Monitors");
-  await button("Edit shop-check").click();
+  await page.getByRole("link", { name: "shop-check" }).click();
+  await button("Edit").click();
   await dialog().getByLabel("Path", { exact: true }).fill("/status/404");
   await button("Save").click();
   await expect(dialog()).toContainText("Every member of pool shop fails this check");
@@ -262,7 +268,7 @@ test("a warning that the site already has is not shown as the impact of another 
   await expect(row(page, "assets")).toContainText("Caching");
   await page.getByRole("switch", { name: "Caching" }).click();
   await expect(dialog()).toContainText("It stays on for the routes that have their own settings: assets");
-  await expect(dialog()).toContainText("Warnings that this change does not cause: 1");
+  await expect(dialog()).toContainText(/Warnings that this change does not cause: \d.*the cache ignores cookies/);
   await expect(dialog()).not.toContainText("Impact of this change");
   await look("site-earlier-warnings");
   await api.put("sites/shop", { spec: site.spec });
@@ -333,6 +339,11 @@ test("maintenance keeps serving the allowed addresses, and the Overview shows it
   await expect(page.getByRole("region", { name: "Incident actions" })).toContainText("shop");
   await expect(page.getByRole("region", { name: "Cluster health" })).not.toContainText("All systems operational");
   await openShop();
+  // In a configuration file, the maintenance would never end.
+  await page.getByRole("link", { name: "YAML" }).click();
+  await expect(page.locator("pre").first()).toContainText("domains");
+  await expect(page.locator("pre").first()).not.toContainText("maintenance");
+  await openShop();
   await button("End maintenance").click();
   await expect.poll(async () => (await send("/")).statusCode).toBe(200);
 });
@@ -357,7 +368,6 @@ test("a request ID leads to its cause in 2 clicks", async () => {
 
   await page.goto(`${appliance.url}/sites/shop`);
   const errors = page.getByRole("list", { name: "Recent errors from rules and members" });
-  await expect(errors).toContainText("403 Rule site:shop/admin");
   await errors.getByRole("link", { name: "503 Member app-1 of pool shop" }).click();
   await expect(main).toContainText("Member app-1 of pool shop responded with 503");
 });

@@ -314,14 +314,13 @@ impl FormState {
         }
     }
 
-    /// Whether the planned document is a changed monitor that all members of a pool fail. If so, that joins the impact.
+    /// Whether all members of a pool fail a health check that the planned document brings. If so, that joins the impact.
     async fn fails_members(self) -> Option<bool> {
-        let document = self.planned.try_get_untracked()?.filter(|_| self.kind == Kind::Monitor)?;
-        if self.base.with_untracked(|base| base["spec"] == document["spec"]) {
-            return Some(false);
-        }
-        let sent = document::outgoing(self.forms, self.kind, &document);
-        let warning = self.writer.try_monitor(&sent).await?;
+        let (document, stored) =
+            (self.planned.try_get_untracked()??, self.base.try_get_untracked()?);
+        let [stored, sent] =
+            [stored, document].map(|it| document::outgoing(self.forms, self.kind, &it));
+        let warning = self.writer.try_checks(self.kind, &stored, &sent).await?;
         self.impact.try_update(|impact| impact.concerns.insert(0, warning))?;
         Some(true)
     }

@@ -21,7 +21,9 @@ pub(crate) mod shadows;
 mod summary;
 
 #[cfg(any(test, feature = "app"))]
-pub(crate) use summary::{Span, action, checks, condition, filters};
+pub(crate) use summary::{Span, action, condition};
+#[cfg(feature = "app")]
+pub(crate) use summary::{checks, filters};
 
 /// JSON pointer to the rules of a policy.
 pub(crate) const RULES: &str = "/spec/rules";

@@ -9,9 +9,10 @@ use leptos::task::spawn_local;
 
 use crate::components::{
     Badge, Button, Dialog, Failure, Look, ObjectLink, SelectField, Table, TextField, Toasts, Tone,
+    clock_to_s,
 };
 use crate::i18n::{say, tr};
-use crate::live::{Live, clock};
+use crate::live::Live;
 use crate::pasted::half_width;
 use crate::session::{Session, explain_write};
 use crate::{format, kind};
@@ -121,8 +122,8 @@ fn row(actions: Actions, action: IncidentAction) -> AnyView {
                 " "
                 {network.map(|it| it.to_string())}
             </td>
-            <td>{actor} " " <span class="quiet small">{since_ms.map(clock)}</span></td>
-            <td>{until_ms.map_or_else(|| tr!("No deadline").to_owned(), clock)}</td>
+            <td>{actor} " " <span class="quiet small">{since_ms.map(clock_to_s)}</span></td>
+            <td>{until_ms.map_or_else(|| tr!("No deadline").to_owned(), clock_to_s)}</td>
             <td>{note}</td>
             <td>{end}</td>
         </tr>

@@ -434,6 +434,17 @@ impl Checks {
             match created {
                 Ok(()) => {}
                 Err(problem) if problem.status == 401 => self.session.expired(),
+                // The form chose the names of the virtual servers, so the user cannot change them.
+                Err(problem)
+                    if problem.status == 403
+                        && site.has_domains()
+                        && problem.referrers.iter().any(|it| it.kind == Kind::VirtualServer) =>
+                {
+                    let text = tr!(
+                        "Your account may not use one of this site's ports. If it is port 80, turn off the redirect to HTTPS. Otherwise, ask an administrator to add the virtual server to your team."
+                    );
+                    self.problem.try_set(Some(Problem::new(0, "forbidden", "", text)));
+                }
                 Err(problem) if problem.errors.is_empty() => {
                     _ = self.problem.try_set(Some(problem))
                 }

@@ -23,6 +23,7 @@ use super::{NotFound, name_page};
 use crate::components::{
     Button, Empty, Failure, Help, Icon, Loading, Said, Snippets, Symbol, UsedBy, Uses, symbol_of,
 };
+use crate::document::remove_incident_state;
 use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
 use crate::forms::{Field, Forms};
@@ -224,7 +225,22 @@ fn document_in(read: RwSignal<Option<Read>>) -> Memo<Value> {
 }
 
 fn text_of(kind: Kind, read: RwSignal<Option<Read>>) -> AnyView {
-    let document = document_in(read);
+    let (stored, live) = (document_in(read), Live::here());
+    let document = Signal::derive(move || {
+        let mut document = stored.get();
+        // An action without an author is set by the configuration itself.
+        let is_declared = live.status.with(|status| {
+            let actions = status.iter().flat_map(|it| &it.actions);
+            let mut own = actions
+                .filter(|it| it.resource.kind == kind && document["name"] == it.resource.name)
+                .peekable();
+            own.peek().is_some() && own.all(|it| it.actor.is_none())
+        });
+        if !is_declared {
+            remove_incident_state(kind, &mut document);
+        }
+        document
+    });
     // A rule set is too large to copy as text.
     let is_there = Memo::new(move |_| kind != Kind::WafRuleSet && !document.with(Value::is_null));
     view! {

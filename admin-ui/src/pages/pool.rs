@@ -120,6 +120,12 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
 fn facts(live: Live, pool: &Resource<PoolView>) -> AnyView {
     let or_none = |text: String| if text.is_empty() { tr!("none").to_owned() } else { text };
     let name = pool.name.as_str();
+    let is_hidden =
+        |monitor: &String| live.index.with(|it| it.find(Kind::Monitor, monitor).is_none());
+    let monitors = match pool.spec.monitors.iter().any(is_hidden) {
+        true => pool.spec.monitors.join(", ").into_any(),
+        false => view! { <Uses kind=Kind::Pool name /> }.into_any(),
+    };
     let when_all_down = if pool.spec.fail_open {
         tr!("send to all members (fail open)")
     } else {
@@ -138,7 +144,7 @@ fn facts(live: Live, pool: &Resource<PoolView>) -> AnyView {
     view! {
         <dl class="facts-list">
             {pair(tr!("Algorithm"), algorithm_text(pool.spec.algorithm).into_any())}
-            {pair(tr!("Monitors"), view! { <Uses kind=Kind::Pool name /> }.into_any())}
+            {pair(tr!("Monitors"), monitors)}
             {pair(tr!("Used by"), view! { <UsedBy kind=Kind::Pool name /> }.into_any())}
             {pair(tr!("If all members are down"), when_all_down.into_any())}
             {pair(tr!("Revision"), format::count(pool.revision).into_any())}

@@ -12,10 +12,10 @@ use ballast_model::{AdminState, Kind, Role};
 use leptos::prelude::*;
 
 use super::name_page;
-use crate::components::{Button, Column, Empty, List, Loading, RowActions, Symbol};
+use crate::components::{Button, Column, Empty, List, Loading, RowActions, Symbol, clock_to_s};
 use crate::i18n::{say, tr};
 use crate::list::{Cell, Row, State};
-use crate::live::{Live, clock};
+use crate::live::{Live, now_ms};
 use crate::session::Session;
 use crate::{facts, format};
 
@@ -119,8 +119,12 @@ fn list(page: Page) -> AnyView {
         Column { title: tr!("In flight"), class: "number" },
     ];
     let rows = Memo::new(move |_| {
-        let mut rows: Vec<_> =
-            page.servers.get().iter().flat_map(|all| all.iter().map(row)).collect();
+        let mut rows: Vec<_> = page
+            .servers
+            .get()
+            .iter()
+            .flat_map(|all| all.iter().map(|it| row(it, page.live)))
+            .collect();
         // The list finds a row faster if the rows are sorted by name.
         rows.sort_by(|a, b| a.name.cmp(&b.name));
         Arc::new(rows)
@@ -148,11 +152,11 @@ fn list(page: Page) -> AnyView {
     view! { <List caption=tr!("Servers") columns rows row_actions /> }.into_any()
 }
 
-fn row(server: &Server) -> Row {
+fn row(server: &Server, live: Live) -> Row {
     let pools: BTreeSet<_> = server.members.iter().map(|it| it.pool.as_str()).collect();
     let count = |count: u64| Cell::Number(format::f64_of(count), format::count(count));
     let cells = vec![
-        state(server),
+        state(server, live),
         Cell::Text(facts::listed(pools.iter().map(|it| (*it).to_owned()))),
         count(server.members.len() as u64),
         count(server.in_flight),
@@ -166,24 +170,40 @@ fn row(server: &Server) -> Row {
 /// Until when an idle server can still get the clients that are stuck to it.
 fn returning_clients(server: &Server) -> String {
     let open = server.members.iter().filter(|it| it.admin_state != AdminState::ForcedOffline);
-    match open.map(|it| it.drain_until_ms.unwrap_or(u64::MAX)).max() {
+    match open.map(|it| it.drain_until_ms.unwrap_or(u64::MAX)).max().filter(|it| *it > now_ms()) {
         None => String::new(),
         Some(u64::MAX) => {
-            say!("Clients with a persistent session can return until you force it offline.")
+            say!(
+                "If its pools are used with persistence, clients can return until you force it offline."
+            )
         }
         Some(until_ms) => say!(
-            "Clients with a persistent session can return until {time}.",
-            time = clock(until_ms)
+            "If its pools are used with persistence, clients can return until {time}.",
+            time = clock_to_s(until_ms)
         ),
     }
 }
 
-fn state(server: &Server) -> Cell {
+/// Whether any node finds one of its members up. The server's own `health` is the worst of all nodes.
+fn is_up_anywhere(server: &Server, live: Live) -> bool {
+    let status = live.status.read();
+    let nodes = status.iter().flat_map(|it| &it.nodes).filter_map(|it| it.status.as_ref());
+    let mut up = nodes.flat_map(|it| &it.members).filter(|it| it.health == Health::Up);
+    up.any(|seen| server.members.iter().any(|it| it.pool == seen.pool && it.member == seen.member))
+}
+
+fn state(server: &Server, live: Live) -> Cell {
     let enabled = || server.members.iter().filter(|it| it.is_enabled());
     let (count, all) = (enabled().count(), server.members.len());
     let down = enabled().filter(|it| it.health == Health::Down).count();
     let failing = say!("Down in {down} of {all} members", down, all);
     let (rank, state, text, reason) = match server.state {
+        ServerState::InService if down == all && is_up_anywhere(server, live) => (
+            1,
+            State::Warning,
+            tr!("Partially up"),
+            tr!("Only some nodes can reach it.").to_owned(),
+        ),
         ServerState::InService if down == all => (0, State::Bad, tr!("Down"), String::new()),
         ServerState::InService if down > 0 => (1, State::Warning, tr!("Partially up"), failing),
         ServerState::InService => (5, State::Good, tr!("In service"), String::new()),

@@ -92,7 +92,12 @@ fn tiles(page: Page, listed: Memo<Option<Listed>>, hosts: RwSignal<Hosts>) -> An
         view! { <Sparkline values label=tr!("Requests per second") /> }
     };
     let total = Memo::new(move |_| past.with(|it| it.total.clone()).flatten());
-    let failed = move || format::count(total.get().map_or(0, |it| it.failed));
+    let failed = move || match past.with(|it| it.total.clone()) {
+        None => "–".to_owned(),
+        Some(total) => {
+            format::count(total.and_then(|it| it.responses.get("5xx").copied()).unwrap_or(0))
+        }
+    };
     let requests = page.session.may(Role::Operator).then(|| {
         view! { <a href=format!("/requests?q={key}")>{tr!("Find a request")}</a> }
     });
@@ -113,7 +118,7 @@ fn tiles(page: Page, listed: Memo<Option<Listed>>, hosts: RwSignal<Hosts>) -> An
         <section class="tiles site-tiles" aria-label=tr!("Traffic and health")>
             {tile(tr!("State"), badge.into_any(), reason.into_any())}
             {tile(tr!("Requests per second"), rate.into_any(), sparkline.into_any())}
-            {tile(tr!("Failed in the last hour"), failed.into_any(), requests.into_any())}
+            {tile(tr!("5xx responses in the last hour"), failed.into_any(), requests.into_any())}
             {tile(tr!("Median response time"), median.into_any(), slowest.into_any())}
         </section>
     }

@@ -87,6 +87,9 @@ impl Edit {
     fn of(diff: &FieldDiff, label: Option<&str>) -> Self {
         let pointer = diff.pointer.strip_prefix("/spec").unwrap_or(&diff.pointer);
         let segments: Vec<_> = pointer.split('/').skip(1).collect();
+        if let Some(text) = of_site_entry(diff, &segments) {
+            return Self::Field(None, text);
+        }
         let (entries, rest) = match segments.as_slice() {
             ["members", _, rest @ ..] => (Some(Entries::Members), rest),
             ["rules", _, rest @ ..] => (Some(Entries::Rules), rest),
@@ -102,10 +105,17 @@ impl Edit {
             Some(label) => without_positions(label, entries.is_some()),
             None => names.collect::<Vec<_>>().join("."),
         };
+        let is_in_list = rest.last().is_some_and(|it| it.parse::<usize>().is_ok());
         let is_reordered = diff.elements.last().is_some_and(|last| last == "order")
             && diff.after.as_ref().is_some_and(Value::is_array);
         let text = match (short(diff.before.as_ref()), short(diff.after.as_ref())) {
             _ if is_reordered => spaced(&say!("{name} reordered", name)),
+            (Some(_), Some(entries)) if is_in_list && diff.before.is_none() => {
+                format!("{name}: {}", say!("{entries} added", entries))
+            }
+            (Some(entries), Some(_)) if is_in_list && diff.after.is_none() => {
+                format!("{name}: {}", say!("{entries} removed", entries))
+            }
             (Some(before), Some(after)) => format!("{name} {before} → {after}"),
             _ => spaced(&say!("{name} changed", name)),
         };
@@ -129,6 +139,38 @@ impl Edit {
             Self::Field(None, text) => text.clone(),
         }
     }
+}
+
+/// What happened to a route or protection of a site, by its name. `segments` are those of the pointer below the spec.
+fn of_site_entry(diff: &FieldDiff, segments: &[&str]) -> Option<String> {
+    let (list, rest) =
+        segments.split_first().filter(|it| matches!(*it.0, "routes" | "protections"))?;
+    let value = diff.after.as_ref().filter(|it| !it.is_null()).or(diff.before.as_ref())?;
+    let name = match (rest, value) {
+        ([], Value::Array(all)) if diff.elements.is_empty() => {
+            listed(all.iter().map(|it| it["name"].as_str().unwrap_or_default().to_owned()))
+        }
+        ([], _) => return None,
+        _ => diff.elements.first().map(String::as_str).or(value["name"].as_str())?.to_owned(),
+    };
+    let entries = if *list == "routes" {
+        say!("route {name}", name)
+    } else {
+        say!("protection {name}", name)
+    };
+    Some(match rest {
+        [] | [_] if diff.before.as_ref().is_none_or(Value::is_null) => {
+            say!("{entries} added", entries)
+        }
+        [] | [_] if diff.after.as_ref().is_none_or(Value::is_null) => {
+            say!("{entries} removed", entries)
+        }
+        [_, "enabled"] if diff.after == Some(Value::Bool(false)) => {
+            say!("{entries} turned off", entries)
+        }
+        [_, "enabled"] => say!("{entries} turned on", entries),
+        _ => spaced(&say!("{name} changed", name = entries)),
+    })
 }
 
 /// The differences in one resource, with identical ones counted.

@@ -211,6 +211,18 @@ fn a_digest_counts_identical_differences() {
     assert_eq!(summary(pool(10, 1), pool(10, 0)), "weight 1 → 0 for 10 members");
     let rules = |a: &str, b: &str| json!({"rules": [{"name": a}, {"name": b}]});
     assert_eq!(summary(rules("a", "b"), rules("b", "a")), "rules reordered");
+    assert_eq!(
+        summary(json!({"monitors": ["a"]}), json!({"monitors": ["a", "b"]})),
+        "monitors: b added"
+    );
+    let routes = |enabled: bool| json!({"routes": [{"name": "canary", "enabled": enabled}]});
+    assert_eq!(summary(routes(true), routes(false)), "route canary turned off");
+    assert_eq!(summary(json!({}), routes(true)), "route canary added");
+    let protections = |names: &[&str]| json!({"protections": names.iter().map(|it| json!({"name": it})).collect::<Vec<_>>()});
+    assert_eq!(
+        summary(protections(&["a", "login"]), protections(&["a"])),
+        "protection login removed"
+    );
     assert_eq!(summary(json!({}), json!({"key_pem": "(secret)"})), "key_pem changed");
 }
 

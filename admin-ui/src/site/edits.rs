@@ -63,7 +63,7 @@ pub(crate) fn route_that_precedes(site: &Value, route: &Value) -> Option<String>
     (route["when"].is_null() && !is_final(route)).then(|| name(taker).to_owned())
 }
 
-/// The percent-encoded prefix that a typed path stands for. `/admin/*` means `/admin`. `None` if it is a pattern or has a query.
+/// The percent-encoded prefix that a typed path stands for. `/admin/*` means `/admin`. `None` for a pattern, a query or a list.
 pub(crate) fn typed_prefix(typed: &str) -> Option<String> {
     let typed = typed.trim();
     let prefix = typed.strip_suffix("/*").map_or(typed, |it| if it.is_empty() { "/" } else { it });
@@ -71,7 +71,8 @@ pub(crate) fn typed_prefix(typed: &str) -> Option<String> {
         true => char::from(byte).to_string(),
         false => format!("%{byte:02X}"),
     });
-    (!prefix.contains(['*', '?', '#'])).then(|| encoded.collect())
+    let is_list = prefix.contains(" /") || prefix.contains(",/") || prefix.contains(";/");
+    (!is_list && !prefix.contains(['*', '?', '#'])).then(|| encoded.collect())
 }
 
 /// Turns a filter of the whole site on with its defaults, or off.
@@ -169,6 +170,13 @@ pub(crate) fn canary(site: &Value) -> Option<(&str, u64)> {
     Some((share["pool"].as_str()?, share["percent"].as_u64()?))
 }
 
+/// Makes the canary's pool the site's pool, and removes the canary route.
+pub(crate) fn finish_canary(site: &mut Value) -> bool {
+    let Some(pool) = canary(site).map(|it| it.0.to_owned()) else { return false };
+    site["spec"]["pool"] = pool.into();
+    with_entry(site, ROUTES, CANARY, |routes, at| drop(routes.remove(at)))
+}
+
 /// Whether the site has a canary route that is turned off.
 pub(crate) fn is_canary_off(site: &Value) -> bool {
     entries(site, ROUTES).iter().any(|it| it["name"] == CANARY && it["enabled"] == false)
@@ -212,6 +220,8 @@ mod tests {
         assert_eq!(names, ["api", "canary"]);
         assert_eq!(canary(&site), Some(("next", 50)));
         assert_eq!(site.pointer("/spec/routes/1/action/split/pools/0/percent"), Some(&json!(50)));
+        assert!(finish_canary(&mut site) && !finish_canary(&mut site));
+        assert_eq!((&site["spec"]["pool"], entries(&site, ROUTES).len()), (&json!("next"), 1));
     }
 
     #[test]
@@ -239,6 +249,7 @@ mod tests {
 
     #[test]
     fn a_trailing_wildcard_means_the_prefix_and_other_patterns_are_refused() {
+        assert_eq!(["/hr, /pay", "/hr,/pay", "/hr /pay"].map(typed_prefix), [None, None, None]);
         let prefixes = [" /a/* ", "/*", "/é b", "/a*", "/*.php", "/a?b"].map(typed_prefix);
         let expected = [Some("/a"), Some("/"), Some("/%C3%A9%20b"), None, None, None];
         assert_eq!(prefixes.each_ref().map(Option::as_deref), expected);

@@ -292,6 +292,13 @@ options:
             omitted, it is drained immediately, or after 120 seconds if the name server returns a rotating subset of
             the addresses.
         type: int
+      monitors:
+        description:
+          - >-
+            Names of the monitors that probe the addresses of this name instead of the pool's (up to 16). The pool
+            must have monitors too. If empty, the pool's apply.
+        type: list
+        elements: str
       opt_out:
         description:
           - >-
@@ -531,6 +538,13 @@ options:
             Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for
             the C(draining) state. If omitted, there is no deadline.
         type: int
+      monitors:
+        description:
+          - >-
+            Names of the monitors that probe this member instead of the pool's (up to 16). The pool must have monitors
+            too. If empty, the pool's apply.
+        type: list
+        elements: str
       name:
         description:
           - >-

@@ -198,6 +198,7 @@ options:
       - >-
         Host names that the site serves (1 to 1,024). C(*.example.com) matches subdomains at any depth. A request
         belongs to the site with the most specific match: an exact name comes first, and then the longest wildcard.
+        C(*) matches all other hosts, which makes this the default site of its virtual servers.
       - Required unless it is already set.
     type: list
     elements: str

@@ -17,6 +17,8 @@ const FOLDED_MAX_COUNT: usize = 1_000;
 /// What happened to each directive.
 #[derive(Clone, Deserialize)]
 pub(super) struct Report {
+    #[serde(default)]
+    copied_files: Vec<String>,
     defaults: Vec<Note>,
     entries: Vec<Entry>,
     missing_files: Vec<String>,
@@ -40,6 +42,8 @@ struct Entry {
 #[derive(Clone, Deserialize, PartialEq, Eq, Hash)]
 struct Note {
     clients_notice: bool,
+    #[serde(default)]
+    rare: bool,
     text: String,
 }
 
@@ -59,22 +63,32 @@ fn outcomes() -> [(&'static str, Tone, &'static str); 6] {
 #[component]
 pub(super) fn ReportCard(report: Report) -> impl IntoView {
     let overview = overview(&report);
-    let Report { defaults, entries, missing_files, node_settings, .. } = report;
+    let Report { copied_files, defaults, entries, missing_files, node_settings, .. } = report;
     let counts =
         outcomes().map(|(name, ..)| entries.iter().filter(|it| it.outcome == name).count());
     let needs_review = counts[..4].iter().any(|count| *count > 0);
     let shown = RwSignal::new([true, true, true, true, !needs_review, false]);
     let row_count = RwSignal::new(PAGE_ROW_COUNT);
     let entries = StoredValue::new(entries);
-    let defaults = (!defaults.is_empty()).then(|| {
-        let items = defaults.into_iter().map(|it| view! { <li>{note(it)}</li> }).collect_view();
-        view! {
-            <details class="fold" open>
-                <summary>{tr!("Defaults that differ")}</summary>
-                <ul class="import-list">{items}</ul>
-            </details>
-        }
-    });
+    let fold = |title: &'static str, is_open: bool, items: Vec<AnyView>| {
+        (!items.is_empty()).then(|| {
+            let items = items.into_iter().map(|it| view! { <li>{it}</li> }).collect_view();
+            view! {
+                <details class="fold" open=is_open>
+                    <summary>{title}</summary>
+                    <ul class="import-list">{items}</ul>
+                </details>
+            }
+        })
+    };
+    let (rare, defaults): (Vec<_>, Vec<_>) = defaults.into_iter().partition(|it| it.rare);
+    let copied =
+        copied_files.into_iter().map(|it| view! { <code>{it}</code> }.into_any()).collect();
+    let folds = [
+        fold(tr!("Copied once: Ballast does not see later changes to these files"), true, copied),
+        fold(tr!("Defaults that differ"), true, defaults.into_iter().map(note).collect()),
+        fold(tr!("Differences that rarely matter"), false, rare.into_iter().map(note).collect()),
+    ];
     let node = (!node_settings.is_empty()).then(|| {
         view! {
             <strong>{tr!("Add this to node.toml on each traffic node")}</strong>
@@ -89,7 +103,7 @@ pub(super) fn ReportCard(report: Report) -> impl IntoView {
             {shares(counts, shown)}
             {move || entries.with_value(|entries| table(entries, shown.get(), row_count))}
             {node}
-            {defaults}
+            {folds}
         </section>
     }
 }
@@ -98,11 +112,12 @@ fn overview(report: &Report) -> String {
     let product = super::PRODUCTS.iter().find(|(name, _)| *name == report.product);
     let product = product.map_or("", |(_, title)| title);
     let count = |kind| report.resource_counts.get(kind).copied().unwrap_or(0);
-    let (servers, pools, groups) =
-        (count("virtual_servers"), count("pools"), count("traffic_groups"));
+    let [sites, servers, pools, groups] =
+        ["sites", "virtual_servers", "pools", "traffic_groups"].map(count);
     say!(
-        "Read as {product}. Virtual servers: {servers}, pools: {pools}, traffic groups: {groups}",
+        "Read as {product}. Sites: {sites}, virtual servers: {servers}, pools: {pools}, traffic groups: {groups}",
         product,
+        sites,
         servers,
         pools,
         groups

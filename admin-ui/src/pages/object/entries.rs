@@ -1,5 +1,7 @@
 //! The lists on a resource's page: the members that a monitor checks, and the users and keys of a credential set.
 
+use std::collections::BTreeMap;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,10 +27,19 @@ pub(super) fn checked_members(monitor: String) -> AnyView {
             (live.declared.read(), live.status.read(), live.now_ms.get());
         let (reports, mut rows) = (Reports::new(status.as_ref()), Vec::new());
         let pools = declared.iter().flat_map(|declared| &declared.pools);
-        for pool in pools.filter(|pool| pool.spec.monitors.contains(&monitor)) {
+        for pool in pools {
+            let of_members = pool.spec.members.iter().filter(|it| !it.monitors.is_empty());
+            let own: BTreeMap<_, _> =
+                of_members.map(|it| (it.name(), it.monitors.contains(&monitor))).collect();
+            let is_of_hosts = pool.spec.dns_members.iter().any(|it| it.monitors.contains(&monitor));
+            let is_shared = is_of_hosts || pool.spec.monitors.contains(&monitor);
+            if !is_shared && own.values().all(|it| !it) {
+                continue;
+            }
+            let is_checked = |name: &str| own.get(name).copied().unwrap_or(is_shared);
             // Sidecars check workloads, and the nodes do not have those results.
             let members = reports.members(&pool.name, &pool.spec);
-            for member in members.into_iter().filter(|it| !it.is_workload) {
+            for member in members.into_iter().filter(|it| !it.is_workload && is_checked(&it.name)) {
                 let took_us = member.seen.iter().filter_map(|it| it.status.last_probe_us).max();
                 let took = took_us.map_or_else(|| "–".to_owned(), format::duration);
                 let cells = vec![

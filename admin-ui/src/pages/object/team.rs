@@ -34,7 +34,7 @@ pub(super) fn cards(name: String) -> AnyView {
                 <div class="card-head">
                     <div>
                         <h2 id="team-accounts">{tr!("Accounts")}</h2>
-                        <p class="hint">{tr!("To add an account, choose this team when you create a user or a token.")}</p>
+                        <p class="hint">{tr!("To add an account, choose this team when you create a user or a token. To hand over a site, give the team's label to the site and to its pools, monitors and certificates.")}</p>
                     </div>
                 </div>
                 <dl class="facts-list">{accounts(Kind::User, team)} {accounts(Kind::Token, team)}</dl>

@@ -139,21 +139,30 @@ fn waf(page: Page) -> AnyView {
             page.editor.edit_entry(Kind::Site, &page.name.read_value(), title.to_owned(), entry);
         }
     });
-    let effect = move || {
-        match mode.get().as_deref() {
-        None if rule_sets.read().is_empty() => {
-            (tr!("Off. Turning it on first asks for a rule set, such as the OWASP Core Rule Set.").to_owned(), false)
-        }
+    let detected = waf_detected(page, mode);
+    let effect = move || match mode.get().as_deref() {
+        None if rule_sets.read().is_empty() => (
+            tr!("Off. Turning it on first asks for a rule set, such as the OWASP Core Rule Set.")
+                .to_owned(),
+            false,
+        ),
         None | Some("off") => (tr!("Off" @ "feature").to_owned(), false),
         Some("block") => {
-            let blocked = page.past.with(|it| it.total.as_ref()?.failures.get("waf_blocked").copied());
+            let blocked =
+                page.past.with(|it| it.total.as_ref()?.failures.get("waf_blocked").copied());
             let count = format::count(blocked.flatten().unwrap_or(0));
             (say!("Blocking. Requests blocked in the last hour: {count}", count), false)
         }
         Some(_) => {
-            (tr!("Detecting only: attacks are recorded but not blocked. Review the matches under Security first.").to_owned(), true)
+            let count = detected.get().map_or_else(|| "–".to_owned(), format::count);
+            (
+                say!(
+                    "Detecting only. Requests in the last hour that would have been blocked: {count}. Review them under Security first.",
+                    count
+                ),
+                true,
+            )
         }
-    }
     };
     let status = Signal::derive(move || match (effect(), edits::waf(&page.document.read())) {
         ((text, needs_attention), Some((_, false))) if is_on.get() => {
@@ -170,6 +179,25 @@ fn waf(page: Page) -> AnyView {
         Some(view! { <Button text press=move || set_mode(next) /> })
     };
     row(page, (title, "waf"), is_on, set, status, button.into_any())
+}
+
+/// How many requests of the last hour a WAF that only detects would have blocked. It is read again after new requests.
+fn waf_detected(page: Page, mode: Memo<Option<String>>) -> RwSignal<Option<u64>> {
+    let (detected, key) = (RwSignal::new(None), site::key(&page.name.read_value()));
+    let requests =
+        Memo::new(move |_| page.past.with(|it| it.total.as_ref().map(|it| it.requests)).flatten());
+    Effect::new(move |_| {
+        let (client, key, _) = (page.session.client(), key.clone(), requests.get());
+        if mode.get().as_deref() == Some("detect") {
+            spawn_local(async move {
+                let report = client.security_report(Some(&key)).await.ok();
+                detected.try_set(
+                    report.map(|it| it.layers.get("waf_detected").into_iter().flatten().sum()),
+                );
+            });
+        }
+    });
+    detected
 }
 
 fn row(

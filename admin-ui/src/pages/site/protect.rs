@@ -44,7 +44,7 @@ impl Input {
             when(!self.path.read().trim().starts_with('/'), tr!("Enter a path that starts with /"))
                 .or(when(
                     edits::typed_prefix(&self.path.read()).is_none(),
-                    tr!("Enter a plain path such as /admin, without *, ? or #"),
+                    tr!("Enter one plain path such as /admin, without *, ? or #"),
                 )),
             invalid
                 .map(|text| say!("{text} is not an IP address or a network", text))

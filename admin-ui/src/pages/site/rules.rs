@@ -24,8 +24,21 @@ pub(super) fn routes(page: Page) -> AnyView {
         let route = json!({ "name": "route", "when": { "path": { "prefix": "" } }, "action": { "pool": "" } });
         open(page, tr!("Add route").to_owned(), Entry::new(ROUTES, route));
     };
+    let new_pool = Memo::new(move |_| {
+        let document = page.document.read();
+        edits::canary(&document)
+            .filter(|_| !edits::is_canary_off(&document))
+            .map(|it| it.0.to_owned())
+    });
+    let finish = move || {
+        let note = new_pool.get().map(|pool| say!("Pool {pool} becomes the site's pool and gets all of its clients. The route canary is removed.", pool));
+        page.change.ask(tr!("Finish the canary release?").to_owned(), note, edits::finish_canary);
+    };
     let buttons = move || {
         view! {
+            <Show when=move || new_pool.read().is_some()>
+                <Button text=tr!("Finish canary…") press=finish />
+            </Show>
             <Show when=move || pool.read().is_some()>
                 <Button text=tr!("Canary…") press=move || is_canary_open.set(true) />
             </Show>

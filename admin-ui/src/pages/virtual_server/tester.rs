@@ -2,8 +2,9 @@
 
 use ballast_model::explain::{ExplainReport, ExplainRequest, ExplainStep};
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
+use ballast_model::spec::site;
 use ballast_model::status::MemberStatus;
-use ballast_model::{Kind, Problem, Role};
+use ballast_model::{Kind, Problem, Protocol, Role};
 use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -17,6 +18,7 @@ use crate::components::{
 use crate::forms::rules::{self, Span};
 use crate::i18n::{self, say, tr, translated};
 use crate::kind;
+use crate::live::Live;
 use crate::pages::test_request::{Answer, filter_steps, http3_note};
 use crate::session::{Session, explain};
 use crate::virtual_server::asked::{Asked, RequestFormErrors, outcome};
@@ -26,6 +28,7 @@ use crate::virtual_server::served::Served;
 #[derive(Clone, Copy)]
 pub(super) struct Tester {
     session: Session,
+    live: Live,
     virtual_server: StoredValue<String>,
     method: RwSignal<String>,
     address: RwSignal<String>,
@@ -47,6 +50,7 @@ impl Tester {
         let text = || RwSignal::new(String::new());
         Self {
             session: Session::here(),
+            live: Live::here(),
             virtual_server: StoredValue::new(virtual_server.to_owned()),
             method: RwSignal::new("GET".to_owned()),
             address: text(),
@@ -91,7 +95,46 @@ impl Tester {
         if request.is_err() {
             focus_first_fault();
         }
-        request.ok()
+        let mut request = request.ok()?;
+        if let Err(text) = self.follow_scheme(&mut request) {
+            self.report.set(None);
+            self.problem.set(Some(Problem::new(0, "not_served", "", text)));
+            return None;
+        }
+        Some(request)
+    }
+
+    /// For a site, selects the virtual server that has the scheme of the typed URL, if it has a scheme.
+    fn follow_scheme(self, request: &mut ExplainRequest) -> Result<(), &'static str> {
+        let address = self.address.get_untracked().trim().to_lowercase();
+        let (protocol, missing) = match address.split_once("://").map(|it| it.0) {
+            Some("http") => (
+                Protocol::Http,
+                tr!(
+                    "The site is not served over plain HTTP. Enter a URL with https://, or only a path."
+                ),
+            ),
+            Some("https") => (
+                Protocol::Https,
+                tr!("The site is not served over HTTPS. Enter a URL with http://, or only a path."),
+            ),
+            _ => return Ok(()),
+        };
+        let Some(site) = site::of_key(&request.virtual_server).map(str::to_owned) else {
+            return Ok(());
+        };
+        let (index, declared) =
+            (self.live.index.read_untracked(), self.live.declared.read_untracked());
+        let used = index.find(Kind::Site, &site).into_iter().flat_map(|it| &it.uses);
+        let names: Vec<_> =
+            used.filter(|it| it.kind == Kind::VirtualServer).map(|it| &it.name).collect();
+        let servers = declared.iter().flat_map(|it| &it.virtual_servers);
+        let own = servers.filter(|it| names.contains(&&it.name) && it.spec.protocol == protocol);
+        let best = own.min_by_key(|it| {
+            (request.port.is_some_and(|port| !it.spec.ports.contains(&port)), !it.spec.enabled)
+        });
+        (request.virtual_server, request.site) = (best.ok_or(missing)?.name.clone(), Some(site));
+        Ok(())
     }
 
     /// Asks the API how the request would be handled, without sending it.
@@ -337,7 +380,7 @@ fn step(site: Site, step: ExplainStep) -> AnyView {
         true => ("met", Symbol::Up, tr!("matches")),
         false => ("quiet", Symbol::Remove, tr!("does not match")),
     };
-    let href = match ballast_model::spec::site::of_key(&policy) {
+    let href = match site::of_key(&policy) {
         Some(name) => kind::path(Kind::Site, name),
         None => kind::path(Kind::Policy, &policy),
     };

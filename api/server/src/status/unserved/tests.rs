@@ -195,16 +195,24 @@ fn a_region_whose_pool_is_down_is_named() {
 #[test]
 fn all_requests_of_a_site_fail_once_all_of_its_pools_are_down() {
     let told = |action: serde_json::Value, pools: &[&str]| {
-        let route = json!({ "name": "other", "when": { "path": { "prefix": "/a" } }, "action": action });
+        let route =
+            json!({ "name": "other", "when": { "path": { "prefix": "/a" } }, "action": action });
         let spec = json!({ "domains": ["a.test"], "virtual_servers": ["front"], "pool": "web", "routes": [route] });
         let site = AnyDraft::Site(Draft::new("shop", serde_json::from_value(spec).unwrap()));
-        let config = config([server("front", 1, "web")], vec![]).edited(&[Edit::put(site, "uid")], 2, 2).unwrap();
+        let config = config([server("front", 1, "web")], vec![])
+            .edited(&[Edit::put(site, "uid")], 2, 2)
+            .unwrap();
         let mut node = report("n1", 1);
-        let outages = pools.iter().map(|it| PoolOutage { pool: (*it).to_owned(), cause: OutageCause::AllDown });
+        let outages = pools
+            .iter()
+            .map(|it| PoolOutage { pool: (*it).to_owned(), cause: OutageCause::AllDown });
         node.status.as_mut().unwrap().pool_outages.extend(outages);
         told_of(&config, &[node]).join("\n")
     };
     assert!(told(json!({ "pool": "api" }), &["web"]).contains("site shop: some requests fail"));
     assert!(!told(json!({ "pool": "api" }), &["api", "web"]).contains("some requests"));
-    assert!(told(json!({ "respond": { "status": 200 } }), &["web"]).contains("site shop: some requests fail"));
+    assert!(
+        told(json!({ "respond": { "status": 200 } }), &["web"])
+            .contains("site shop: some requests fail")
+    );
 }

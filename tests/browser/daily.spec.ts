@@ -189,12 +189,16 @@ test("a change to a monitor that every member fails needs a confirmation", async
 test("a pool shows its errors and response time, and weights are edited in the row", async () => {
   await operator.find("shop-next");
   const weight = page.getByLabel("Weight of app-1");
-  await weight.fill("999");
-  await weight.press("Enter");
+  // Firefox sends the change event only for text that was typed.
+  const enter = async (text: string) => {
+    await weight.selectText();
+    await weight.pressSequentially(text);
+    await weight.press("Enter");
+  };
+  await enter("999");
   await expect(dialog().getByRole("alert")).toContainText("256");
   await button("Cancel").click();
-  await weight.fill("7");
-  await weight.press("Enter");
+  await enter("7");
   await expect.poll(async () => (await api.get("pools/shop-next")).spec.members[0].weight).toBe(7);
   await expect(weight).toHaveValue("7");
 

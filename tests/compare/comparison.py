@@ -151,7 +151,7 @@ class Comparison:
             *(["cache"] if old > new or old < new else []),
         ]
         effects += ["failover"] if aspect != "members" else []
-        effects += [] if new else ["status:502", "status:503"]
+        effects += [] if new else ["status:503"]
         seen = self.expected.responses[i]
         if old != new and not judge.names(seen, *effects) and (new or not judge.is_denied(seen)):
             yield self.requests[i], Difference(aspect, sorted(old), sorted(new))

@@ -53,7 +53,7 @@ def drop_backups(it: Json) -> None:
 CHANGES: dict[str, Callable[[Json], object]] = {
     "another member": move_first_member,
     "another health check": change_check,
-    "no health checks": lambda it: "members" in it and it.pop("monitors", None),
+    "no health checks": remove("monitors"),
     "no backup members": drop_backups,
     "no persistence": remove("persistence"),
     "no connection rules": remove("connection_rules"),

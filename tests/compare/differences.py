@@ -1,8 +1,7 @@
 """Compares two observations, and looks each difference up in the report's `effects`.
 
 Invariant: a directive's effect excuses only the requests that the original handled in that directive's section or
-block,
-and nothing excuses a request that the original refuses and Ballast serves.
+block, and nothing excuses a request that the original refuses and Ballast serves.
 """
 
 import collections

@@ -143,7 +143,8 @@ def wait(parameters: dict[str, Any], api: Client, result: dict[str, Any]) -> Non
         pending = [f"{key}: {obstacle(it, enables)}" for key, it in members().items() if obstacle(it, enables)]
         if not enables and not parameters["ignore_unreachable_nodes"]:
             advice = "if it is off, set ignore_unreachable_nodes"
-            pending += [f"node {it} does not respond ({advice})" for it in result["server"].get("unreachable_nodes", [])]
+            silent = result["server"].get("unreachable_nodes", [])
+            pending += [f"node {it} does not respond ({advice})" for it in silent]
         return "; ".join(pending)
 
     goal = "healthy" if enables else "idle"

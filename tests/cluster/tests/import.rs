@@ -42,13 +42,13 @@ fn haproxy_differs_only_as_reported() -> Result<()> {
     check(
         "haproxy",
         "shop.cfg",
-        &["another member", "no health checks", "no persistence", "no restriction"],
+        &["another member", "no health checks", "no backup members", "no restriction"],
     )
 }
 
 #[test]
 fn a_status_page_excuses_no_lost_restriction_and_one_writer_stays_one() -> Result<()> {
-    check("haproxy", "database.cfg", &["no backup members", "no restriction"])
+    check("haproxy", "database.cfg", &["no backup members", "no persistence", "no restriction"])
 }
 
 #[test]

@@ -261,7 +261,8 @@ fn the_plan_warns_of_a_lost_protection_an_endless_maintenance_and_an_unused_pool
 #[test]
 fn the_plan_warns_of_a_second_site_that_leaves_out_the_protections() {
     let mut shop = site("shop", &["shop.test"], "https", true);
-    shop["sites"][0]["spec"]["protections"] = json!([{"name": "a", "deny": true}]);
+    shop["sites"][0]["spec"]["protections"] =
+        json!([{"name": "a", "when": {"path": {"prefix": "/a"}}, "deny": true}]);
     let config = applied(&base(), &shop, 2).unwrap();
     for (domain, expected) in [("shop.test", true), ("other.test", false)] {
         let plain = applied(&config, &site("plain", &[domain], "http", false), 3).unwrap();

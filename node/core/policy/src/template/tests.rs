@@ -33,7 +33,7 @@ fn templates_read_the_request_and_the_connection() {
         ("${cookie.id}", "7"),
         ("${query.q}", "a b/"),
         ("${port} ${sni} ${peer_address}", "8443 tls.example.com 10.0.0.1"),
-        ("${forwarded_for}", "10.0.0.1"),
+        ("${forwarded_for}", "192.0.2.1"),
         ("${date}", "Fri, 02 Jan 1970 00:00:00 GMT"),
         ("${url}", "https://Example.com:8443/p?x&q=a+b%2F&q=c"),
         ("${client_certificate.common_name}", "alice"),

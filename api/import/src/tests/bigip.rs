@@ -288,3 +288,12 @@ fn an_irule_turns_off_tls_to_the_members() {
     let has_tls = ["web", "web-2"].map(|it| spec(&imported, "pools", it)["tls"].is_object());
     assert_eq!(has_tls, [true, false]);
 }
+
+#[test]
+fn a_service_on_all_addresses_is_not_a_router() {
+    let text = r#"{"class": "ADC", "t": {"class": "Tenant", "a": {"class": "Application",
+        "v": {"class": "Service_HTTP", "virtualAddresses": ["0.0.0.0"], "virtualPort": 8080, "pool": "p", "snat": "auto"},
+        "p": {"class": "Pool", "members": [{"servicePort": 80, "serverAddresses": ["192.0.2.1"]}]}}}}"#;
+    let yaml = convert(Product::Bigip, text).yaml;
+    assert!(yaml.contains("addresses: [0.0.0.0]") && !yaml.contains("traffic_groups"), "{yaml}");
+}

@@ -85,3 +85,10 @@ fn a_service_for_any_port_leaves_out_the_ports_of_others() {
     assert_eq!(any["spec"]["port_ranges"], json!(["1-79", "81-65535"]));
     resource(&imported, "virtual_servers", "192.0.2.9-80");
 }
+
+#[test]
+fn unicast_peers_make_a_unicast_group() {
+    let text = "vrrp_instance a {\n virtual_router_id 5\n unicast_peer {\n 192.0.2.2\n }\n virtual_ipaddress {\n 192.0.2.9\n }\n}";
+    let imported = convert(Product::Keepalived, text);
+    assert_eq!(resource(&imported, "traffic_groups", "a")["spec"]["transport"], "unicast");
+}

@@ -91,3 +91,15 @@ fn an_address_in_a_header_is_compared_with_networks() {
         assert_eq!(is_in(address), crate::policy::Cond::Const(expected), "{address}");
     }
 }
+
+#[test]
+fn a_virtual_server_for_some_vlans_is_disabled() {
+    let imported = convert(
+        Product::Bigip,
+        "ltm pool p { members { 192.0.2.1:80 { } } }
+        ltm virtual v { destination 192.0.2.9:80 pool p vlans-enabled
+        vlans { inside } }",
+    );
+    assert_eq!(lines(&imported, Outcome::Denied), [3]);
+    assert_eq!(resource(&imported, "virtual_servers", "v")["spec"]["enabled"], false);
+}

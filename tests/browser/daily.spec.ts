@@ -449,3 +449,34 @@ function send(path: string, options: http.RequestOptions = {}): Promise<http.Inc
     request.once("error", reject);
   });
 }
+
+test("a monitor that is added to a pool is tried before it is saved", async () => {
+  await api.put("monitors/wrong", { spec: { type: "http", http: { path: "/status/404" } } });
+  await page.goto(`${appliance.url}/pools/shop-next`);
+  await button("Edit").click();
+  await dialog().getByLabel("Add monitor").first().selectOption("wrong");
+  await button("Save").click();
+  await expect(dialog()).toContainText("Every member of pool shop-next fails this check");
+  expect((await api.get("pools/shop-next")).spec.monitors).toEqual([]);
+});
+
+test("a test request follows the scheme of its URL", async () => {
+  await openShop();
+  const tester = page.getByRole("region", { name: "Test a request" });
+  for (const [scheme, expected] of [["https", "The site is not served over HTTPS"], ["http", "Would be sent to member app-1"]]) {
+    await tester.getByLabel("URL").first().fill(`${scheme}://shop.example.com/`);
+    await page.keyboard.press("Enter");
+    await expect(tester).toContainText(expected);
+  }
+});
+
+test("a canary is finished in one step", async () => {
+  const { spec } = await api.get("sites/shop");
+  const pools = [{ pool: "shop", percent: 90 }, { pool: "shop-next", percent: 10 }];
+  await api.put("sites/shop", { spec: { ...spec, routes: [{ name: "canary", action: { split: { pools } } }] } });
+  await openShop();
+  await button("Finish canary…").click();
+  await button("Save").click();
+  await expect.poll(async () => (await api.get("sites/shop")).spec.pool).toBe("shop-next");
+  await expect(row(page, "canary")).toHaveCount(0);
+});

@@ -132,6 +132,31 @@ options:
                     Request header that passes the key's name to the member, such as C(X-Consumer). Clients cannot set
                     it, and rules cannot read it. If omitted, the name is only logged.
                 type: str
+          bandwidth:
+            description:
+              - Limits how fast the body of each request or response is transferred.
+              - >-
+                Bandwidth limits for each request, like C(limit_rate) in nginx. A client that sends several requests
+                at once gets the rate for each of them. WebSockets are not limited.
+            type: dict
+            suboptions:
+              after_bytes:
+                description:
+                  - Amount at the start of each body that is transferred at full speed, in bytes.
+                  - The default is C(0).
+                type: int
+              download_bytes_per_s:
+                description:
+                  - >-
+                    Maximum rate of the response body after compression, in bytes per second (1,024 to
+                    100,000,000,000). If omitted, there is no limit.
+                type: int
+              upload_bytes_per_s:
+                description:
+                  - >-
+                    Maximum rate of the request body, in bytes per second (1,024 to 100,000,000,000). If omitted,
+                    there is no limit.
+                type: int
           basic_auth:
             description:
               - >-
@@ -546,11 +571,12 @@ options:
           disable:
             description:
               - >-
-                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 14).
+                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 15).
                 Only allowed in rules.
             type: list
             elements: str
             choices:
+              - bandwidth
               - cors
               - compression
               - challenge
@@ -584,7 +610,7 @@ options:
                 suboptions:
                   body:
                     description:
-                      - Content of the page (1 byte to 64 KiB). Set either this or C(file).
+                      - Content of the page (1 byte to 64 KiB). Set one of this, C(file) and C(pool).
                     type: str
                   content_type:
                     description:
@@ -609,6 +635,20 @@ options:
                       - Whether the page also replaces members' responses with these statuses.
                       - The default is C(false).
                     type: bool
+                  path:
+                    description:
+                      - >-
+                        Path that is requested from C(pool), where C(${status}) stands for the status code (1 to 1,024
+                        bytes). If omitted, it is C(/).
+                    type: str
+                  pool:
+                    description:
+                      - >-
+                        Name of a pool that serves the page (at most 1 MiB), with its own C(Content-Type). It gets a
+                        C(GET) request with the client's C(Host), the status in C(X-Code), the client's C(Accept) in
+                        C(X-Format), and the requested path in C(X-Original-URI). If it does not respond within 5
+                        seconds, the response is left unchanged.
+                    type: str
                   statuses:
                     description:
                       - >-
@@ -645,6 +685,13 @@ options:
                     Headers of the service's response that are passed to the member under another name (up to 64),
                     such as C(X-Auth-Request-Email) (the key) as C(X-Webauth-User) (the value). Clients cannot set
                     either name, and rules cannot read them.
+                type: dict
+              headers:
+                description:
+                  - >-
+                    Additional headers for the service, which replace those of the same name (up to 64). In a value,
+                    C(${url}) is the requested URL, C(${uri}) its path and query, and C(${scheme}) its scheme. An
+                    empty value removes the header.
                 type: dict
               host:
                 description:
@@ -685,6 +732,13 @@ options:
                       - Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
                     type: int
                     required: true
+              relative_return_url:
+                description:
+                  - >-
+                    Whether C(${url}) in C(sign_in_url) is only the path and query. oauth2-proxy needs this unless it
+                    has C(--whitelist-domain).
+                  - The default is C(false).
+                type: bool
               sign_in_url:
                 description:
                   - >-
@@ -1199,8 +1253,8 @@ options:
           across_policies:
             description:
               - >-
-                Whether C(zone) is shared with equal limits in all policies that also set this. A scoped account
-                cannot join a zone that a policy outside its scope uses.
+                Whether C(zone) is shared with equal limits in all policies and sites that also set this. A scoped
+                account cannot join a zone that is used outside its scope.
               - The default is C(false).
             type: bool
           burst:

@@ -331,6 +331,13 @@ options:
         choices:
           - address
           - srv
+      remote_only:
+        description:
+          - >-
+            Whether to ignore loopback and link-local addresses. Set it if someone else controls the name, who could
+            otherwise point it at the node's own services or at a cloud's metadata service.
+          - The default is C(false).
+        type: bool
       resolvers:
         description:
           - >-
@@ -702,6 +709,13 @@ options:
             Discards entries recorded up to this time, in milliseconds since the Unix epoch. The C(forget-clients)
             action sets it to the current time. If omitted, no entries are discarded.
         type: int
+      group:
+        description:
+          - >-
+            Name of a group of pools that share persistence (1 to 128 bytes), such as those for ports 80 and 443 of
+            the same servers. A client that is new to this pool gets the server that it uses in another pool of the
+            group: the member with the same name, or else with the same IP address. Not used in the kernel modes.
+        type: str
   priority_min_members:
     description:
       - >-

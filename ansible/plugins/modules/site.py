@@ -307,6 +307,31 @@ options:
                 Request header that passes the key's name to the member, such as C(X-Consumer). Clients cannot set it,
                 and rules cannot read it. If omitted, the name is only logged.
             type: str
+      bandwidth:
+        description:
+          - Limits how fast the body of each request or response is transferred.
+          - >-
+            Bandwidth limits for each request, like C(limit_rate) in nginx. A client that sends several requests at
+            once gets the rate for each of them. WebSockets are not limited.
+        type: dict
+        suboptions:
+          after_bytes:
+            description:
+              - Amount at the start of each body that is transferred at full speed, in bytes.
+              - The default is C(0).
+            type: int
+          download_bytes_per_s:
+            description:
+              - >-
+                Maximum rate of the response body after compression, in bytes per second (1,024 to 100,000,000,000).
+                If omitted, there is no limit.
+            type: int
+          upload_bytes_per_s:
+            description:
+              - >-
+                Maximum rate of the request body, in bytes per second (1,024 to 100,000,000,000). If omitted, there is
+                no limit.
+            type: int
       basic_auth:
         description:
           - >-
@@ -711,11 +736,12 @@ options:
       disable:
         description:
           - >-
-            Filters of the virtual server and of earlier rules that do not run for matching requests (up to 14). Only
+            Filters of the virtual server and of earlier rules that do not run for matching requests (up to 15). Only
             allowed in rules.
         type: list
         elements: str
         choices:
+          - bandwidth
           - cors
           - compression
           - challenge
@@ -749,7 +775,7 @@ options:
             suboptions:
               body:
                 description:
-                  - Content of the page (1 byte to 64 KiB). Set either this or C(file).
+                  - Content of the page (1 byte to 64 KiB). Set one of this, C(file) and C(pool).
                 type: str
               content_type:
                 description:
@@ -774,6 +800,20 @@ options:
                   - Whether the page also replaces members' responses with these statuses.
                   - The default is C(false).
                 type: bool
+              path:
+                description:
+                  - >-
+                    Path that is requested from C(pool), where C(${status}) stands for the status code (1 to 1,024
+                    bytes). If omitted, it is C(/).
+                type: str
+              pool:
+                description:
+                  - >-
+                    Name of a pool that serves the page (at most 1 MiB), with its own C(Content-Type). It gets a
+                    C(GET) request with the client's C(Host), the status in C(X-Code), the client's C(Accept) in
+                    C(X-Format), and the requested path in C(X-Original-URI). If it does not respond within 5 seconds,
+                    the response is left unchanged.
+                type: str
               statuses:
                 description:
                   - >-
@@ -810,6 +850,13 @@ options:
                 Headers of the service's response that are passed to the member under another name (up to 64), such as
                 C(X-Auth-Request-Email) (the key) as C(X-Webauth-User) (the value). Clients cannot set either name,
                 and rules cannot read them.
+            type: dict
+          headers:
+            description:
+              - >-
+                Additional headers for the service, which replace those of the same name (up to 64). In a value,
+                C(${url}) is the requested URL, C(${uri}) its path and query, and C(${scheme}) its scheme. An empty
+                value removes the header.
             type: dict
           host:
             description:
@@ -850,6 +897,13 @@ options:
                   - Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
                   - Required unless it is already set.
                 type: int
+          relative_return_url:
+            description:
+              - >-
+                Whether C(${url}) in C(sign_in_url) is only the path and query. oauth2-proxy needs this unless it has
+                C(--whitelist-domain).
+              - The default is C(false).
+            type: bool
           sign_in_url:
             description:
               - >-
@@ -1361,6 +1415,13 @@ options:
       - Options for the cookie of C(cookie) persistence, whether the virtual server or a rule enables it.
     type: dict
     suboptions:
+      always_secure:
+        description:
+          - >-
+            Whether the cookie has the C(Secure) attribute even if the request used plain HTTP, as behind a proxy that
+            terminates TLS and is not in C(trusted_proxies).
+          - The default is C(false).
+        type: bool
       cacheable_responses:
         description:
           - What to do when the cookie must be set on a response that a shared cache, such as a CDN, may store.
@@ -1376,6 +1437,15 @@ options:
             C(Domain) attribute, such as C(example.com), which makes browsers send the cookie to subdomains as well.
             If omitted, the cookie applies only to the host that set it.
         type: str
+      same_site:
+        description:
+          - C(SameSite) attribute.
+          - The default is C(none).
+        type: str
+        choices:
+          - none
+          - lax
+          - strict
       strip:
         description:
           - Whether to remove the cookie from requests, so that members never see it.
@@ -1925,6 +1995,13 @@ options:
                 C(X-Auth-Request-Email) (the key) as C(X-Webauth-User) (the value). Clients cannot set either name,
                 and rules cannot read them.
             type: dict
+          headers:
+            description:
+              - >-
+                Additional headers for the service, which replace those of the same name (up to 64). In a value,
+                C(${url}) is the requested URL, C(${uri}) its path and query, and C(${scheme}) its scheme. An empty
+                value removes the header.
+            type: dict
           host:
             description:
               - C(Host) header sent to the service. If omitted, the client's is used.
@@ -1964,6 +2041,13 @@ options:
                   - Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
                 type: int
                 required: true
+          relative_return_url:
+            description:
+              - >-
+                Whether C(${url}) in C(sign_in_url) is only the path and query. oauth2-proxy needs this unless it has
+                C(--whitelist-domain).
+              - The default is C(false).
+            type: bool
           sign_in_url:
             description:
               - >-
@@ -2004,8 +2088,8 @@ options:
           across_policies:
             description:
               - >-
-                Whether C(zone) is shared with equal limits in all policies that also set this. A scoped account
-                cannot join a zone that a policy outside its scope uses.
+                Whether C(zone) is shared with equal limits in all policies and sites that also set this. A scoped
+                account cannot join a zone that is used outside its scope.
               - The default is C(false).
             type: bool
           burst:
@@ -2670,6 +2754,31 @@ options:
                     Request header that passes the key's name to the member, such as C(X-Consumer). Clients cannot set
                     it, and rules cannot read it. If omitted, the name is only logged.
                 type: str
+          bandwidth:
+            description:
+              - Limits how fast the body of each request or response is transferred.
+              - >-
+                Bandwidth limits for each request, like C(limit_rate) in nginx. A client that sends several requests
+                at once gets the rate for each of them. WebSockets are not limited.
+            type: dict
+            suboptions:
+              after_bytes:
+                description:
+                  - Amount at the start of each body that is transferred at full speed, in bytes.
+                  - The default is C(0).
+                type: int
+              download_bytes_per_s:
+                description:
+                  - >-
+                    Maximum rate of the response body after compression, in bytes per second (1,024 to
+                    100,000,000,000). If omitted, there is no limit.
+                type: int
+              upload_bytes_per_s:
+                description:
+                  - >-
+                    Maximum rate of the request body, in bytes per second (1,024 to 100,000,000,000). If omitted,
+                    there is no limit.
+                type: int
           basic_auth:
             description:
               - >-
@@ -3084,11 +3193,12 @@ options:
           disable:
             description:
               - >-
-                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 14).
+                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 15).
                 Only allowed in rules.
             type: list
             elements: str
             choices:
+              - bandwidth
               - cors
               - compression
               - challenge
@@ -3122,7 +3232,7 @@ options:
                 suboptions:
                   body:
                     description:
-                      - Content of the page (1 byte to 64 KiB). Set either this or C(file).
+                      - Content of the page (1 byte to 64 KiB). Set one of this, C(file) and C(pool).
                     type: str
                   content_type:
                     description:
@@ -3147,6 +3257,20 @@ options:
                       - Whether the page also replaces members' responses with these statuses.
                       - The default is C(false).
                     type: bool
+                  path:
+                    description:
+                      - >-
+                        Path that is requested from C(pool), where C(${status}) stands for the status code (1 to 1,024
+                        bytes). If omitted, it is C(/).
+                    type: str
+                  pool:
+                    description:
+                      - >-
+                        Name of a pool that serves the page (at most 1 MiB), with its own C(Content-Type). It gets a
+                        C(GET) request with the client's C(Host), the status in C(X-Code), the client's C(Accept) in
+                        C(X-Format), and the requested path in C(X-Original-URI). If it does not respond within 5
+                        seconds, the response is left unchanged.
+                    type: str
                   statuses:
                     description:
                       - >-
@@ -3183,6 +3307,13 @@ options:
                     Headers of the service's response that are passed to the member under another name (up to 64),
                     such as C(X-Auth-Request-Email) (the key) as C(X-Webauth-User) (the value). Clients cannot set
                     either name, and rules cannot read them.
+                type: dict
+              headers:
+                description:
+                  - >-
+                    Additional headers for the service, which replace those of the same name (up to 64). In a value,
+                    C(${url}) is the requested URL, C(${uri}) its path and query, and C(${scheme}) its scheme. An
+                    empty value removes the header.
                 type: dict
               host:
                 description:
@@ -3223,6 +3354,13 @@ options:
                       - Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
                     type: int
                     required: true
+              relative_return_url:
+                description:
+                  - >-
+                    Whether C(${url}) in C(sign_in_url) is only the path and query. oauth2-proxy needs this unless it
+                    has C(--whitelist-domain).
+                  - The default is C(false).
+                type: bool
               sign_in_url:
                 description:
                   - >-

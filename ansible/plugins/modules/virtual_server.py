@@ -360,6 +360,31 @@ options:
                     Request header that passes the key's name to the member, such as C(X-Consumer). Clients cannot set
                     it, and rules cannot read it. If omitted, the name is only logged.
                 type: str
+          bandwidth:
+            description:
+              - Limits how fast the body of each request or response is transferred.
+              - >-
+                Bandwidth limits for each request, like C(limit_rate) in nginx. A client that sends several requests
+                at once gets the rate for each of them. WebSockets are not limited.
+            type: dict
+            suboptions:
+              after_bytes:
+                description:
+                  - Amount at the start of each body that is transferred at full speed, in bytes.
+                  - The default is C(0).
+                type: int
+              download_bytes_per_s:
+                description:
+                  - >-
+                    Maximum rate of the response body after compression, in bytes per second (1,024 to
+                    100,000,000,000). If omitted, there is no limit.
+                type: int
+              upload_bytes_per_s:
+                description:
+                  - >-
+                    Maximum rate of the request body, in bytes per second (1,024 to 100,000,000,000). If omitted,
+                    there is no limit.
+                type: int
           basic_auth:
             description:
               - >-
@@ -774,11 +799,12 @@ options:
           disable:
             description:
               - >-
-                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 14).
+                Filters of the virtual server and of earlier rules that do not run for matching requests (up to 15).
                 Only allowed in rules.
             type: list
             elements: str
             choices:
+              - bandwidth
               - cors
               - compression
               - challenge
@@ -812,7 +838,7 @@ options:
                 suboptions:
                   body:
                     description:
-                      - Content of the page (1 byte to 64 KiB). Set either this or C(file).
+                      - Content of the page (1 byte to 64 KiB). Set one of this, C(file) and C(pool).
                     type: str
                   content_type:
                     description:
@@ -837,6 +863,20 @@ options:
                       - Whether the page also replaces members' responses with these statuses.
                       - The default is C(false).
                     type: bool
+                  path:
+                    description:
+                      - >-
+                        Path that is requested from C(pool), where C(${status}) stands for the status code (1 to 1,024
+                        bytes). If omitted, it is C(/).
+                    type: str
+                  pool:
+                    description:
+                      - >-
+                        Name of a pool that serves the page (at most 1 MiB), with its own C(Content-Type). It gets a
+                        C(GET) request with the client's C(Host), the status in C(X-Code), the client's C(Accept) in
+                        C(X-Format), and the requested path in C(X-Original-URI). If it does not respond within 5
+                        seconds, the response is left unchanged.
+                    type: str
                   statuses:
                     description:
                       - >-
@@ -873,6 +913,13 @@ options:
                     Headers of the service's response that are passed to the member under another name (up to 64),
                     such as C(X-Auth-Request-Email) (the key) as C(X-Webauth-User) (the value). Clients cannot set
                     either name, and rules cannot read them.
+                type: dict
+              headers:
+                description:
+                  - >-
+                    Additional headers for the service, which replace those of the same name (up to 64). In a value,
+                    C(${url}) is the requested URL, C(${uri}) its path and query, and C(${scheme}) its scheme. An
+                    empty value removes the header.
                 type: dict
               host:
                 description:
@@ -913,6 +960,13 @@ options:
                       - Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
                       - Required unless it is already set.
                     type: int
+              relative_return_url:
+                description:
+                  - >-
+                    Whether C(${url}) in C(sign_in_url) is only the path and query. oauth2-proxy needs this unless it
+                    has C(--whitelist-domain).
+                  - The default is C(false).
+                type: bool
               sign_in_url:
                 description:
                   - >-
@@ -1448,6 +1502,13 @@ options:
           - Options for the cookie of C(cookie) persistence, whether the virtual server or a rule enables it.
         type: dict
         suboptions:
+          always_secure:
+            description:
+              - >-
+                Whether the cookie has the C(Secure) attribute even if the request used plain HTTP, as behind a proxy
+                that terminates TLS and is not in C(trusted_proxies).
+              - The default is C(false).
+            type: bool
           cacheable_responses:
             description:
               - What to do when the cookie must be set on a response that a shared cache, such as a CDN, may store.
@@ -1463,6 +1524,15 @@ options:
                 C(Domain) attribute, such as C(example.com), which makes browsers send the cookie to subdomains as
                 well. If omitted, the cookie applies only to the host that set it.
             type: str
+          same_site:
+            description:
+              - C(SameSite) attribute.
+              - The default is C(none).
+            type: str
+            choices:
+              - none
+              - lax
+              - strict
           strip:
             description:
               - Whether to remove the cookie from requests, so that members never see it.
@@ -2213,7 +2283,9 @@ options:
           - refuse
   tls_passthrough:
     description:
-      - SNI routing, for the C(tls_passthrough) protocol. If omitted, all connections go to C(pool).
+      - >-
+        SNI routing, for the C(tls_passthrough) protocol. If omitted, all connections go to C(pool). With C(https),
+        its C(routes) name the hosts whose connections are forwarded without decryption.
       - >-
         SNI routing for C(tls_passthrough): selects a pool from the TLS C(ClientHello) (RFC 8446 §4.1.2). With
         Encrypted Client Hello (ECH), the outer name is used.

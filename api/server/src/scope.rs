@@ -11,10 +11,10 @@ pub(crate) mod listeners;
 mod mesh;
 pub(crate) mod observed;
 mod requests;
+mod shared_names;
 mod teams;
 mod unconfirmed;
 mod warnings;
-mod zones;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -122,7 +122,7 @@ pub(crate) fn check_command(
             teams::check(scope, &before.config, body.edits(), after)?;
             fastcgi::check(scope, &before.config, body.edits(), after)?;
             domains::check(scope, &before.config, body.edits(), after)?;
-            zones::check(scope, &before.config, body.edits(), after)?;
+            shared_names::check(scope, &before.config, body.edits(), after)?;
             unconfirmed::check_room(before, body)?;
             unconfirmed::check_deletions(before, body.edits())?;
         }
@@ -329,7 +329,7 @@ pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
         }
     }
     listeners::pin(before, edits);
-    zones::pin(before, edits);
+    shared_names::pin(before, edits);
     teams::pin(scope, before, edits);
 }
 

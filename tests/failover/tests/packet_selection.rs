@@ -65,7 +65,7 @@ async fn clients_keep_their_member_through_drains_new_members_an_upgrade_and_a_f
 async fn entries_expire_or_are_evicted_unless_a_connection_is_open() -> Result<()> {
     let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
     add_clients(&world).await?;
-    let settings = PersistenceTableSettings { entry_max_count: 10, forgotten_until_ms: None };
+    let settings = PersistenceTableSettings { entry_max_count: 10, ..Default::default() };
     let small = PoolSpec { persistence_table: Some(settings), ..pool(&world, &[1, 1]) };
     put_pool(&world, "sticky", small.clone()).await?;
     world.declare("nat", persistent(&world, Mode::Nat, 1_800)?).await?;
@@ -79,7 +79,8 @@ async fn entries_expire_or_are_evicted_unless_a_connection_is_open() -> Result<(
     world.declare("nat", persistent(&world, Mode::Nat, 1)?).await?;
     wait_for_table(&world, (1, evicted)).await?;
     ensure!(has_entry(&world, 0, staying).await?);
-    let settings = PersistenceTableSettings { entry_max_count: 10, forgotten_until_ms: Some(1) };
+    let settings =
+        PersistenceTableSettings { entry_max_count: 10, forgotten_until_ms: Some(1), group: None };
     put_pool(&world, "sticky", PoolSpec { persistence_table: Some(settings), ..small }).await?;
     ensure!(!has_entry(&world, 0, staying).await?, "the pool has forgotten its clients");
     Ok(())

@@ -410,6 +410,7 @@ fn filter_title(name: &str, settings: &Value) -> Option<&'static str> {
         "cache_purge" => tr!("Accept PURGE requests"),
         "challenge" => tr!("Browser challenge"),
         "compression" => tr!("Compression"),
+        "bandwidth" => tr!("Bandwidth limit"),
         "cors" => "CORS",
         "error_pages" => tr!("Error pages"),
         "forward_auth" => tr!("Forward authentication"),

@@ -106,6 +106,14 @@ OPTIONS = {
                             "user_header": {"type": "str"},
                         },
                     },
+                    "bandwidth": {
+                        "type": "dict",
+                        "options": {
+                            "after_bytes": {"type": "int"},
+                            "download_bytes_per_s": {"type": "int"},
+                            "upload_bytes_per_s": {"type": "int"},
+                        },
+                    },
                     "basic_auth": {
                         "type": "dict",
                         "options": {
@@ -224,6 +232,7 @@ OPTIONS = {
                         "type": "list",
                         "elements": "str",
                         "choices": [
+                            "bandwidth",
                             "cors",
                             "compression",
                             "challenge",
@@ -252,6 +261,8 @@ OPTIONS = {
                                     "default_host": {"type": "str"},
                                     "file": {"type": "str"},
                                     "intercept": {"type": "bool"},
+                                    "path": {"type": "str"},
+                                    "pool": {"type": "str"},
                                     "statuses": {"type": "list", "elements": "int"},
                                 },
                                 "required": True,
@@ -264,6 +275,7 @@ OPTIONS = {
                             "allowed_users": {"type": "list", "elements": "str"},
                             "copy_headers": {"type": "list", "elements": "str"},
                             "copy_headers_as": {"type": "dict", "values": {"type": "str"}},
+                            "headers": {"type": "dict", "values": {"type": "str"}},
                             "host": {"type": "str"},
                             "path": {"type": "str"},
                             "pool": {"type": "str", "required": True},
@@ -275,6 +287,7 @@ OPTIONS = {
                                     "requests": {"type": "int", "required": True},
                                 },
                             },
+                            "relative_return_url": {"type": "bool"},
                             "sign_in_url": {"type": "str"},
                             "timeout_ms": {"type": "int"},
                             "trust_forwarded_headers": {"type": "bool"},

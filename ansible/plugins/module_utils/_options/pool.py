@@ -80,6 +80,7 @@ OPTIONS = {
             "port": {"type": "int"},
             "priority": {"type": "int"},
             "record": {"type": "str", "choices": ["address", "srv"]},
+            "remote_only": {"type": "bool"},
             "resolvers": {"type": "list", "elements": "str"},
             "ttl_max_s": {"type": "int"},
             "ttl_min_s": {"type": "int"},
@@ -152,7 +153,11 @@ OPTIONS = {
     "panic_threshold_percent": {"type": "int"},
     "persistence_table": {
         "type": "dict",
-        "options": {"entry_max_count": {"type": "int"}, "forgotten_until_ms": {"type": "int"}},
+        "options": {
+            "entry_max_count": {"type": "int"},
+            "forgotten_until_ms": {"type": "int"},
+            "group": {"type": "str"},
+        },
     },
     "priority_min_members": {"type": "int"},
     "protocol": {"type": "str", "choices": ["http1", "http2", "fastcgi", "uwsgi"]},

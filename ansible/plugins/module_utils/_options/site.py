@@ -80,6 +80,14 @@ OPTIONS = {
                     "user_header": {"type": "str"},
                 },
             },
+            "bandwidth": {
+                "type": "dict",
+                "options": {
+                    "after_bytes": {"type": "int"},
+                    "download_bytes_per_s": {"type": "int"},
+                    "upload_bytes_per_s": {"type": "int"},
+                },
+            },
             "basic_auth": {
                 "type": "dict",
                 "options": {
@@ -194,6 +202,7 @@ OPTIONS = {
                 "type": "list",
                 "elements": "str",
                 "choices": [
+                    "bandwidth",
                     "cors",
                     "compression",
                     "challenge",
@@ -222,6 +231,8 @@ OPTIONS = {
                             "default_host": {"type": "str"},
                             "file": {"type": "str"},
                             "intercept": {"type": "bool"},
+                            "path": {"type": "str"},
+                            "pool": {"type": "str"},
                             "statuses": {"type": "list", "elements": "int"},
                         },
                     },
@@ -233,6 +244,7 @@ OPTIONS = {
                     "allowed_users": {"type": "list", "elements": "str"},
                     "copy_headers": {"type": "list", "elements": "str"},
                     "copy_headers_as": {"type": "dict", "values": {"type": "str"}},
+                    "headers": {"type": "dict", "values": {"type": "str"}},
                     "host": {"type": "str"},
                     "path": {"type": "str"},
                     "pool": {"type": "str"},
@@ -244,6 +256,7 @@ OPTIONS = {
                             "requests": {"type": "int"},
                         },
                     },
+                    "relative_return_url": {"type": "bool"},
                     "sign_in_url": {"type": "str"},
                     "timeout_ms": {"type": "int"},
                     "trust_forwarded_headers": {"type": "bool"},
@@ -371,8 +384,10 @@ OPTIONS = {
     "persistence_cookie": {
         "type": "dict",
         "options": {
+            "always_secure": {"type": "bool"},
             "cacheable_responses": {"type": "str", "choices": ["make_private", "omit_cookie", "unchanged"]},
             "domain": {"type": "str"},
+            "same_site": {"type": "str", "choices": ["none", "lax", "strict"]},
             "strip": {"type": "bool"},
         },
     },
@@ -521,6 +536,7 @@ OPTIONS = {
                     "allowed_users": {"type": "list", "elements": "str"},
                     "copy_headers": {"type": "list", "elements": "str"},
                     "copy_headers_as": {"type": "dict", "values": {"type": "str"}},
+                    "headers": {"type": "dict", "values": {"type": "str"}},
                     "host": {"type": "str"},
                     "path": {"type": "str"},
                     "pool": {"type": "str", "required": True},
@@ -532,6 +548,7 @@ OPTIONS = {
                             "requests": {"type": "int", "required": True},
                         },
                     },
+                    "relative_return_url": {"type": "bool"},
                     "sign_in_url": {"type": "str"},
                     "timeout_ms": {"type": "int"},
                     "trust_forwarded_headers": {"type": "bool"},
@@ -796,6 +813,14 @@ OPTIONS = {
                             "user_header": {"type": "str"},
                         },
                     },
+                    "bandwidth": {
+                        "type": "dict",
+                        "options": {
+                            "after_bytes": {"type": "int"},
+                            "download_bytes_per_s": {"type": "int"},
+                            "upload_bytes_per_s": {"type": "int"},
+                        },
+                    },
                     "basic_auth": {
                         "type": "dict",
                         "options": {
@@ -914,6 +939,7 @@ OPTIONS = {
                         "type": "list",
                         "elements": "str",
                         "choices": [
+                            "bandwidth",
                             "cors",
                             "compression",
                             "challenge",
@@ -942,6 +968,8 @@ OPTIONS = {
                                     "default_host": {"type": "str"},
                                     "file": {"type": "str"},
                                     "intercept": {"type": "bool"},
+                                    "path": {"type": "str"},
+                                    "pool": {"type": "str"},
                                     "statuses": {"type": "list", "elements": "int"},
                                 },
                                 "required": True,
@@ -954,6 +982,7 @@ OPTIONS = {
                             "allowed_users": {"type": "list", "elements": "str"},
                             "copy_headers": {"type": "list", "elements": "str"},
                             "copy_headers_as": {"type": "dict", "values": {"type": "str"}},
+                            "headers": {"type": "dict", "values": {"type": "str"}},
                             "host": {"type": "str"},
                             "path": {"type": "str"},
                             "pool": {"type": "str", "required": True},
@@ -965,6 +994,7 @@ OPTIONS = {
                                     "requests": {"type": "int", "required": True},
                                 },
                             },
+                            "relative_return_url": {"type": "bool"},
                             "sign_in_url": {"type": "str"},
                             "timeout_ms": {"type": "int"},
                             "trust_forwarded_headers": {"type": "bool"},

@@ -25,3 +25,5 @@ pub const SITES: u32 = IDENTITIES;
 pub const NOTIFIERS: u32 = IDENTITIES;
 /// The first format in which failover on what a node can serve can be turned off.
 pub const HEALTH: u32 = IDENTITIES;
+/// The first format with monitors for each member, bandwidth limits, persistence groups and error pages from a pool.
+pub const MIGRATION: u32 = IDENTITIES;

@@ -258,9 +258,13 @@ diagnoses! {
     #[derive(PartialOrd, Ord)]
     Shortage {
         /// The pool has no members.
-        PoolEmpty(Critical, "pool_empty") { pool: String }
+        PoolEmpty(Critical, "pool_empty") { pool: String, is_from_kubernetes: bool }
         about Subject::new(Kind::Pool, pool);
-        says "pool {pool} has no members; add one";
+        says "pool {pool} has no members; {remedy}",
+            remedy = match is_from_kubernetes {
+                true => phrase!("its Kubernetes Service has no ready pods"),
+                false => phrase!("add one"),
+            };
         /// The pool's members are host names that resolve to no addresses.
         PoolUnresolved(Critical, "pool_unresolved") { pool: String }
         about Subject::new(Kind::Pool, pool);

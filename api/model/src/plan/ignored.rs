@@ -16,7 +16,7 @@ pub(super) fn warnings(draft: &AnyDraft) -> Vec<Warning> {
     };
     let sections = [
         ("http", spec.http != HttpSettings::default()),
-        ("tcp", spec.tcp != TcpSettings::default()),
+        ("tcp", spec.tcp != TcpSettings::default() && spec.tls_passthrough.is_none()),
         ("udp", spec.udp != UdpSettings::default()),
     ];
     let ignored = sections.into_iter().filter(|(section, is_set)| *is_set && *section != used);

@@ -66,6 +66,11 @@ pub fn of_server<'a>(
     }
     // Whether nothing has taken requests away yet.
     let mut is_whole = true;
+    for route in spec.tls_passthrough.iter().flat_map(|it| &it.routes) {
+        let name = route.server_names.first().map_or("", String::as_str);
+        note((Kind::Pool, &route.pool), Clients::Route(name.to_owned()), &[]);
+        is_whole = false;
+    }
     let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
     for (policy, rule) in policies.flat_map(|it| it.spec.rules.iter().map(move |rule| (it, rule))) {
         let is_for_all = rule.when.is_none();
@@ -106,11 +111,6 @@ pub fn of_server<'a>(
         is_whole = false;
     }
     if let Some(passthrough) = &spec.tls_passthrough {
-        for route in &passthrough.routes {
-            let name = route.server_names.first().map_or("", String::as_str);
-            note((Kind::Pool, &route.pool), Clients::Route(name.to_owned()), &[]);
-            is_whole = false;
-        }
         for route in &passthrough.non_tls_routes {
             let prefix = route.prefix.as_deref().or(route.prefix_hex.as_deref());
             note(

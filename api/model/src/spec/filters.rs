@@ -6,6 +6,7 @@ use crate::base::validate::FieldErrors;
 use crate::message;
 
 pub mod auth;
+pub mod bandwidth;
 pub mod cache;
 pub mod challenge;
 pub mod compression;
@@ -68,6 +69,7 @@ macro_rules! filters {
 }
 
 use auth::{ApiKeyAuth, BasicAuth, ForwardAuth};
+use bandwidth::Bandwidth;
 use cache::{Cache, CachePurge};
 use challenge::BrowserChallenge;
 use compression::Compression;
@@ -80,6 +82,8 @@ use url_mapping::UrlMapping;
 use waf::Waf;
 
 filters! {
+    /// Limits how fast the body of each request or response is transferred.
+    Bandwidth, bandwidth: Bandwidth since MIGRATION;
     /// Cross-origin resource sharing (CORS): responds to preflight requests, and adds CORS headers to responses.
     Cors, cors: Cors;
     /// Compresses responses with gzip, Brotli or Zstandard.

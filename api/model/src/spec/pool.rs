@@ -214,7 +214,7 @@ pub struct MemberSpec {
     pub connection_limit: Option<u32>,
     /// Names of the monitors that probe this member instead of the pool's. The pool must have monitors too. If empty, the
     /// pool's apply.
-    #[field(omit_default, count = 0..=POOL_MONITOR_MAX_COUNT, since = OPERATIONS)]
+    #[field(omit_default, count = 0..=POOL_MONITOR_MAX_COUNT, since = MIGRATION)]
     pub monitors: Vec<String>,
     /// Settings of the pool that do not apply to this member. If empty, all of them apply.
     #[field(count = 0..=3, since = OPERATIONS)]

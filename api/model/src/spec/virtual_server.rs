@@ -54,7 +54,7 @@ pub use packets::{PacketSettings, RegionPool, SynCookies, Tunnel};
 pub(crate) use passthrough::validate_server_names;
 pub use passthrough::{NonTlsRoute, SniRoute, TlsPassthrough, UnmatchedName};
 pub use persistence::{PERSISTENCE_IDLE_MAX_S, Persistence};
-pub use persistence_cookie::{CacheableResponses, PersistenceCookie};
+pub use persistence_cookie::{CacheableResponses, PersistenceCookie, SameSite};
 pub use ports::{ListenerSpan, PortRange};
 pub use proxy_protocol::{AcceptProxyProtocol, OtherSources};
 pub use server_names::{MissingServerName, ServerNames};
@@ -159,7 +159,8 @@ pub struct VirtualServerSpec {
     /// Settings for the kernel modes `nat`, `dr` and `tunnel`. If omitted, the default settings apply.
     #[field(since = PACKETS)]
     pub packets: Option<PacketSettings>,
-    /// SNI routing, for the `tls_passthrough` protocol. If omitted, all connections go to `pool`.
+    /// SNI routing, for the `tls_passthrough` protocol. If omitted, all connections go to `pool`. With `https`, its
+    /// `routes` name the hosts whose connections are forwarded without decryption.
     pub tls_passthrough: Option<TlsPassthrough>,
     /// Accepts the PROXY protocol from trusted load balancers in front of Ballast. Not available for `udp` or in the
     /// kernel modes. If omitted, the PROXY protocol is not accepted.
@@ -355,7 +356,7 @@ impl Spec for VirtualServerSpec {
         }
         errors.within("udp", |errors| self.udp.validate(errors));
         if let Some(passthrough) = &self.tls_passthrough {
-            let fits = self.protocol == Protocol::TlsPassthrough;
+            let fits = matches!(self.protocol, Protocol::TlsPassthrough | Protocol::Https);
             errors.require(fits, "tls_passthrough", "not_allowed", || {
                 message!(
                     "virtual_server.not_for_protocol",
@@ -363,7 +364,7 @@ impl Spec for VirtualServerSpec {
                     protocol = self.protocol.as_str()
                 )
             });
-            errors.within("tls_passthrough", |errors| passthrough.validate(errors));
+            errors.within("tls_passthrough", |errors| passthrough.validate(errors, self.protocol));
         }
         if self.accept_proxy_protocol.is_some() {
             let fits = self.protocol.transport() == Transport::Tcp;

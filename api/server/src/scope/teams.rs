@@ -53,8 +53,9 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
                 if is.spec.virtual_servers.iter().any(|it| !was.spec.virtual_servers.contains(it))
                     || is.spec.acme.is_some() && was.spec.acme.is_none());
             let known = was.as_ref().filter(|_| !is_extended).map(domains).unwrap_or_default();
+            let is_private = own.is_empty() && is_private(scope, after, &is);
             for (pointer, domain) in
-                domains(&is).iter().filter(|it| known.iter().all(|old| old.1 != it.1))
+                domains(&is).iter().filter(|it| !is_private && known.iter().all(|old| old.1 != it.1))
             {
                 if let Some(why) = domain_refusal(after, &own, domain) {
                     errors.at(pointer, "outside_scope", || why);
@@ -85,6 +86,15 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
         });
     }
     if errors.is_empty() { Ok(()) } else { Err(Failure::invalid(errors)) }
+}
+
+/// Whether it is a site that no team's requests can reach, because only its account uses its virtual servers. A policy on
+/// those could serve any host too.
+fn is_private(scope: &Scope, config: &Config, resource: &AnyResource) -> bool {
+    let AnyResource::Site(site) = resource else { return false };
+    let is_granted = |name| config.teams.iter().any(|it| it.spec.virtual_servers.contains(name));
+    site.spec.acme.is_none()
+        && config.servers_of(&site.spec).all(|it| scope.owns(&it.labels) && !is_granted(&it.name))
 }
 
 /// Reserves the names of automatic certificates, because their sites may belong to another team.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ballast_clock::now_s;
 use ballast_model::diagnostic::SiteProblem;
 use ballast_model::status::NodeReport;
-use ballast_model::{Config, Diagnostic};
+use ballast_model::{Config, Diagnostic, Protocol};
 use ballast_tls::revocation::{self, ListEnd};
 
 use super::members::observers;
@@ -37,8 +37,14 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
         SiteProblem::NotApplied { site: site.clone(), nodes, error: short(error) }
     }));
     outages.extend(uncovered.into_iter().filter_map(|(site, hosts)| {
-        let is_ordered = config.sites.get(site)?.spec.acme.is_some();
-        Some(SiteProblem::Uncovered { site: site.clone(), hosts: hosts.clone(), is_ordered })
+        let spec = &config.sites.get(site)?.spec;
+        let (is_ordered, hosts) = (spec.acme.is_some(), hosts.clone());
+        // Without a certificate and a redirect, clients are expected to use plain HTTP.
+        let is_plain = !spec.redirect_to_https
+            && !is_ordered
+            && spec.certificates.is_empty()
+            && config.servers_of(spec).any(|it| it.spec.protocol == Protocol::Http);
+        (!is_plain).then(|| SiteProblem::Uncovered { site: site.clone(), hosts, is_ordered })
     }));
     for resource in config.sites.iter().filter(|site| site.spec.enabled) {
         let (site, spec) = (|| resource.name.clone(), &resource.spec);

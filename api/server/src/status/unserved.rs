@@ -159,7 +159,11 @@ fn shortage(config: &Config, status: &NodeStatus, pool: &str, cause: OutageCause
             Some(declared) if !declared.spec.dns_members.is_empty() => {
                 Shortage::PoolUnresolved { pool }
             }
-            _ => Shortage::PoolEmpty { pool },
+            _ => {
+                let is_from_kubernetes = declared
+                    .is_some_and(|it| it.labels.contains_key(crate::base::controlled::LABEL));
+                Shortage::PoolEmpty { pool, is_from_kubernetes }
+            }
         },
         OutageCause::AllDown => Shortage::PoolDown { pool },
         OutageCause::AllDisabled => {

@@ -14,6 +14,7 @@ use std::fmt;
 use aws_lc_rs::hmac;
 
 pub mod client;
+pub(crate) mod group;
 pub(crate) mod identity;
 pub mod table;
 

@@ -20,6 +20,7 @@ use crate::learner::Autopilot;
 use crate::maglev::Maglev;
 use crate::member::Member;
 use crate::observed::PoolObserved;
+use crate::persistence::group::Group;
 use crate::persistence::identity::PoolIdentity;
 use crate::persistence::table::PersistenceTable;
 use crate::persistence::{CookieTag, MemberKey};
@@ -53,6 +54,8 @@ pub struct Pool {
     gate: Option<Arc<Gate>>,
     /// As the queue.
     table: Arc<PersistenceTable>,
+    /// The pools that it shares persistence with.
+    group: Option<Arc<Group>>,
     /// Indices of the members by priority, the highest first; empty where priorities are not looked
     /// at.
     by_priority: Box<[u32]>,
@@ -121,6 +124,7 @@ impl Pool {
             former_requests: 0,
             gate,
             table,
+            group: None,
             by_priority,
             priority_min_members,
             generation,
@@ -135,6 +139,14 @@ impl Pool {
             pool.make_keys();
         }
         pool
+    }
+
+    pub(crate) fn in_group(self, group: Option<Arc<Group>>) -> Self {
+        Self { group, ..self }
+    }
+
+    pub(crate) fn group(&self) -> Option<&Arc<Group>> {
+        self.group.as_ref()
     }
 
     /// Its name.

@@ -19,6 +19,7 @@ use crate::learner::Autopilot;
 use crate::member::{HealthReport, Member, MemberState};
 use crate::observed::{Observed, PoolObserved};
 use crate::persistence::PersistenceKey;
+use crate::persistence::group::Group;
 use crate::persistence::identity::{MemberIdentity, PoolIdentity};
 use crate::persistence::table::PersistenceTable;
 use crate::pool::{Attachment, Lasting, Pool};
@@ -42,6 +43,8 @@ pub struct PoolRegistry {
     generation: u64,
     /// What is to take effect with the next [`PoolRegistry::settle`].
     orders: Vec<Order>,
+    /// The persistence groups, by name.
+    groups: HashMap<String, Arc<Group>>,
 }
 
 /// What a reconciliation changed, by pool name.
@@ -74,6 +77,7 @@ impl PoolRegistry {
             observed: Observed::default(),
             generation: 0,
             orders: Vec::new(),
+            groups: HashMap::new(),
         }
     }
 
@@ -116,9 +120,11 @@ impl PoolRegistry {
             for name in &changes.removed {
                 if let Some(pool) = Arc::make_mut(&mut self.pools).remove(name) {
                     pool.members().iter().for_each(|member| member.state.remove());
+                    pool.group().inspect(|it| it.set(name, None));
                 }
             }
         }
+        self.groups.retain(|_, group| !group.is_empty());
         self.source = Some(config.pools.clone());
         changes
     }
@@ -188,9 +194,17 @@ impl PoolRegistry {
     }
 
     fn put(&mut self, pool: Pool) {
-        let pool = Arc::new(pool);
+        let name = pool.spec().persistence_table.as_ref().and_then(|it| it.group.clone());
+        let group = name.map(|name| Arc::clone(self.groups.entry(name).or_default()));
+        let pool = Arc::new(pool.in_group(group));
         pool.queue().serve(&pool);
-        Arc::make_mut(&mut self.pools).insert(pool.name().to_owned(), pool);
+        pool.group().inspect(|it| it.set(pool.name(), Some(&pool)));
+        let before =
+            Arc::make_mut(&mut self.pools).insert(pool.name().to_owned(), Arc::clone(&pool));
+        let has_left = |old: &&Arc<Group>| pool.group().is_none_or(|it| !Arc::ptr_eq(it, old));
+        if let Some(old) = before.as_ref().and_then(|it| it.group()).filter(has_left) {
+            old.set(pool.name(), None);
+        }
     }
 
     /// Stops sending new clients to members that the operator has disabled, drained or forced offline.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_model::limits::MEMBER_WEIGHT_MAX;
+use ballast_model::spec::pool::dns::is_remote;
 use ballast_model::{AddressFamily, DnsMember, DnsRecord, Message, NameLookup, message};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{
@@ -71,7 +72,8 @@ async fn look_up(spec: &DnsMember) -> Result<Answer, Message> {
         }
     };
     let mut answer = resolve(spec, &system).await?;
-    answer.found.retain(|address, _| is_usable(address));
+    let is_allowed = |address: &SocketAddr| !spec.remote_only || is_remote(address.ip());
+    answer.found.retain(|address, _| is_usable(address) && is_allowed(address));
     Ok(answer)
 }
 

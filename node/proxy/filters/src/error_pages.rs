@@ -11,12 +11,14 @@ use ballast_model::spec::filters::error_pages::{CustomErrorPage, ErrorPages};
 use bytes::Bytes;
 
 use self::file::PageFile;
+use self::pool::PagePool;
 use crate::files::Directories;
 use crate::{
     Context, Dependencies, Destination, Environment, Filter, Flow, LogFields, Rejection, RunsFor,
 };
 
 mod file;
+mod pool;
 #[cfg(test)]
 mod tests;
 
@@ -48,15 +50,17 @@ struct Page {
 enum Source {
     Inline(Bytes),
     File(PageFile),
+    Pool(PagePool),
 }
 
 impl Page {
     fn new(settings: &CustomErrorPage, directories: &Arc<Directories>) -> Self {
-        let source = match &settings.file {
-            Some(path) => {
+        let source = match (&settings.file, &settings.pool) {
+            (None, Some(pool)) => Source::Pool(PagePool::new(pool, settings.path.as_deref())),
+            (Some(path), _) => {
                 Source::File(PageFile::new(path, settings.default_host.as_deref(), directories))
             }
-            None => Source::Inline(settings.body.clone().unwrap_or_default().into()),
+            (None, None) => Source::Inline(settings.body.clone().unwrap_or_default().into()),
         };
         let CustomErrorPage { statuses, content_type, intercept, .. } = settings.clone();
         Self { statuses, content_type, intercept, source }
@@ -103,6 +107,7 @@ impl Filter for ErrorPagesFilter {
             let source = match &page.source {
                 Source::Inline(_) => Ok("an inline page".to_owned()),
                 Source::File(file) => file.describe(cx).await,
+                Source::Pool(pool) => Ok(pool.describe()),
             };
             let members = if page.intercept { ", also from members" } else { "" };
             cx.explain(|| match source {
@@ -131,15 +136,16 @@ impl Filter for ErrorPagesFilter {
             return Ok(Flow::Continue);
         };
         let content = match &page.source {
-            Source::Inline(content) => Ok(content.clone()),
-            Source::File(file) => file.content(cx).await,
+            Source::Inline(content) => Ok((content.clone(), None)),
+            Source::File(file) => file.content(cx).await.map(|content| (content, None)),
+            Source::Pool(pool) => Box::pin(pool.content(cx, status)).await,
         };
         match content {
-            Ok(content) => {
+            Ok((content, content_type)) => {
                 let headers = &mut response.head.headers;
                 crate::transform::remove_byte_fields(headers);
                 BODY_FIELDS.iter().for_each(|name| headers.remove(name));
-                headers.set("Content-Type", &page.content_type);
+                headers.set("Content-Type", content_type.as_ref().unwrap_or(&page.content_type));
                 response.body = crate::with_block_id(content, headers).into();
             }
             Err(error) => *state = Some(error),

@@ -28,6 +28,7 @@ mod services;
 mod testing;
 
 mod auth;
+mod bandwidth;
 mod cache;
 mod challenge;
 mod compression;

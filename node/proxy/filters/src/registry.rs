@@ -25,6 +25,7 @@ macro_rules! register {
 }
 
 register! {
+    Bandwidth, bandwidth => crate::bandwidth::BandwidthFilter;
     StaticFiles, static_files => crate::static_files::StaticFilesFilter;
     Compression, compression => crate::compression::CompressionFilter;
     ErrorPages, error_pages => crate::error_pages::ErrorPagesFilter;

@@ -157,7 +157,10 @@ impl Session {
         client: TcpStream,
         record: &mut Record,
     ) -> Result<Option<Side>, FailureReason> {
-        let Some(tls) = &self.server.tls else { return Ok(Some(Side::plain(client))) };
+        let Some(tls) = self.server.tls.as_ref().filter(|_| self.server.passthrough.is_none())
+        else {
+            return Ok(Some(Side::plain(client)));
+        };
         self.guard.set_timeout_ms(self.server.tcp.handshake_timeout_ms);
         let challenges = self.server.challenges.as_deref();
         let accepting = Box::pin(secure::accept(
@@ -376,7 +379,7 @@ impl Session {
         };
         let tls = match Security::of(pool.attachment_for(member)) {
             // The client's own goes through.
-            _ if self.server.protocol == Protocol::TlsPassthrough => None,
+            _ if matches!(self.server.protocol, Protocol::TlsPassthrough | Protocol::Https) => None,
             Security::Plain => None,
             Security::Tls(tls) => Some(tls),
             Security::Unusable(why) => {

@@ -25,7 +25,12 @@ impl Belonging {
     pub(crate) fn find(server: &VirtualServer, pool: &Pool, client: IpAddr, now_ms: u64) -> Self {
         let table = pool.persistence_table();
         let known = table.hasher().by_source(&server.persistence, client);
-        let member = known.and_then(|known| table.remembered(known, now_ms));
+        let member = known.and_then(|known| {
+            let own = table.remembered(known, now_ms);
+            let needs_member = pool.has_group() && own.is_none_or(|it| !pool.keeps(it, now_ms));
+            let shared = needs_member.then(|| pool.member_by_group(known, now_ms)).flatten();
+            shared.inspect(|it| table.put(known, *it, now_ms)).or(own)
+        });
         Self { known, member }
     }
 

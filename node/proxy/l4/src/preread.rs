@@ -3,13 +3,17 @@
 //! Invariant: a connection that starts like TLS is routed by its `ClientHello` or not at all, so a malformed one never
 //! reaches a route for other protocols.
 
+use std::io;
 use std::sync::Arc;
 
 use ballast_l4_packet::server_name::Scanner;
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::passthrough::PrefixMatch;
 use ballast_virtual_servers::{Passthrough, PoolSlot};
-use tokio::io::AsyncReadExt;
+use ballast_workers::Connection;
+use rustix::net::{RecvFlags, recv};
+use tokio::io::{AsyncReadExt, Interest};
+use tokio::net::TcpStream;
 
 use crate::client_hello::{self, ClientHello, HELLO_MAX_BYTES, Parsed};
 use crate::side::Side;
@@ -46,6 +50,46 @@ pub(crate) async fn read(
                 PrefixMatch::Partial => {}
                 PrefixMatch::None => return Err(FailureReason::ClientHello),
             }
+        }
+    }
+}
+
+/// Whether a client of an HTTPS virtual server asks for a name that has a passthrough route. It consumes nothing, so the
+/// TLS handshake can still take place here, and reports the clients that send no valid `ClientHello`.
+pub(crate) async fn is_passed_through(connection: &mut Connection) -> bool {
+    let Connection { stream, server, guard, .. } = connection;
+    let (Some(routes), Ok(stream)) = (&server.passthrough, stream.registered()) else {
+        return false;
+    };
+    // Browsers open connections ahead of their use, so the limit is that of the handshake.
+    guard.set_timeout_ms(server.http.header_timeout_ms);
+    let hello = guard.until_ended(Box::pin(peek(stream))).await.ok().flatten();
+    guard.clear_deadline();
+    hello.is_some_and(|hello| {
+        let offers = |name: &str| hello.alpn_protocols.iter().any(|it| it == name.as_bytes());
+        routes.route(hello.server_name.as_deref(), offers).is_some()
+    })
+}
+
+async fn peek(stream: &TcpStream) -> Option<ClientHello> {
+    loop {
+        let is_closed = stream.ready(Interest::READABLE).await.ok()?.is_read_closed();
+        // `WouldBlock` makes the next wait last until more data arrives.
+        let result = stream.try_io(Interest::READABLE, || {
+            let mut bytes = Vec::with_capacity(HELLO_MAX_BYTES);
+            recv(stream, rustix::buffer::spare_capacity(&mut bytes), RecvFlags::PEEK)?;
+            let can_grow = !is_closed && (1..HELLO_MAX_BYTES).contains(&bytes.len());
+            match client_hello::parse(&bytes) {
+                Ok(Parsed::Complete(hello)) => Ok(hello),
+                Ok(Parsed::Partial) if can_grow && may_be_tls(&bytes) => {
+                    Err(io::ErrorKind::WouldBlock.into())
+                }
+                _ => Err(io::ErrorKind::InvalidData.into()),
+            }
+        });
+        match result {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock && !is_closed => {}
+            result => return result.ok(),
         }
     }
 }

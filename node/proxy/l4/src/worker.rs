@@ -21,6 +21,7 @@ use rustls::ClientConfig;
 
 use crate::buffer::BufferPool;
 use crate::connection;
+use crate::preread;
 use crate::secure::MemberConfigs;
 use crate::udp::DatagramSockets;
 use crate::watch::Watches;
@@ -196,6 +197,21 @@ pub(crate) fn why_none(why: NoMember, failed: FailureReason) -> FailureReason {
 impl ConnectionHandler for TcpWorker {
     fn serve(self: Rc<Self>, connection: Connection) -> ConnectionTask {
         Box::pin(connection::serve(self, connection))
+    }
+
+    fn serve_or(
+        self: Rc<Self>,
+        mut connection: Connection,
+        other: Rc<dyn ConnectionHandler>,
+    ) -> ConnectionTask {
+        Box::pin(async move {
+            if Box::pin(preread::is_passed_through(&mut connection)).await {
+                connection.guard.outlast_quiesce();
+                self.serve(connection).await;
+            } else {
+                other.serve(connection).await;
+            }
+        })
     }
 
     /// A stream has no words for it: it is reset.

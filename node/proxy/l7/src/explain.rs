@@ -110,6 +110,17 @@ pub(crate) fn explain(
             return report;
         }
     };
+    let routes = server.passthrough.as_ref();
+    if let Some(slot) = routes.and_then(|it| it.route(client.server_name.as_deref(), |_| true)) {
+        "TLS passthrough: the connection is not decrypted, so no rule or filter applies"
+            .clone_into(&mut report.verdict);
+        report.pool = Some(slot.current().load().name().to_owned());
+        report.set_why(message!(
+            "explain.passthrough",
+            "the pool selects a member for each connection"
+        ));
+        return report;
+    }
     let has_body = !head.body.is_empty() || head.upgrade.is_some();
     report.http3 = client::http3(server, request, &client, has_body);
     let (listener, server) = (server, server.serving(host));

@@ -95,12 +95,21 @@ impl Passthrough {
         server_name: Option<&str>,
         offers: impl Fn(&str) -> bool,
     ) -> Option<&Arc<PoolSlot>> {
+        self.route(server_name, offers).or(self.unmatched.as_ref())
+    }
+
+    /// Like [`find`](Self::find), without the pool for clients that match no route.
+    pub fn route(
+        &self,
+        server_name: Option<&str>,
+        offers: impl Fn(&str) -> bool,
+    ) -> Option<&Arc<PoolSlot>> {
         let fits = |route: &&Route| {
             route.alpn_protocols.is_empty()
                 || route.alpn_protocols.iter().any(|protocol| offers(protocol))
         };
         let mut routes =
             server_name.into_iter().flat_map(|name| self.by_name.matching(name)).flatten();
-        routes.find(fits).map(|route| &route.pool).or(self.unmatched.as_ref())
+        routes.find(fits).map(|route| &route.pool)
     }
 }

@@ -55,7 +55,7 @@ pub struct VirtualServer {
     pub pool: Arc<PoolSlot>,
     /// Settings for `udp`.
     pub udp: UdpSettings,
-    /// Routes by server name, for `tls_passthrough`; without them every connection goes to the pool.
+    /// Routes by server name. With `https`, the connections that match one are not decrypted.
     pub passthrough: Option<Passthrough>,
     /// Which senders may name the client by the PROXY protocol.
     pub accept_proxy_protocol: Option<AcceptProxyProtocol>,

@@ -66,6 +66,15 @@ pub trait ConnectionHandler {
     /// Serves one connection to its end. Ends early when the guard says so.
     fn serve(self: Rc<Self>, connection: Connection) -> ConnectionTask;
 
+    /// Serves a connection that matches a passthrough route, and leaves any other to `other`, unread.
+    fn serve_or(
+        self: Rc<Self>,
+        connection: Connection,
+        other: Rc<dyn ConnectionHandler>,
+    ) -> ConnectionTask {
+        other.serve(connection)
+    }
+
     /// Serves the UDP socket of a virtual server with HTTP/3, as [`DatagramHandler::serve`] does for layer 4.
     ///
     /// # Errors
@@ -171,6 +180,17 @@ impl WorkerHandlers {
         let mut streams = self.streams.iter();
         let found = streams.find(|(protocols, _)| protocols.contains(&protocol));
         found.map_or(&self.unserved, |(_, handler)| handler)
+    }
+
+    /// The task that serves a connection.
+    #[inline]
+    pub(crate) fn serve(&self, connection: Connection) -> ConnectionTask {
+        let server = &connection.server;
+        let handler = Rc::clone(self.of(server.protocol));
+        if server.protocol == Protocol::Https && server.passthrough.is_some() {
+            return Rc::clone(self.of(Protocol::TlsPassthrough)).serve_or(connection, handler);
+        }
+        handler.serve(connection)
     }
 
     /// Has each handler look after what it keeps; whether there is more to look after.

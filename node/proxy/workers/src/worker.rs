@@ -416,7 +416,6 @@ impl Worker {
             (connections.open(group, &self.context.clock), local)
         };
         guard.bind_to(reached.map(|reached| reached.ip()));
-        let handler = Rc::clone(self.handlers.of(server.protocol));
         let stream = ClientStream::new(stream);
         let connection = Connection { stream, peer, local, server, admission, guard };
         // Ends by itself or with the runtime; `Connections` knows how many there are.
@@ -424,11 +423,11 @@ impl Worker {
             let worker = Rc::clone(self);
             drop(tokio::task::spawn_local(async move {
                 if let Some(connection) = worker.hear_announced(connection, &mut open).await {
-                    handler.serve(connection).await;
+                    worker.handlers.serve(connection).await;
                 }
             }));
         } else {
-            let task = handler.serve(connection);
+            let task = self.handlers.serve(connection);
             drop(tokio::task::spawn_local(async move {
                 let _open = open;
                 task.await;

@@ -14,7 +14,8 @@ mod sites;
 
 /// The filters that decide who gets access.
 pub(crate) const GUARDS: [&str; 5] = ["basic_auth", "api_key", "forward_auth", "challenge", "waf"];
-const OTHERS: [&str; 9] = [
+const OTHERS: [&str; 10] = [
+    "bandwidth",
     "cors",
     "compression",
     "error_pages",
@@ -112,6 +113,9 @@ impl Generator {
             }
             "substitution" => {
                 json!([{"replacements": [{"find": "old", "replace": "newer"}]}, {"default_charset": "utf-8"}])
+            }
+            "bandwidth" => {
+                json!([{"download_bytes_per_s": 50_000_000, "upload_bytes_per_s": 50_000_000}])
             }
             "url_mapping" => json!([{}]),
             "waf" => {

@@ -15,6 +15,10 @@ use crate::spec::policy::syntax;
 /// Stands for the requested URL in [`ForwardAuth::sign_in_url`].
 pub const URL_PLACEHOLDER: &str = "${url}";
 
+/// Stands for the requested path and query in [`ForwardAuth::headers`].
+pub const URI_PLACEHOLDER: &str = "${uri}";
+/// Stands for `http` or `https` in [`ForwardAuth::headers`].
+pub const SCHEME_PLACEHOLDER: &str = "${scheme}";
 const COPY_HEADER_MAX_COUNT: usize = 64;
 const URL_MAX_BYTES: usize = 2_048;
 
@@ -81,6 +85,11 @@ pub struct ForwardAuth {
     pub path: String,
     /// `Host` header sent to the service. If omitted, the client's is used.
     pub host: Option<String>,
+    /// Additional headers for the service, which replace those of the same name. In a value, `${url}` is the requested
+    /// URL, `${uri}` its path and query, and `${scheme}` its scheme. An empty value removes the header.
+    #[field(count = 0..=COPY_HEADER_MAX_COUNT, since = MIGRATION)]
+    #[schema(value_type = BTreeMap<String, String>)]
+    pub headers: BTreeMap<String, String>,
     /// Headers of the service's response that are passed to the member, such as `Remote-User`. Clients cannot set them,
     /// and rules cannot read them.
     #[field(omit_default, count = 0..=COPY_HEADER_MAX_COUNT)]
@@ -108,6 +117,10 @@ pub struct ForwardAuth {
     /// `${url}` is the requested URL, percent-encoded. Requests from scripts in a browser still get the 401 response,
     /// as all requests do if this is omitted.
     pub sign_in_url: Option<String>,
+    /// Whether `${url}` in `sign_in_url` is only the path and query. oauth2-proxy needs this unless it has
+    /// `--whitelist-domain`.
+    #[field(since = MIGRATION)]
+    pub relative_return_url: bool,
     /// Time limit for the service's complete response, in milliseconds.
     #[field(default = 5_000, range = 1..=60_000)]
     pub timeout_ms: u64,
@@ -249,6 +262,22 @@ impl FilterSettings for ForwardAuth {
             });
         }
         self.validate_identity(errors);
+        errors.within("headers", |errors| {
+            for (name, value) in self.headers.iter().take(COPY_HEADER_MAX_COUNT) {
+                syntax::editable_field(errors, name, name);
+                let placeholders = [URL_PLACEHOLDER, URI_PLACEHOLDER, SCHEME_PLACEHOLDER];
+                let text = placeholders.iter().fold(value.clone(), |text, it| text.replace(it, ""));
+                let is_valid = is_url_text(&text.replace(' ', "")) && !text.contains("${");
+                errors.require(is_valid && value.len() <= URL_MAX_BYTES, name, "invalid_value", || {
+                    message!(
+                        "forward_auth.invalid_header",
+                        "must be up to {max} ASCII characters; the only variables are {variables}",
+                        max = URL_MAX_BYTES,
+                        variables = placeholders.join(", ")
+                    )
+                });
+            }
+        });
         if let Some(url) = &self.sign_in_url {
             let is_url = ["/", "http://", "https://"].iter().any(|start| url.starts_with(start));
             let is_valid =

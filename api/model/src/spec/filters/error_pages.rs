@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::FilterSettings;
 use super::static_files::{HOST, base_directory, is_directory_host};
+use crate::base::kind::Kind;
 use crate::base::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
 use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
@@ -22,7 +23,7 @@ pub struct ErrorPages {
     pub pages: Vec<CustomErrorPage>,
 }
 
-/// An error page, inline or from a file.
+/// An error page: inline, from a file, or from a pool.
 #[settings]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -34,7 +35,7 @@ pub struct CustomErrorPage {
     /// Media type of the page, sent as `Content-Type`.
     #[field(default = html())]
     pub content_type: String,
-    /// Content of the page (1 byte to 64 KiB). Set either this or `file`.
+    /// Content of the page (1 byte to 64 KiB). Set one of this, `file` and `pool`.
     pub body: Option<String>,
     /// Absolute path of a file with the content (at most 1 MiB), in a directory that `node.toml` allows. If a node
     /// cannot read it, the response is left unchanged. `${host}` stands for the request's host name.
@@ -42,10 +43,21 @@ pub struct CustomErrorPage {
     /// The value of `${host}` for hosts that have no directory or file of their own. If omitted, their responses are
     /// left unchanged.
     pub default_host: Option<String>,
+    /// Name of a pool that serves the page (at most 1 MiB), with its own `Content-Type`. It gets a `GET` request with
+    /// the client's `Host`, the status in `X-Code`, the client's `Accept` in `X-Format`, and the requested path in
+    /// `X-Original-URI`. If it does not respond within 5 seconds, the response is left unchanged.
+    #[field(since = MIGRATION)]
+    pub pool: Option<String>,
+    /// Path that is requested from `pool`, where `${status}` stands for the status code. If omitted, it is `/`.
+    #[field(length = 1..=1_024, since = MIGRATION)]
+    pub path: Option<String>,
     /// Whether the page also replaces members' responses with these statuses.
     #[field(default)]
     pub intercept: bool,
 }
+
+/// Stands for the status code in [`CustomErrorPage::path`].
+pub const STATUS_PLACEHOLDER: &str = "${status}";
 
 fn html() -> String {
     "text/html; charset=utf-8".to_owned()
@@ -71,9 +83,18 @@ impl FilterSettings for ErrorPages {
                     page.validate_statuses(errors, &mut taken);
                     page.validate_content(errors);
                     page.validate_host(errors);
+                    page.validate_pool(errors);
                 });
             }
         });
+    }
+
+    fn visit_references(&self, visit: &mut dyn FnMut(&str, Kind, &str)) {
+        for (i, page) in self.pages.iter().enumerate() {
+            if let Some(pool) = &page.pool {
+                visit(&format!("/pages/{i}/pool"), Kind::Pool, pool);
+            }
+        }
     }
 }
 
@@ -125,6 +146,27 @@ impl CustomErrorPage {
         }
     }
 
+    fn validate_pool(&self, errors: &mut FieldErrors) {
+        if let Some(pool) = &self.pool {
+            crate::base::validate::name(errors, "pool", pool);
+            errors.require(self.body.is_none() && self.file.is_none(), "pool", "conflict", || {
+                message!("error_pages.pool_and_content", "cannot be combined with body or file")
+            });
+        }
+        if let Some(path) = &self.path {
+            let path = path.replace(STATUS_PLACEHOLDER, "");
+            let is_valid = path.starts_with('/')
+                && path.bytes().all(|it| it.is_ascii_graphic() && !b"#{".contains(&it));
+            errors.require(is_valid && self.pool.is_some(), "path", "invalid_path", || {
+                message!(
+                    "error_pages.invalid_path",
+                    "must be a path such as /errors/{placeholder}.html, and requires pool",
+                    placeholder = STATUS_PLACEHOLDER
+                )
+            });
+        }
+    }
+
     fn validate_content(&self, errors: &mut FieldErrors) {
         let is_media_type = syntax::is_media_type(&self.content_type);
         errors.require(is_media_type, "content_type", "invalid_content_type", || {
@@ -148,10 +190,11 @@ impl CustomErrorPage {
                 "conflict",
                 message!("error_pages.body_and_file", "cannot be combined with body"),
             ),
+            (None, None) if self.pool.is_some() => {}
             (None, None) => errors.push(
                 "body",
                 "required",
-                message!("error_pages.no_content", "is required unless file is set"),
+                message!("error_pages.no_content", "is required unless file or pool is set"),
             ),
         }
     }

@@ -145,8 +145,8 @@ pub struct RateLimit {
     /// Name of a counter that several rules of this policy share. Their limits must have the same key, rate and burst.
     /// If omitted, the limit has its own counter.
     pub zone: Option<String>,
-    /// Whether `zone` is shared with equal limits in all policies that also set this. A scoped account cannot join a
-    /// zone that a policy outside its scope uses.
+    /// Whether `zone` is shared with equal limits in all policies and sites that also set this. A scoped account cannot
+    /// join a zone that is used outside its scope.
     #[field(omit_default)]
     pub across_policies: bool,
 }

@@ -43,6 +43,10 @@ pub struct DnsMember {
     /// Address family to use.
     #[field(default)]
     pub family: AddressFamily,
+    /// Whether to ignore loopback and link-local addresses. Set it if someone else controls the name, who could
+    /// otherwise point it at the node's own services or at a cloud's metadata service.
+    #[field(since = MIGRATION)]
+    pub remote_only: bool,
     /// Weight of each address. With `srv`, it applies only to records with weight 0; other records use their own
     /// weight, scaled so that the highest is at most 256.
     #[field(default = 1, range = 0..=MEMBER_WEIGHT_MAX)]
@@ -57,7 +61,7 @@ pub struct DnsMember {
     pub connection_limit: Option<u32>,
     /// Names of the monitors that probe the addresses of this name instead of the pool's. The pool must have monitors too.
     /// If empty, the pool's apply.
-    #[field(omit_default, count = 0..=POOL_MONITOR_MAX_COUNT, since = OPERATIONS)]
+    #[field(omit_default, count = 0..=POOL_MONITOR_MAX_COUNT, since = MIGRATION)]
     pub monitors: Vec<String>,
     /// Settings of the pool that do not apply to the addresses of this name. If empty, all of them apply.
     #[field(count = 0..=3, since = OPERATIONS)]
@@ -128,6 +132,26 @@ pub enum AddressFamily {
     Ipv6,
 }
 
+/// Whether `address` is neither a loopback nor a link-local address, nor the metadata service of EC2.
+///
+/// ```
+/// use ballast_model::spec::pool::dns::is_remote;
+///
+/// for local in ["127.0.0.2", "::ffff:127.0.0.1", "0.0.0.1", "169.254.169.254", "::1", "fe80::1", "fd00:ec2::254"] {
+///     assert!(!is_remote(local.parse().unwrap()), "{local}");
+/// }
+/// assert!(is_remote("10.0.0.1".parse().unwrap()) && is_remote("fd00::1".parse().unwrap()));
+/// ```
+pub fn is_remote(address: std::net::IpAddr) -> bool {
+    match address.to_canonical() {
+        std::net::IpAddr::V4(it) => !it.is_loopback() && !it.is_link_local() && it.octets()[0] != 0,
+        std::net::IpAddr::V6(it) => {
+            let is_metadata = it.segments()[..2] == [0xfd00, 0xec2];
+            !it.is_loopback() && !it.is_unspecified() && !it.is_unicast_link_local() && !is_metadata
+        }
+    }
+}
+
 impl DnsMember {
     /// Its host, and the port where it has one.
     pub fn name(&self) -> String {
@@ -142,6 +166,7 @@ impl DnsMember {
             record: DnsRecord::Address,
             port: Some(port),
             family: AddressFamily::Any,
+            remote_only: false,
             weight: Self::default_weight(),
             priority: 0,
             connection_limit: None,

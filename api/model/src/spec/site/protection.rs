@@ -177,14 +177,6 @@ impl Protection {
                 }
             });
         }
-        for (i, _) in self.rate_limits.iter().enumerate().filter(|(_, it)| it.across_policies) {
-            errors.at(&format!("/rate_limits/{i}/across_policies"), "not_allowed", || {
-                message!(
-                    "site.shared_rate_limit",
-                    "is not allowed in a site; to share a limit, put it in the virtual server's site_policies"
-                )
-            });
-        }
         if self.is_empty() {
             errors.here(
                 "required",

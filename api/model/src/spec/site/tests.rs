@@ -37,11 +37,6 @@ fn a_protection_must_protect_and_cannot_depend_on_routes_or_other_sites() {
         one(json!({"name": "p", "deny": true, "except": {"path": {"prefix": "a"}}})),
         ["/protections/0/except/path/prefix"]
     );
-    let limit = json!({"requests": 1, "zone": "z", "across_policies": true});
-    assert_eq!(
-        one(json!({"name": "p", "rate_limits": [limit]})),
-        ["/protections/0/rate_limits/0/across_policies"]
-    );
 }
 
 #[test]

@@ -114,7 +114,22 @@ pub enum UnmatchedName {
 }
 
 impl TlsPassthrough {
-    pub(super) fn validate(&self, errors: &mut FieldErrors) {
+    pub(super) fn validate(&self, errors: &mut FieldErrors, protocol: super::Protocol) {
+        // An HTTPS virtual server itself serves the connections that match no route.
+        let others = [
+            ("unmatched", self.unmatched != UnmatchedName::Pool),
+            ("non_tls_routes", !self.non_tls_routes.is_empty()),
+            ("silent_pool", self.silent_pool.is_some()),
+        ];
+        for (field, is_set) in others {
+            errors.require(!is_set || !protocol.is_http(), field, "not_allowed", || {
+                message!(
+                    "virtual_server.not_for_protocol",
+                    "is not allowed with protocol {protocol}",
+                    protocol = protocol.as_str()
+                )
+            });
+        }
         errors.within("non_tls_routes", |errors| {
             for (i, route) in self.non_tls_routes.iter().enumerate() {
                 let is_last = i + 1 == self.non_tls_routes.len();

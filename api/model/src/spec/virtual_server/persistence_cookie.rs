@@ -17,6 +17,28 @@ pub struct PersistenceCookie {
     pub domain: Option<String>,
     /// What to do when the cookie must be set on a response that a shared cache, such as a CDN, may store.
     pub cacheable_responses: CacheableResponses,
+    /// `SameSite` attribute.
+    #[field(since = MIGRATION)]
+    pub same_site: SameSite,
+    /// Whether the cookie has the `Secure` attribute even if the request used plain HTTP, as behind a proxy that
+    /// terminates TLS and is not in `trusted_proxies`.
+    #[field(since = MIGRATION)]
+    pub always_secure: bool,
+}
+
+/// Whether browsers send a cookie with requests that another site has started.
+#[settings]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SameSite {
+    /// Always, which sign-in with SAML or OpenID Connect needs. Browsers accept this only with `Secure`, so the attribute
+    /// is otherwise left out.
+    #[default]
+    None,
+    /// Only when the user follows a link.
+    Lax,
+    /// Never.
+    Strict,
 }
 
 /// How the persistence cookie is kept out of shared caches, which would send one client's cookie to everyone.

@@ -14,8 +14,8 @@ use crate::spec::virtual_server::VirtualServerSpec;
 use crate::state::State;
 
 impl State {
-    /// Notes the scripts and templates that would fail on an older node, because they use a call, option or variable that
-    /// it lacks.
+    /// Notes the scripts, templates and passthrough routes that would fail on an older node, because they use a call,
+    /// option or variable that it lacks.
     pub(super) fn check_calls_and_variables(&self, edits: &[Edit], errors: &mut FieldErrors) {
         let Some(nodes) = self.nodes_before(IDENTITIES) else { return };
         for edit in edits {
@@ -33,6 +33,11 @@ impl State {
                     .iter()
                     .position(uses_forwarded_for)
                     .map(|at| format!("/spec/rules/{at}")),
+                AnyDraft::VirtualServer(server) => {
+                    let is_new =
+                        server.spec.protocol.is_http() && server.spec.tls_passthrough.is_some();
+                    is_new.then(|| "/spec/tls_passthrough".to_owned())
+                }
                 _ => None,
             };
             if let Some(pointer) = pointer {

@@ -39,6 +39,10 @@ impl State {
                 .into_iter()
                 .flatten()
                 .for_each(identities::translate);
+            let servers = resources(&mut document, "virtual_servers").into_iter().flatten();
+            servers
+                .filter_map(|it| it.pointer_mut("/spec/http/filters"))
+                .for_each(identities::reduce_filters);
         }
         if format < OPERATIONS {
             authentication::fail_closed(&mut document);

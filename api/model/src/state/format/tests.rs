@@ -178,3 +178,11 @@ fn a_newer_variant_is_removed_with_its_field_and_each_setting_is_reported_once()
     let kept = json!({ "mode": "nat" });
     assert_eq!(remove(Kind::VirtualServer, server), ("/spec/persistence".to_owned(), kept));
 }
+
+/// Nodes of a released format cannot read a field that is added to it afterward. A new field needs the newest format.
+#[test]
+fn the_released_formats_gain_no_fields() {
+    let released = added_fields().into_iter().filter(|it| it.since <= OPERATIONS);
+    let declared: std::collections::BTreeSet<_> = released.map(|it| it.declared_as).collect();
+    assert_eq!(declared.len(), 91, "use `since = {FORMAT}` for the new field");
+}

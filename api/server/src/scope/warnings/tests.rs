@@ -14,7 +14,7 @@ fn outage(servers: &[&str], pool: &str) -> ServingProblem {
         hosts: Vec::new(),
         answers_http: true,
         nodes: Vec::new(),
-        cause: Shortage::PoolEmpty { pool: pool.to_owned() }.into(),
+        cause: Shortage::PoolEmpty { pool: pool.to_owned(), is_from_kubernetes: false }.into(),
     }
 }
 

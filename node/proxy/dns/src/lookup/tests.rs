@@ -387,3 +387,15 @@ fn ndots_decides_whether_the_name_itself_is_tried_first() {
     assert_eq!(kubernetes.candidates("db.eu"), ["db.eu.svc.test", "db.eu"]);
     assert_eq!(kubernetes.candidates("localhost"), ["localhost"]);
 }
+
+#[tokio::test]
+async fn a_remote_only_name_does_not_lead_to_the_node_itself() {
+    for remote_only in [false, true] {
+        let spec = DnsMember {
+            lookup: NameLookup::System,
+            remote_only,
+            ..DnsMember::new("localhost", 80)
+        };
+        assert_eq!(look_up(&spec).await.unwrap().found.is_empty(), remote_only);
+    }
+}

@@ -8,7 +8,9 @@ use std::time::Duration;
 use ballast_http::{
     BodyEvent, Headers, Method, RequestHead, Response, ResponseHead, is_same_to_applications,
 };
-use ballast_model::spec::filters::auth::{ForwardAuth, URL_PLACEHOLDER};
+use ballast_model::spec::filters::auth::{
+    ForwardAuth, SCHEME_PLACEHOLDER, URI_PLACEHOLDER, URL_PLACEHOLDER,
+};
 use ballast_telemetry::FailureReason;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
@@ -104,6 +106,17 @@ impl ForwardAuthFilter {
         if let Some(port) = original.port {
             head.headers.append("X-Forwarded-Port", port);
         }
+        let values = [
+            (URL_PLACEHOLDER, &url[..]),
+            (URI_PLACEHOLDER, original.target),
+            (SCHEME_PLACEHOLDER, client.scheme.as_bytes()),
+        ];
+        for (name, template) in &self.settings.headers {
+            head.headers.remove_with_aliases(name);
+            if !template.is_empty() {
+                head.headers.append(name, fill(template, &values));
+            }
+        }
         head
     }
 
@@ -147,7 +160,12 @@ impl ForwardAuthFilter {
         if mode.is_some_and(|mode| mode != b"navigate") {
             return None;
         }
-        let url = percent_encode(&self.original(cx).url(), RESERVED).to_string();
+        let original = self.original(cx);
+        // A path that starts with two slashes would name another host.
+        let is_relative =
+            self.settings.relative_return_url && !matches!(original.target, [_, b'/' | b'\\', ..]);
+        let url = if is_relative { original.target.to_vec() } else { original.url() };
+        let url = percent_encode(&url, RESERVED).to_string();
         let mut redirect = Response::new(302)
             .with_header("Location", template.replace(URL_PLACEHOLDER, &url))
             .with_header("Cache-Control", "no-store");
@@ -285,6 +303,18 @@ impl Filter for ForwardAuthFilter {
             });
         }
     }
+}
+
+/// Replaces the placeholders in one pass, so that a value cannot introduce another.
+fn fill(template: &str, values: &[(&str, &[u8])]) -> Vec<u8> {
+    let (mut result, mut rest) = (Vec::new(), template.as_bytes());
+    while !rest.is_empty() {
+        let found = values.iter().find(|it| rest.starts_with(it.0.as_bytes()));
+        let (length, value) = found.map_or((1, &rest[..1]), |it| (it.0.len(), it.1));
+        result.extend_from_slice(value);
+        rest = &rest[length..];
+    }
+    result
 }
 
 fn make_private(headers: &mut Headers) {

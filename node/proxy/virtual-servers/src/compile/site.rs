@@ -49,6 +49,7 @@ impl Host {
             rule_hits,
             filters: None,
             tls: None,
+            passthrough: None,
             challenges: None,
             accept_proxy_protocol: None,
             connection_rules: None,

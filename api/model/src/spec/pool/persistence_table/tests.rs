@@ -6,7 +6,7 @@ use crate::base::validate::FieldErrors;
 fn the_count_holds_at_its_ends_and_not_beyond() {
     let count = |entry_max_count| {
         let mut errors = FieldErrors::default();
-        PersistenceTableSettings { entry_max_count, forgotten_until_ms: None }
+        PersistenceTableSettings { entry_max_count, ..Default::default() }
             .check_limits(&mut errors);
         errors.into_vec().len()
     };

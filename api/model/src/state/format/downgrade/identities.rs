@@ -2,6 +2,12 @@
 
 use serde_json::{Value, json};
 
+/// Removes the error pages that come from a pool, which would be left without content.
+pub(super) fn reduce_filters(filters: &mut Value) {
+    let Some(Value::Array(pages)) = filters.pointer_mut("/error_pages/pages") else { return };
+    pages.retain(|page| page["pool"].is_null());
+}
+
 /// Replaces `allow_sources` with a rule that responds with 403, and removes `per_user`.
 pub(super) fn translate(policy: &mut Value) {
     let Some(Value::Array(rules)) = policy.pointer_mut("/spec/rules") else { return };
@@ -9,6 +15,7 @@ pub(super) fn translate(policy: &mut Value) {
         if let Some(Value::Object(key)) = rule.pointer_mut("/filters/cache/key") {
             key.remove("per_user");
         }
+        rule.get_mut("filters").into_iter().for_each(reduce_filters);
         if let Ok(known) = rule.to_string().replace("${forwarded_for}", "${client_address}").parse()
         {
             rule = known;

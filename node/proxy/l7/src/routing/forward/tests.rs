@@ -217,7 +217,7 @@ fn the_persistence_cookie_is_kept_from_scripts_and_comes_from_other_sites() {
     let value = ballast_balance::CookieCodec::encode(key);
     let mut output = Headers::new();
     let name = ballast_balance::CookieName { name: "BALLAST", tag: None };
-    let cookie = OwnCookie { name, ttl_s: 60, domain: None };
+    let cookie = OwnCookie { name, ttl_s: 60, options: None };
     cookie.add_to(&mut output, &value, true);
     let expected = format!(
         "Set-Cookie: BALLAST={}; Path=/; HttpOnly; Max-Age=60; SameSite=None; Secure\r\n",

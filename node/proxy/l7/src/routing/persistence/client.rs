@@ -103,7 +103,7 @@ impl<'r> Client<'r> {
     }
 
     /// For a client that has no available member in `pool`: the member that is the same server as the one it uses
-    /// under another cookie name, or in one of the `siblings`.
+    /// under another cookie name, in the pool's persistence group, or in one of the `siblings`.
     #[cold]
     pub(crate) fn inherited<S: AsRef<[Arc<PoolSlot>]>>(
         &self,
@@ -118,6 +118,9 @@ impl<'r> Client<'r> {
             if let Some(key) = keys.find(|key| pool.keeps(*key, now_ms)) {
                 return Some(key);
             }
+        }
+        if let Some(key) = known.and_then(|known| pool.member_by_group(known, now_ms)) {
+            return Some(key);
         }
         siblings().as_ref().iter().find_map(|slot| {
             let sibling = slot.current().load();

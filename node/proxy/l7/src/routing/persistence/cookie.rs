@@ -6,7 +6,7 @@ use ballast_balance::persistence::CookieValue;
 use ballast_balance::{CookieCodec, CookieName, CookieTag};
 use ballast_http::{Field, FieldName, Headers, HeadersRef};
 use ballast_model::Persistence;
-use ballast_model::spec::virtual_server::CacheableResponses;
+use ballast_model::spec::virtual_server::{CacheableResponses, PersistenceCookie, SameSite};
 
 use super::{needs_tag, setting};
 use crate::routing::Routing;
@@ -22,7 +22,7 @@ pub(crate) struct OwnCookie<'a> {
     pub(crate) name: CookieName<'a>,
     /// `Max-Age`, in seconds; 0 makes a session cookie.
     pub(crate) ttl_s: u64,
-    pub(crate) domain: Option<&'a str>,
+    pub(crate) options: Option<&'a PersistenceCookie>,
 }
 
 /// The cookie that records a split's choice. Only clients that have cookies for other pools need it.
@@ -58,11 +58,10 @@ pub(crate) fn add_cookie<'a>(
         }
         make_private(raw, fields, added);
     }
-    let domain = options.and_then(|options| options.domain.as_deref());
     let tag = needs_tag(session, routing).then(|| chosen.pool.cookie_tag());
     let value = CookieCodec::encode(chosen.member.key());
     for tag in std::iter::once(tag).chain(split.map(|split| Some(split.tag))) {
-        let cookie = OwnCookie { name: CookieName { name, tag }, ttl_s: *ttl_s, domain };
+        let cookie = OwnCookie { name: CookieName { name, tag }, ttl_s: *ttl_s, options };
         cookie.add_to(added, &value, session.facts.scheme == "https");
     }
 }
@@ -111,7 +110,7 @@ impl OwnCookie<'_> {
             push("=");
             push(value.as_str());
             push("; Path=/; HttpOnly");
-            if let Some(domain) = self.domain {
+            if let Some(domain) = self.options.and_then(|it| it.domain.as_ref()) {
                 push("; Domain=");
                 push(domain);
             }
@@ -119,10 +118,15 @@ impl OwnCookie<'_> {
                 push("; Max-Age=");
                 push(itoa::Buffer::new().format(self.ttl_s));
             }
-            // The cookie is not a credential, and must accompany cross-site sign-in posts (SAML, OpenID Connect).
-            // Browsers accept `None` only with `Secure`.
+            let is_secure = is_secure || self.options.is_some_and(|it| it.always_secure);
+            push(match self.options.map(|it| it.same_site) {
+                Some(SameSite::Lax) => "; SameSite=Lax",
+                Some(SameSite::Strict) => "; SameSite=Strict",
+                _ if is_secure => "; SameSite=None",
+                _ => "",
+            });
             if is_secure {
-                push("; SameSite=None; Secure");
+                push("; Secure");
             }
         });
     }

@@ -43,6 +43,7 @@ pub(crate) struct Context<'a> {
     pub(crate) product: Product,
     pub(crate) files: Files<'a>,
     pub(crate) resources: Resources,
+    pub(crate) sites: crate::site::Sites,
     pub(crate) records: Vec<Record>,
     /// The top-level blocks, which the report names for the directives that follow them.
     pub(crate) sections: Vec<Id>,
@@ -70,6 +71,7 @@ impl<'a> Context<'a> {
             product,
             files: Files::new(source, main),
             resources: Resources::new(prefix),
+            sites: crate::site::Sites::default(),
             records: Vec::new(),
             sections: Vec::new(),
             defaults: Vec::new(),
@@ -87,6 +89,11 @@ impl<'a> Context<'a> {
     pub(crate) fn spend(&mut self, count: usize) -> bool {
         self.work_count = self.work_count.saturating_add(count);
         self.within_limits().is_ok()
+    }
+
+    /// Leaves only this much of the work that an import may do.
+    pub(crate) fn limit_work(&mut self, count: usize) {
+        self.work_count = WORK_MAX_COUNT.saturating_sub(count);
     }
 
     pub(crate) fn within_limits(&self) -> Result<(), Error> {

@@ -45,7 +45,9 @@ use serde_json::Value;
 use crate::context::Context;
 pub use crate::files::{INPUT_MAX_BYTES, MemorySource, Source};
 pub use crate::language::Language;
+pub use crate::nginx::snippet;
 pub use crate::report::{Entry, Outcome, Remark, Report, Summary};
+pub use crate::x509::certificate_covers;
 
 /// A product whose configuration can be imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,6 +208,7 @@ pub fn import(
         Product::Keepalived => keepalived::convert(&mut cx, files)?,
         Product::Bigip => bigip::convert(&mut cx, files)?,
     }
+    std::mem::take(&mut cx.sites).finish(&mut cx);
     cx.within_limits()?;
     output::finish(cx, options)
 }

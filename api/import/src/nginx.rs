@@ -20,6 +20,7 @@ mod parse;
 mod pcre;
 mod script;
 mod settings;
+pub mod snippet;
 mod ssl;
 mod stream;
 mod upstream;
@@ -80,6 +81,7 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
     }
     let configs = [Config::new(http, true), Config::new(stream, false)];
     listen::convert(cx, &configs[0]);
+    std::mem::take(&mut cx.sites).finish(cx);
     stream::convert(cx, &configs[1]);
     for config in &configs {
         for block in config.top.own("upstream") {

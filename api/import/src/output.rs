@@ -89,6 +89,11 @@ impl Resources {
         name
     }
 
+    /// A name that resources share, such as that of a zone. The prefix keeps it apart from those of other imports.
+    pub(crate) fn shared_name(&self, name: &str) -> String {
+        format!("{}{}", self.prefix, resource_name(name))
+    }
+
     /// The spec of a resource that was added.
     pub(crate) fn spec(&mut self, kind: &str, name: &str) -> Option<&mut Value> {
         self.lists.get_mut(kind)?.iter_mut().rfind(|it| it["name"] == name)?.get_mut("spec")
@@ -141,7 +146,7 @@ pub(crate) fn finish(mut cx: Context<'_>, options: &Options) -> Result<Imported,
 }
 
 /// Calls `change` for each value, parents first.
-fn visit(value: &mut Value, change: &mut impl FnMut(&mut Value)) {
+pub(crate) fn visit(value: &mut Value, change: &mut impl FnMut(&mut Value)) {
     change(value);
     match value {
         Value::Array(list) => list.iter_mut().for_each(|it| visit(it, change)),

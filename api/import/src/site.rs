@@ -4,6 +4,7 @@
 //! rules of a host on one virtual server ─► protections and routes ─► equal ones are joined ─► shared settings move up
 //! ```
 
+mod hosts;
 mod protections;
 mod settings;
 
@@ -13,17 +14,18 @@ use ballast_model::limits::SITE_SERVER_MAX_COUNT;
 use ballast_model::spec::site::ANY_DOMAIN;
 use serde_json::{Value, json};
 
+pub(crate) use self::hosts::add_server;
 use crate::address::{merge, push};
 use crate::context::{Context, Id};
 use crate::output::{ORIGIN, RESTRICTS};
-use crate::policy::Rules;
 
 /// A site on one virtual server.
 pub(crate) struct Draft {
     pub(crate) id: Id,
     pub(crate) name: String,
     pub(crate) domains: Vec<String>,
-    pub(crate) rules: Rules,
+    /// Its routes, and the fields that go with them.
+    pub(crate) spec: Value,
     /// Its TLS fields. `None` on a virtual server without TLS.
     pub(crate) tls: Option<Value>,
 }
@@ -43,11 +45,9 @@ struct Site {
 
 impl Sites {
     /// Adds a site on the virtual server with this name and port.
-    pub(crate) fn add(&mut self, cx: &Context<'_>, draft: Draft, (server, port): (&str, &Value)) {
-        let Draft { id, name, domains, rules, tls } = draft;
-        let (routes, secrets) = rules.into_json(cx);
-        let mut spec = json!({ "domains": domains, "virtual_servers": [server], "routes": routes });
-        merge(&mut spec, json!({ "secrets": secrets }));
+    pub(crate) fn add(&mut self, draft: Draft, (server, port): (&str, &Value)) {
+        let Draft { id, name, domains, mut spec, tls } = draft;
+        merge(&mut spec, json!({ "domains": domains, "virtual_servers": [server] }));
         self.0.push(Site { id, name, tls, port: port.clone(), spec });
     }
 
@@ -70,10 +70,9 @@ impl Sites {
             }
         }
         joined.sort_by_key(|it| it.id);
-        let mut zones = HashSet::new();
+        joined.iter_mut().for_each(|it| protections::extract(cx, &mut it.spec));
+        protections::share_zones(cx, joined.iter_mut().map(|it| &mut it.spec));
         for Site { id, name, tls, mut spec, .. } in joined {
-            protections::extract(cx, &mut spec);
-            protections::report_shared_zones(cx, &spec, &mut zones);
             settings::move_up(&mut spec);
             merge(&mut spec, tls.unwrap_or_default());
             cx.add("sites", &name, id, spec);
@@ -87,7 +86,7 @@ impl Site {
         let is_mixed = self.tls.is_some() && other.tls.is_none();
         let redirects = self.spec["redirect_to_https"].as_bool();
         if items(&self.spec["virtual_servers"]).len() >= SITE_SERVER_MAX_COUNT
-            || self.spec["secrets"] != other.spec["secrets"]
+            || ["secrets", "persistence"].iter().any(|it| self.spec[it] != other.spec[it])
             || !is_mixed && (self.tls != other.tls || redirects.is_some())
         {
             return false;

@@ -57,7 +57,16 @@ impl Leaf {
 /// The first certificate in a file.
 fn read(cx: &mut Context<'_>, path: &str) -> Option<Leaf> {
     let file = cx.files.find(path).filter(|it| cx.spend(it.text.len() / 8))?;
-    let body = file.text.split_once("BEGIN CERTIFICATE-----")?.1.split('-').next()?;
+    of_pem(&file.text)
+}
+
+/// Whether the first certificate in `pem` is valid for the host `name`.
+pub fn certificate_covers(pem: &str, name: &str) -> bool {
+    of_pem(pem).is_some_and(|it| it.covers(name))
+}
+
+fn of_pem(pem: &str) -> Option<Leaf> {
+    let body = pem.split_once("BEGIN CERTIFICATE-----")?.1.split('-').next()?;
     Some(Leaf::parse(&STANDARD.decode(body.split_whitespace().collect::<String>()).ok()?))
 }
 

@@ -382,12 +382,28 @@ pub(super) fn persistence<'a>(
     Ok(persistence)
 }
 
+/// The persistence group for the pool of a virtual server, if its profile has `match-across-services` or
+/// `match-across-virtuals`.
+pub(super) fn persistence_group(
+    cx: &mut Context<'_>,
+    objects: &Objects<'_>,
+    owner: &Directive,
+) -> Option<String> {
+    let profile = owner.child("persist")?.children().first()?;
+    let (lineage, _) = objects.lineage("persistence", profile.name(), owner);
+    let is_enabled = |name| {
+        lineage.iter().find_map(|it| it.child(name)).is_some_and(|it| it.arg(0) == "enabled")
+    };
+    let is_shared = is_enabled("match-across-services") || is_enabled("match-across-virtuals");
+    is_shared.then(|| cx.resources.shared_name("match-across"))
+}
+
 fn report_persistence(cx: &mut Context<'_>, lines: Lines<'_>) {
     for (name, line) in lines {
-        match name.starts_with("match-across") && line.arg(0) == "enabled" {
+        match name == "match-across-pools" && line.arg(0) == "enabled" {
             true => cx.differs(
                 line.id,
-                note!("Virtual servers share persistence only if they use the same pool.")
+                note!("A client stays with its server only if that is a member of the pool that the request goes to.")
                     .visible(),
             ),
             false if is_in("httponly secure", name) && line.arg(0) == "disabled" => {

@@ -233,7 +233,7 @@ fn filter_packets(cx: &mut Context<'_>, object: &Directive, spec: &mut Value) {
 }
 
 fn finish(cx: &mut Context<'_>, flow: Flow<'_, '_>, object: &Directive, mut spec: Value) {
-    let Flow { rules, admission, .. } = flow;
+    let Flow { rules, admission, objects, .. } = flow;
     admission.write(cx, object.id, label(object), &mut spec);
     if !spec["mode"].is_null() && (spec["port_ranges"].is_array() || spec["mode"] == "dr") {
         filter_packets(cx, object, &mut spec);
@@ -242,12 +242,14 @@ fn finish(cx: &mut Context<'_>, flow: Flow<'_, '_>, object: &Directive, mut spec
         (spec["mode"], spec["packets"]) = (Value::Null, Value::Null);
         cx.differs(object.id, note!("Members see the node's address, not the client's. Use X-Forwarded-For or the PROXY protocol."));
     }
-    if spec["http"].is_object() {
-        spec["policies"] = json!(rules.finish(cx, label(object), object.id).map(|it| [it]));
+    if let Some(group) = profiles::persistence_group(cx, objects, object) {
+        let pool = spec["pool"].as_str().and_then(|it| cx.resources.spec("pools", it));
+        pool.into_iter().for_each(|it| it["persistence_table"]["group"] = json!(group));
     }
     cx.converted(object.id);
     let description = description(cx, object);
-    cx.add_described("virtual_servers", label(object), object.id, &description, spec);
+    let rules = if spec["http"].is_object() { rules } else { Rules::default() };
+    crate::site::add_server(cx, (object.id, label(object), &description), rules, spec);
 }
 
 fn timeouts(settings: &Settings, spec: &mut Value) {

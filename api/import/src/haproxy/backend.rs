@@ -161,6 +161,9 @@ fn spec<'a>(
     let monitors = checks::monitors(cx, config, backend, servers);
     let shared = monitors.iter().find(|it| !it.is_empty());
     let keeps_one = limits::has_one_key(backend);
+    if let Some(table) = limits::shared_table(cx, config, backend) {
+        spec["persistence_table"]["group"] = cx.resources.shared_name(&table).into();
+    }
     let is_ordered = keeps_one || backend.last("balance").is_some_and(|it| it.arg(0) == "first");
     let has_backups = servers.iter().any(|it| it.has("backup"));
     let uses_all_backups = backend.option(cx, "allbackups").is_some();

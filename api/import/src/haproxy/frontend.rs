@@ -163,7 +163,6 @@ fn finish(cx: &mut Context<'_>, flow: Flow<'_, '_>, name: &str, is_http: bool) {
     } else if server["pool"].is_null() {
         return cx.unconverted(id, note!("It has no backend that could be converted."));
     }
-    server["policies"] = json!(rules.finish(cx, name, id).map(|it| [it]));
     let description = settings::description(cx, frontend);
-    cx.add_described("virtual_servers", name, id, &description, server);
+    crate::site::add_server(cx, (id, name, &description), rules, server);
 }

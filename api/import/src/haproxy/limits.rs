@@ -267,6 +267,21 @@ pub(super) fn has_one_key(backend: &Proxy<'_>) -> bool {
     })
 }
 
+/// The stick table of a backend, if another backend uses it too.
+pub(super) fn shared_table<'a>(
+    cx: &mut Context<'_>,
+    config: &super::Config<'a>,
+    backend: &Proxy<'a>,
+) -> Option<String> {
+    let tables = |proxy: &Proxy<'a>| -> Vec<String> {
+        let names = proxy.all("stick").map(|it| after(it.args(), "table").unwrap_or(proxy.name()));
+        names.map(str::to_owned).collect()
+    };
+    let own = tables(backend).into_iter().next().filter(|_| !has_one_key(backend))?;
+    let mut others = config.proxies.iter().take_while(|_| cx.spend(10));
+    others.any(|it| it.name() != backend.name() && tables(it).contains(&own)).then_some(own)
+}
+
 /// The persistence that a backend's `stick` rules give, and the requests that it applies to.
 pub(super) fn stickiness<'f, 'a>(
     cx: &mut Context<'_>,
@@ -288,18 +303,6 @@ pub(super) fn stickiness<'f, 'a>(
     if has_one_key(pass.proxy) {
         // The pool gets priorities and `failback: false`.
         return None;
-    }
-    let is_shared = |other: &&Proxy<'_>| {
-        let own = after(action, "table").unwrap_or(pass.proxy.name());
-        other.name() != pass.proxy.name()
-            && other.all("stick").any(|it| after(it.args(), "table").unwrap_or(other.name()) == own)
-    };
-    if let Some(other) = flow.config.proxies.iter().take_while(|_| cx.spend(10)).find(is_shared) {
-        let why = note!(
-            "`{}` uses the same table, but each pool has its own, so a client can get different servers in the two.",
-            other.name()
-        );
-        cx.unconverted(line.id, why.visible().affects("persistence"));
     }
     for other in
         pass.proxy.all("stick").filter(|it| is_in("on match", it.arg(0)) && it.id != line.id)

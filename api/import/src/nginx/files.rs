@@ -174,7 +174,7 @@ pub(super) fn error_pages(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
             statuses.iter().fold(why, |why, it| why.affects(format!("status:{it}")))
         };
         let page = page(cx, pass, line, &statuses);
-        let page = page.ok_or_else(|| effects(note!("An error page must be a file or a fixed text, and cannot change the status (docs/http.md#error-pages).")));
+        let page = page.ok_or_else(|| effects(note!("An error page must be a file, a fixed text or a proxied path, and cannot change the status (docs/http.md#error-pages).")));
         let Some(mut page) = cx.settle(line.id, page) else { continue };
         statuses.retain(|it| (400..600).contains(it) && !seen.contains(it));
         seen.extend(statuses.iter().copied());
@@ -190,7 +190,7 @@ pub(super) fn error_pages(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
     if pages.is_null() { pages } else { json!({ "pages": pages }) }
 }
 
-/// The file or the body of an `error_page` for these statuses.
+/// The file, the body or the pool of an `error_page` for these statuses.
 fn page(
     cx: &mut Context<'_>,
     pass: &Pass<'_, '_>,
@@ -200,9 +200,7 @@ fn page(
     let target = line.words.last()?.as_str();
     let new_status = line.args().iter().find_map(|it| it.strip_prefix('='));
     let start = Pass { redirect_count: 0, ..pass.clone() };
-    let mut next = start
-        .redirected(cx, Some(target).filter(|it| it.starts_with(['/', '@']))?)
-        .filter(|it| content::handler(it).is_none())?;
+    let mut next = start.redirected(cx, Some(target).filter(|it| it.starts_with(['/', '@']))?)?;
     next.scope.take(cx, "internal");
     let keeps_status = |text: &str| statuses.iter().all(|it| it.to_string() == text);
     if let Some(response) = next.scope.own("return").next() {
@@ -218,6 +216,14 @@ fn page(
         return Some(json!({ "body": body, "content_type": content_type.unwrap_or("text/plain") }));
     }
     new_status.is_none_or(keeps_status).then_some(())?;
+    if content::handler(&next).is_some() {
+        // A named location gets the request's own method, path and body, so it is more than a page.
+        target.starts_with('/').then_some(())?;
+        let (pool, path) = content::subrequest(cx, &next).ok()?;
+        let why = note!("The request for the page has the client's host, and none of its cookies.");
+        cx.differs(line.id, why.rare());
+        return Some(json!({ "pool": pool, "path": path }));
+    }
     if target.starts_with('@') {
         let line = next.scope.own("try_files").next().or(next.scope.own("rewrite").next())?;
         next.request.path = line.arg(usize::from(line.name() == "rewrite")).into();

@@ -24,7 +24,8 @@ const HANDLED: &str = "disable_symlinks http stream server location upstream if 
     *_cache_path *_cache_key *_cache_valid *_cache_bypass *_no_cache *_cache_min_uses *_cache_use_stale *_cache_methods \
     *_cache_lock *_cache_revalidate *_cache_background_update *_cache_purge *_ignore_headers fastcgi_param uwsgi_param \
     fastcgi_index fastcgi_split_path_info least_conn least_time ip_hash hash random sticky session_sticky jvm_route \
-    health_check check check_http_send check_http_expect_alive queue ntlm underscores_in_headers server_tokens";
+    health_check check check_http_send check_http_expect_alive queue ntlm underscores_in_headers server_tokens \
+    limit_rate limit_rate_after";
 const LOGGING: &str = "access_log error_log log_format log_not_found log_subrequest rewrite_log open_log_file_cache \
     *_log_level uninitialized_variable_warn status_zone log_by_lua* vhost_traffic_status_* otel_* opentracing*";
 const TUNING: &str = "user pid daemon master_process worker_* events use multi_accept accept_mutex* pcre_jit load_module env \
@@ -42,6 +43,11 @@ pub(super) const RESTRICTIONS: &str = "access_by_lua* rewrite_by_lua* preread_by
 
 pub(super) fn is_status_page(line: &Directive) -> bool {
     is_in(STATUS_PAGES, line.name())
+}
+
+/// Whether a directive is only about logs or tuning.
+pub(super) fn has_no_effect(name: &str) -> bool {
+    (is_in(LOGGING, name) || is_in(TUNING, name)) && !name.contains("lua")
 }
 
 pub(super) fn classify(cx: &mut Context<'_>, directive: &Directive) {
@@ -88,9 +94,6 @@ fn advice(name: &str) -> Note {
         _ if is_in("*_by_lua *_by_lua_file *_by_lua_block js_* perl*", name) => code(),
         "mail" => {
             note!("Ballast is not a mail proxy. Balance SMTP and IMAP as TCP (docs/layer4.md).")
-        }
-        "limit_rate" | "limit_rate_after" => {
-            note!("Ballast does not limit bandwidth. Use traffic control (tc) on the node.")
         }
         _ if name.starts_with("geoip") => {
             note!("Select countries with regions (docs/policies.md#countries-and-as-numbers).")

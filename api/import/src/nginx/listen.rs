@@ -12,7 +12,7 @@ use crate::directive::Directive;
 use crate::note::{Converted, no_equivalent};
 use crate::policy::regex::Regex;
 use crate::policy::{Cond, Field, Pattern, Request, Rules, Step};
-use crate::site::{Draft, Sites};
+use crate::site::Draft;
 
 /// A `server` block.
 pub(super) struct Server<'a> {
@@ -87,11 +87,9 @@ pub(super) fn convert(cx: &mut Context<'_>, config: &Config<'_>) {
             None => groups.push((json!({ "addresses": [address], "ports": [port] }), socket)),
         }
     }
-    let mut sites = Sites::default();
     for (listener, socket) in groups {
-        virtual_server(cx, config, (&servers, socket), listener, &mut sites);
+        virtual_server(cx, config, (&servers, socket), listener);
     }
-    sites.finish(cx);
 }
 
 impl Socket {
@@ -166,7 +164,6 @@ fn virtual_server<'a>(
     config: &Config<'a>,
     (all, socket): (&[Server<'a>], &Socket),
     mut spec: Value,
-    sites: &mut Sites,
 ) {
     let default = &all[socket.default.unwrap_or(socket.servers[0])];
     let servers: Vec<_> = socket.servers.iter().map(|it| &all[*it]).collect();
@@ -198,15 +195,18 @@ fn virtual_server<'a>(
         let members: Vec<_> = members.into_iter().map(|it| it.0).collect();
         let Some(main) = members.last() else { continue };
         let tls = is_tls.then(|| ssl::of_site(cx, &members, default, &domains));
+        let (routes, secrets) = rules.into_json(cx);
+        let mut own = json!({ "routes": routes });
+        merge(&mut own, json!({ "secrets": secrets }));
         drafts.push(Draft {
             id: main.block.id,
             name: main.label().to_owned(),
             domains,
-            rules,
+            spec: own,
             tls,
         });
     }
     let name = format!("{protocol}-{}", port.as_u64().map_or(String::new(), |it| it.to_string()));
     let name = cx.add_described("virtual_servers", &name, default.block.id, "", spec);
-    drafts.into_iter().for_each(|draft| sites.add(cx, draft, (&name, &port)));
+    drafts.into_iter().for_each(|draft| cx.sites.add(draft, (&name, &port)));
 }

@@ -242,7 +242,7 @@ fn of_block(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> Val
     let internal = files::internal_locations(cx, pass);
     let filters = json!({
         "compression": compression(cx, scope), "error_pages": files::error_pages(cx, pass), "substitution": substitution(cx, pass),
-        "waf": waf, "static_files": (!internal.is_null()).then(|| json!({ "internal_locations": internal })),
+        "bandwidth": bandwidth(cx, scope), "waf": waf, "static_files": (!internal.is_null()).then(|| json!({ "internal_locations": internal })),
     });
     let mut settings = json!({ "filters": {} });
     merge(
@@ -253,6 +253,15 @@ fn of_block(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> Val
         }),
     );
     settings
+}
+
+fn bandwidth(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
+    let mut bytes = |name| {
+        let line = scope.peek(name)?;
+        cx.settle(line.id, size(line.arg(0))).filter(|it| *it > 0)
+    };
+    let (rate, after) = (bytes("limit_rate"), bytes("limit_rate_after"));
+    json!(rate.map(|it| json!({ "download_bytes_per_s": it.max(1_024), "after_bytes": after })))
 }
 
 fn compression(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {

@@ -117,15 +117,6 @@ impl Rules {
         self.push(cx, &step, body);
     }
 
-    /// Adds the policy to the result, unless it has no rules.
-    pub(crate) fn finish(self, cx: &mut Context<'_>, name: &str, id: Id) -> Option<String> {
-        let (rules, secrets) = self.into_json(cx);
-        let mut spec = json!({});
-        let is_empty = rules.is_empty();
-        merge(&mut spec, json!({ "rules": rules, "secrets": secrets }));
-        (!is_empty).then(|| cx.add_described("policies", name, id, "", spec))
-    }
-
     /// The rules, and their secrets if they have any.
     pub(crate) fn into_json(self, cx: &Context<'_>) -> (Vec<Value>, Value) {
         let mut names = Names::default();

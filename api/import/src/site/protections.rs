@@ -5,11 +5,11 @@
 //!
 //! Invariant: where conditions cannot be compared, a protection names too many routes, and never too few.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use serde_json::{Value, json};
 
-use super::{has_only, is_final, items, origin, take};
+use super::{has_only, is_final, items, take};
 use crate::address::merge;
 use crate::context::Context;
 use crate::output::{Names, ORIGIN};
@@ -163,19 +163,27 @@ fn remove_checks(route: &mut Value) {
     }
 }
 
-/// Reports the rate limits whose zone is among the `zones` of earlier sites, and adds this site's.
-pub(super) fn report_shared_zones(cx: &mut Context<'_>, spec: &Value, zones: &mut HashSet<String>) {
-    let limits = items(&spec["protections"]).iter().flat_map(|protection| {
-        items(&protection["rate_limits"])
-            .iter()
-            .filter_map(|it| Some((origin(protection)?, it["zone"].to_string())))
-    });
-    let limits: Vec<_> = limits.collect();
-    for (id, _) in limits.iter().filter(|it| zones.contains(&it.1)) {
-        let why = note!(
-            "Each site counts its own requests. For one limit across sites, use the virtual server's `site_policies`."
-        );
-        cx.differs(*id, why.visible());
+/// Makes each rate limit zone that several sites use one counter.
+pub(super) fn share_zones<'s>(cx: &Context<'_>, sites: impl Iterator<Item = &'s mut Value>) {
+    let mut zones = HashMap::<String, Vec<(usize, &mut Value)>>::new();
+    for (at, site) in sites.enumerate() {
+        let protections =
+            site.get_mut("protections").and_then(Value::as_array_mut).into_iter().flatten();
+        for limit in
+            protections.filter_map(|it| it.get_mut("rate_limits")?.as_array_mut()).flatten()
+        {
+            if let Some(zone) = limit["zone"].as_str() {
+                zones.entry(zone.to_owned()).or_default().push((at, limit));
+            }
+        }
     }
-    zones.extend(limits.into_iter().map(|it| it.1));
+    for (zone, limits) in zones.into_iter().filter(|(_, all)| all.iter().any(|it| it.0 != all[0].0))
+    {
+        for (_, limit) in limits {
+            merge(
+                limit,
+                json!({ "zone": cx.resources.shared_name(&zone), "across_policies": true }),
+            );
+        }
+    }
 }

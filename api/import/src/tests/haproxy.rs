@@ -289,10 +289,13 @@ fn a_key_that_all_clients_share_keeps_one_member_active() {
 }
 
 #[test]
-fn a_table_that_two_pools_share_is_reported() {
+fn pools_that_share_a_table_are_in_one_persistence_group() {
     let text = "listen a :1\n stick-table type ip size 9\n stick on src\n server a 192.0.2.1:1\n\
         listen b :2\n stick on src table a\n server a 192.0.2.1:2";
-    assert_eq!(lines(&convert(Product::Haproxy, text), Outcome::Unconverted), [3, 6]);
+    let imported = convert(Product::Haproxy, text);
+    assert_eq!(lines(&imported, Outcome::Unconverted), [0; 0]);
+    let group = |pool| &resource(&imported, "pools", pool)["spec"]["persistence_table"]["group"];
+    assert!(group("a").is_string() && group("a") == group("b"), "{} {}", group("a"), group("b"));
 }
 
 #[test]

@@ -217,3 +217,64 @@ fn a_listener_can_have_a_host_name() {
         );
     }
 }
+
+#[test]
+fn bandwidth_limits_proxied_error_pages_and_zones_of_several_servers_are_converted() {
+    let imported = nginx(
+        "limit_req_zone $binary_remote_addr zone=all:1m rate=5r/s; limit_req zone=all;
+         server { server_name a.test; limit_rate 100k; limit_rate_after 1m; location / { PROXY } }
+         server { server_name b.test; error_page 502 /errors/502.html; location / { PROXY }
+                  location /errors/ { proxy_pass http://192.0.2.2/pages/; } }",
+    );
+    assert_eq!(lines(&imported, Outcome::Unconverted), [0; 0]);
+    let (a, b) = (site(&imported, "a.test"), site(&imported, "b.test"));
+    assert_eq!(
+        a["filters"]["bandwidth"],
+        json!({ "download_bytes_per_s": 102_400, "after_bytes": 1_048_576 })
+    );
+    let page = json!({ "statuses": [502], "pool": "192.0.2.2", "path": "/pages/502.html" });
+    assert_eq!(b["filters"]["error_pages"]["pages"], json!([page]));
+    assert!(
+        [a, b].iter().all(|it| it["protections"][0]["rate_limits"][0]["across_policies"] == true)
+    );
+}
+
+#[test]
+fn the_hosts_that_a_frontend_routes_become_sites() {
+    let imported = convert(
+        Product::Haproxy,
+        "defaults\n mode http\nfrontend web\n bind :80\n http-request set-header A b
+         http-request deny if { hdr(host) -i wiki.test } !{ src 10.0.0.0/8 }
+         use_backend api if { hdr(host) -i shop.test www.shop.test } { path_beg /api/ }
+         use_backend shop if { hdr(host) -i shop.test www.shop.test }
+         use_backend wiki if { hdr(host) -i wiki.test }
+         default_backend api
+         backend api\n server a 192.0.2.1:80\nbackend shop\n server a 192.0.2.2:80\nbackend wiki\n server a 192.0.2.3:80\n",
+    );
+    let server = &resource(&imported, "virtual_servers", "web")["spec"];
+    assert_eq!((&server["sites_only"], &server["site_policies"]), (&json!(true), &json!(["web"])));
+    let shop = site(&imported, "shop.test");
+    assert_eq!(
+        (&shop["domains"], &shop["pool"]),
+        (&json!(["shop.test", "www.shop.test"]), &json!("shop"))
+    );
+    assert_eq!(shop["routes"][0]["action"]["pool"], "api");
+    assert_eq!(
+        site(&imported, "wiki.test")["protections"][0]["allow_sources"],
+        json!(["10.0.0.0/8"])
+    );
+    assert_eq!(site(&imported, "web-default")["pool"], "api");
+}
+
+#[test]
+fn backends_with_one_stick_table_share_persistence() {
+    let imported = convert(
+        Product::Haproxy,
+        "listen a\n bind :80\n stick-table type ip size 1k\n stick on src\n server x 192.0.2.1:80
+         listen b\n bind :443\n stick on src table a\n server x 192.0.2.1:443\n",
+    );
+    assert_eq!(lines(&imported, Outcome::Unconverted), [0; 0]);
+    for name in ["a", "b"] {
+        assert_eq!(resource(&imported, "pools", name)["spec"]["persistence_table"]["group"], "a");
+    }
+}

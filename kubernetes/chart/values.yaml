@@ -45,6 +45,8 @@ ballast:
 
 # Floating addresses to assign, as addresses, ranges or networks. Required. With cluster.nodes, up to 64 addresses.
 addresses: []
+# Further addresses, for the objects that name a pool in ballast.lb/address-pool, such as {internal: [10.0.0.10-10.0.0.19]}.
+addressPools: {}
 # The prefix and label of the Ballast resources. Controllers that share a Ballast cluster need different names.
 name: kubernetes
 controllerName: ballast.lb/controller
@@ -55,6 +57,8 @@ defaultIngressClass: false
 ingressAddresses: []
 # A TLS Secret, as NAMESPACE/NAME, for Ingress hosts without a certificate of their own.
 defaultCertificate: ""
+# Let Ingresses use ExternalName Services, which can name other namespaces and any host that the nodes can reach.
+externalNames: true
 # Also serve LoadBalancer Services without a loadBalancerClass.
 defaultLoadBalancer: false
 # Give new addresses to objects whose addresses are no longer in `addresses`.

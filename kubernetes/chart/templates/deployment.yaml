@@ -50,6 +50,12 @@ spec:
             {{- if and .Values.cluster.nodes .Values.cluster.reservedPorts }}
             - --reserved-ports={{ join "," .Values.cluster.reservedPorts }}
             {{- end }}
+            {{- range $name, $addresses := .Values.addressPools }}
+            - {{ join "," $addresses | printf "--address-pool=%s=%s" $name | quote }}
+            {{- end }}
+            {{- if eq (toString .Values.externalNames) "false" }}
+            - --no-external-names
+            {{- end }}
             {{- if .Values.reassignAddresses }}
             - --reassign-addresses
             {{- end }}

@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod check;
 mod health;
 mod lease;
 mod nodes;
@@ -20,6 +21,8 @@ mod report;
 mod sync;
 mod watch;
 
+use std::io::Write;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -31,7 +34,7 @@ use kube::api::{ApiResource, GroupVersionKind};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-use crate::options::Options;
+use crate::options::{Command, CommandLine, Options};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -40,8 +43,23 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 // Translations block the main thread, so watches, probes and status updates have their own.
 #[tokio::main(worker_threads = 1)]
-async fn main() -> Result<()> {
-    let options = Options::parse();
+async fn main() -> Result<ExitCode> {
+    let options = match CommandLine::parse() {
+        CommandLine { command: Some(Command::Check(options)), .. } => {
+            return Ok(match check::run(&options).await {
+                Ok(passes) => ExitCode::from(u8::from(!passes)),
+                Err(error) => {
+                    _ = writeln!(std::io::stderr(), "error: {error:#}");
+                    ExitCode::from(2)
+                }
+            });
+        }
+        CommandLine { options, .. } => options.context("the options are missing; see --help")?,
+    };
+    run(options).await.map(|()| ExitCode::SUCCESS)
+}
+
+async fn run(options: Options) -> Result<()> {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "info,kube=off".into());
     tracing_subscriber::fmt()
         .with_env_filter(filter)

@@ -10,6 +10,8 @@ use crate::options::{self, Options};
 
 /// While a call is slow, its node is checked at this interval, and must respond within it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The last node gets longer to respond: it may only be busy, and there is no other to try.
+const LAST_NODE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Nodes {
     /// With their URLs. The first one is in use.
@@ -40,12 +42,13 @@ impl Nodes {
         for remaining in (0..self.clients.len()).rev() {
             let (url, client) = &mut self.clients[0];
             client.set_bearer(Some(token.clone()));
+            let timeout = if remaining > 0 { CHECK_INTERVAL } else { LAST_NODE_TIMEOUT };
             let failure = tokio::select! {
                 result = call(client) => match result {
                     Err(error) if error.problem().is_none_or(|it| it.status >= 500) => error.to_string(),
                     result => return Ok(result?),
                 },
-                () = silence(client), if remaining > 0 => format!("{url} does not respond"),
+                () = silence(client, timeout) => format!("{url} does not respond"),
             };
             failures.push(failure);
             self.clients.rotate_left(1);
@@ -56,10 +59,10 @@ impl Nodes {
 }
 
 /// Returns once the node has stopped responding. A machine that loses power closes no connections.
-async fn silence(client: &Client) {
+async fn silence(client: &Client, timeout: Duration) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let result = tokio::time::timeout(CHECK_INTERVAL, client.ready()).await;
+        let result = tokio::time::timeout(timeout, client.ready()).await;
         if !result.is_ok_and(|it| it.err().is_none_or(|error| error.problem().is_some())) {
             return;
         }

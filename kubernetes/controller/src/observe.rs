@@ -116,7 +116,9 @@ fn read(status: &ClusterStatus, before: &Problems) -> Problems {
         };
         let message = match diagnostic.code.as_str() {
             // Kubernetes already shows a Service without ready pods.
-            "virtual_server_unserved" | "pool_empty" | "pool_disabled" => continue,
+            "virtual_server_unserved" | "site_unserved" | "pool_empty" | "pool_disabled" => {
+                continue;
+            }
             "group_unowned" => {
                 "no Ballast node can hold the address; see `ballastctl status`".into()
             }

@@ -9,7 +9,8 @@ use ballast_model::Kind;
 use crate::nodes::Nodes;
 
 /// Each comes before those that it can refer to.
-pub(crate) const KINDS: [(Kind, List); 6] = [
+pub(crate) const KINDS: [(Kind, List); 7] = [
+    (Kind::Site, List::Sites),
     (Kind::VirtualServer, List::VirtualServers),
     (Kind::Policy, List::Policies),
     (Kind::Pool, List::Pools),

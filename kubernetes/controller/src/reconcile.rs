@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use ballast_kubernetes::{Settings, class_events};
+use ballast_kubernetes::{Settings, class_events, unconfirmed};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -16,6 +16,8 @@ use crate::{RETRY_INTERVAL, health, sync};
 
 /// How often refused settings are tried again.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// How long Ballast can be out of reach before Gateways stop claiming to be programmed. Failing over takes less.
+const UNCONFIRMED_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) struct Reconciler {
     settings: Settings,
@@ -24,6 +26,8 @@ pub(crate) struct Reconciler {
     reports: watch::Sender<Report>,
     health: health::Shared,
     failure: Option<String>,
+    /// Since when the leader has been unable to read Ballast's status.
+    unseen_since: Option<Instant>,
 }
 
 impl Reconciler {
@@ -35,7 +39,15 @@ impl Reconciler {
         health: health::Shared,
     ) -> Self {
         let watched = Watched::start(&client, settings.uses_node_ports, &health).await;
-        Self { settings, watched, observed, reports: report::start(client), health, failure: None }
+        Self {
+            settings,
+            watched,
+            observed,
+            reports: report::start(client),
+            health,
+            failure: None,
+            unseen_since: None,
+        }
     }
 
     pub(crate) async fn run(
@@ -54,6 +66,7 @@ impl Reconciler {
                 () = election.lost() => tracing::warn!("this replica is no longer the leader"),
                 result = self.lead(options) => return result,
             }
+            self.unseen_since = None;
             self.health.send_modify(|it| it.is_synced = None);
         }
     }
@@ -75,6 +88,7 @@ impl Reconciler {
                 ballast.forget();
                 resync_at = started + RESYNC_INTERVAL;
             }
+            self.unseen_since = self.unseen_since.or(Some(started)).filter(|_| observed.is_err());
             let result = match observed {
                 Ok(observed) => ballast
                     .sync(&self.watched.cluster, observed)
@@ -116,7 +130,11 @@ impl Reconciler {
             _ => {}
         }
         self.reports.send_replace(result.unwrap_or_else(|text| {
-            (Vec::new(), class_events(&self.watched.cluster, &self.settings, "SyncFailed", &text))
+            let (cluster, now) = (&self.watched.cluster, crate::now().to_string());
+            let why = "the controller cannot reach Ballast, which may be down; see the events of the GatewayClass";
+            let is_unseen = self.unseen_since.is_some_and(|it| it.elapsed() >= UNCONFIRMED_AFTER);
+            let statuses = if is_unseen { unconfirmed(cluster, &self.settings, why, &now) } else { Vec::new() };
+            (statuses, class_events(cluster, &self.settings, "SyncFailed", &text))
         }));
     }
 }

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use anyhow::{Result, bail};
 use ballast_client::{ApplyOptions, Client, ClientError};
 use ballast_kubernetes::{
-    CONTROLLER, Cluster, Id, Memory, Output, Rejections, Settings, class_events, translate,
+    CONTROLLER, Cluster, Conversions, Id, Memory, Output, Rejections, Settings, class_events,
+    translate,
 };
 use ballast_model::resource::Labels;
-use ballast_model::{CertificateSpec, MeshServiceSpec, PoolSpec, VirtualServerSpec};
+use ballast_model::{CertificateSpec, MemberSpec, MeshServiceSpec, PoolSpec, VirtualServerSpec};
 use serde_json::Value;
 
 use crate::nodes::Nodes;
@@ -57,7 +58,7 @@ impl Ballast {
     /// Has the next sync send everything.
     pub(crate) fn forget(&mut self) {
         (self.applied, self.memory.rejections) = (None, Rejections::default());
-        self.mesh_index = None;
+        (self.mesh_index, self.memory.conversions) = (None, Conversions::default());
     }
 
     /// Returns what to tell Kubernetes, now that Ballast has the configuration.
@@ -128,6 +129,9 @@ impl Ballast {
             self.memory.addresses.insert(id, server.spec.addresses);
         }
         for pool in self.nodes.call(async |it| it.list_all::<PoolSpec>().await).await? {
+            let unnamed =
+                pool.spec.members.iter().filter(|it| it.name.is_none() && is_own(&pool.labels));
+            self.memory.unnamed_members.extend(unnamed.map(MemberSpec::socket_address));
             if let Value::String(version) = serde_json::to_value(pool.spec.send_proxy_protocol)? {
                 self.memory.proxy_protocols.insert(pool.name, version);
             }
@@ -173,8 +177,8 @@ impl Ballast {
         options.plan.label = Some((CONTROLLER.to_owned(), name.clone()));
         self.orphans = match self.send(declaration, &options).await {
             Err(error) if orphans::is_referenced(&error) => {
-                // Old virtual servers go first, because new ones may need their ports.
-                orphans::delete(&mut self.nodes, &name, output, &orphans::KINDS[..1]).await?;
+                // Old sites and virtual servers go first, because new ones may need their domains and ports.
+                orphans::delete(&mut self.nodes, &name, output, &orphans::KINDS[..2]).await?;
                 self.send(declaration, &ApplyOptions::default()).await?;
                 orphans::delete(&mut self.nodes, &name, output, &orphans::KINDS).await?
             }
@@ -209,6 +213,14 @@ impl Ballast {
             self.applied = None;
             return Ok(false);
         }
+        // Working around this would remove every route.
+        let is_too_new = |pointer: &str| pointer == "/sites" || pointer.ends_with("/sites_only");
+        if let Some(fault) = problem.errors.iter().find(|it| is_too_new(&it.pointer)) {
+            bail!(
+                "this controller writes sites; upgrade the Ballast nodes first ({})",
+                fault.message
+            );
+        }
         let mut has_learned = false;
         // A resource that has lost its label, or whose name someone else has taken.
         for taken in problem.referrers.iter().filter(|_| problem.code == "outside_scope") {
@@ -223,8 +235,11 @@ impl Ballast {
                     self.memory.rejections.add(&declaration, &format!("/{field}/{at}"), &why);
             }
         }
-        // A token with the wrong scope is no object's fault.
-        for fault in problem.errors.iter().filter(|it| it.code != "outside_scope") {
+        // A token with the wrong scope is no object's fault, but a domain that belongs to a team is.
+        let is_own = |code: &str, pointer: &str| {
+            code != "outside_scope" || pointer.contains("/spec/domains/")
+        };
+        for fault in problem.errors.iter().filter(|it| is_own(&it.code, &it.pointer)) {
             tracing::debug!(resource = ?fault.resource, "{} {}", fault.pointer, fault.message);
             let hint = if fault.code == "unknown_reference" {
                 " (resources in Ballast need the label shared=true)"

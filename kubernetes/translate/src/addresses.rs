@@ -14,6 +14,9 @@ use crate::{Context, Fault, Id, Kind};
 const RANGE_MAX_COUNT: usize = 4_096;
 /// Asks for specific addresses, separated by commas.
 pub(crate) const ANNOTATION: &str = "ballast.lb/addresses";
+/// Name a pool of addresses. The others are MetalLB's.
+const POOL_ANNOTATIONS: [&str; 3] =
+    ["ballast.lb/address-pool", "metallb.io/address-pool", "metallb.universe.tf/address-pool"];
 
 pub(crate) struct Claim<'a> {
     pub(crate) id: &'a Id,
@@ -82,6 +85,28 @@ pub(crate) fn family(address: &IpAddr) -> &'static str {
     if address.is_ipv4() { "IPv4" } else { "IPv6" }
 }
 
+/// The address pool that an object asks for. MetalLB's annotation counts only if the controller has pools.
+fn wanted_pool<'a>(cx: &Context<'a>, id: &Id) -> Option<&'a String> {
+    let count = if cx.settings.address_pools.is_empty() { 1 } else { POOL_ANNOTATIONS.len() };
+    let annotations = &cx.cluster.metadata(id)?.annotations;
+    POOL_ANNOTATIONS[..count].iter().find_map(|it| annotations.get(*it))
+}
+
+/// Whether `address` is in this pool. `None` stands for the addresses that are in no pool.
+fn is_in_pool(cx: &Context<'_>, pool: Option<&String>, address: &IpAddr) -> bool {
+    let mut pools = cx.settings.address_pools.iter();
+    pools.find(|it| it.1.contains(address)).map(|it| it.0) == pool
+}
+
+fn pool_shortage(cx: &Context<'_>, pool: &String) -> String {
+    match cx.settings.address_pools.contains_key(pool) {
+        true => format!(
+            "the address pool {pool} has no free address; extend it in the chart's addressPools"
+        ),
+        false => format!("the chart's addressPools has no pool {pool:.64}"),
+    }
+}
+
 /// Why `id` lacks an address. `requested` is `None` if its request cannot be parsed.
 pub(crate) fn unassigned(cx: &Context<'_>, id: &Id, requested: Option<&[IpAddr]>) -> Fault {
     let obstacle = |address: &IpAddr| {
@@ -103,7 +128,10 @@ pub(crate) fn unassigned(cx: &Context<'_>, id: &Id, requested: Option<&[IpAddr]>
     match requested {
         Some([]) => Fault(
             "AddressNotAssigned",
-            "the controller has no free address; extend the chart's addresses".into(),
+            wanted_pool(cx, id).map_or_else(
+                || "the controller has no free address; extend the chart's addresses".into(),
+                |pool| pool_shortage(cx, pool),
+            ),
         ),
         _ => {
             let why = requested.into_iter().flatten().find_map(obstacle);
@@ -154,7 +182,9 @@ impl<'c, 'a> Ledger<'c, 'a> {
         };
         let available =
             self.0.iter().filter(|it| family(it.0) == name && self.is_available(cx, claim, it.0));
+        let pool = wanted_pool(cx, claim.id);
         available
+            .filter(|it| is_in_pool(cx, pool, it.0))
             .min_by_key(|(address, holders)| (is_suspect(address), holders.is_empty()))
             .map(|it| *it.0)
     }
@@ -185,12 +215,17 @@ pub(crate) fn assign(cx: &mut Context<'_>, claims: &[Claim<'_>]) {
         let families = ["IPv4", "IPv6"]
             .into_iter()
             .filter(|name| claim.families.is_empty() || claim.families.iter().any(|it| it == name));
+        let pool = wanted_pool(cx, claim.id);
+        let is_wanted = |address: &IpAddr| pool.is_none() || is_in_pool(cx, pool, address);
         let wanted = families.filter_map(|name| {
-            held.iter()
-                .copied()
-                .find(|it| family(it) == name)
-                .or_else(|| ledger.choose(cx, claim, name))
+            let held = held.iter().copied().find(|it| family(it) == name);
+            held.filter(is_wanted).or_else(|| ledger.choose(cx, claim, name)).or(held)
         });
-        ledger.take(cx, claim, wanted.collect());
+        let wanted: Vec<_> = wanted.collect();
+        if let Some((pool, kept)) = pool.zip(wanted.iter().find(|it| !is_wanted(it))) {
+            let why = format!("{}; it keeps {kept}", pool_shortage(cx, pool));
+            cx.warn(claim.id, Fault("AddressNotUsable", why));
+        }
+        ledger.take(cx, claim, wanted);
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: a terminating pod stays in its pool with weight 0, so that its connections can finish. It gets new ones only
 //! while no pod is ready.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
@@ -18,8 +18,8 @@ const WEIGHT_MAX: u32 = 256;
 const MONITOR: &str = "ballast.lb/monitor";
 
 pub(crate) type SlicesByService<'a> = HashMap<(&'a str, &'a str), Vec<&'a Slice>>;
-/// Weights by address.
-type Members = BTreeMap<SocketAddr, u32>;
+/// The weight and the name of the pod or node, by address.
+type Members<'a> = BTreeMap<SocketAddr, (u32, &'a str)>;
 
 /// A port of a Service.
 #[derive(Clone, Copy)]
@@ -48,9 +48,11 @@ impl<'a> Context<'a> {
     ) -> Result<Backend<'a>, Fault> {
         let fault = |why| Fault("BackendNotFound", format!("{id} {why}"));
         let service = self.cluster.services.get(id).ok_or_else(|| fault("does not exist"))?;
-        // It could name the nodes' own ports, or another namespace's pods (CVE-2021-25740).
+        // The Gateway API advises against it, because it can name another namespace's pods (CVE-2021-25740).
         if service.spec.r#type == "ExternalName" {
-            return Err(fault("is of type ExternalName, which is not supported"));
+            return Err(fault(
+                "is of type ExternalName, which only the backend of an Ingress can be",
+            ));
         }
         let port = service
             .spec
@@ -86,7 +88,7 @@ impl<'a> Context<'a> {
         if spec.get("outlier_ejection").is_none() {
             spec["outlier_ejection"] = ejection();
         }
-        spec["members"] = to_json(self.members(backend));
+        spec["members"] = self.to_json(self.members(backend));
         if let Some(monitor) = backend.service.metadata.annotations.get(MONITOR) {
             let mut checked = spec.clone();
             checked["monitors"] = json!([monitor]);
@@ -124,39 +126,43 @@ impl<'a> Context<'a> {
             }
             return self.pool(*backend, "", Value::Null);
         }
-        let mut shares = BTreeMap::<SocketAddr, f64>::new();
+        let mut shares = BTreeMap::<SocketAddr, (f64, &str)>::new();
         for (backend, share) in backends {
             let members = self.members(*backend);
-            let total = f64::from(members.values().sum::<u32>().max(1));
-            for (address, weight) in members {
-                *shares.entry(address).or_default() +=
+            let total = f64::from(members.values().map(|it| it.0).sum::<u32>().max(1));
+            for (address, (weight, name)) in members {
+                shares.entry(address).or_insert((0.0, name)).0 +=
                     f64::from(*share) * f64::from(weight) / total;
             }
         }
-        let largest = shares.values().copied().fold(f64::MIN_POSITIVE, f64::max);
-        let members = shares.into_iter().map(|(address, share)| {
-            (address, (share / largest * f64::from(WEIGHT_MAX)).ceil() as u32)
+        let largest = shares.values().map(|it| it.0).fold(f64::MIN_POSITIVE, f64::max);
+        let members = shares.into_iter().map(|(address, (share, name))| {
+            (address, ((share / largest * f64::from(WEIGHT_MAX)).ceil() as u32, name))
         });
         self.put(
             List::Pools,
             source,
             "",
-            json!({"members": to_json(members.collect()), "outlier_ejection": ejection()}),
+            json!({"members": self.to_json(members.collect()), "outlier_ejection": ejection()}),
         )
         .map_err(|why| Fault("UnsupportedValue", why))
     }
 
-    fn members(&self, Backend { service, port, .. }: Backend<'_>) -> Members {
-        let slices = self
-            .slices
-            .get(&(&service.id.namespace[..], &service.id.name[..]))
-            .map_or(&[][..], Vec::as_slice);
+    fn members(&self, Backend { service, port, .. }: Backend<'_>) -> Members<'a> {
+        let key = self
+            .cluster
+            .services
+            .get(&service.id)
+            .map(|it| (&it.id.namespace[..], &it.id.name[..]));
+        let slices = key.and_then(|it| self.slices.get(&it)).map_or(&[][..], Vec::as_slice);
         // A dual-stack pod is in a slice of each family.
         let family = service.spec.ip_families.iter().find(|name| {
             slices.iter().any(|it| it.address_type == **name && !it.endpoints.is_empty())
         });
         let mut endpoints = Vec::new();
-        for slice in slices.iter().filter(|it| family.is_none_or(|name| it.address_type == *name)) {
+        for slice in
+            slices.iter().copied().filter(|it| family.is_none_or(|name| it.address_type == *name))
+        {
             let Some(target) = slice.ports.iter().find(|it| it.name == port.name && it.port != 0)
             else {
                 continue;
@@ -174,9 +180,12 @@ impl<'a> Context<'a> {
         // While a pod moves between slices it is in both, and the ready entry counts.
         endpoints.sort_by_key(|it| weight(it.1));
         let Some(node_port) = port.node_port.filter(|_| self.settings.uses_node_ports) else {
-            return endpoints.into_iter().map(|(address, it)| (address, weight(it))).collect();
+            return endpoints
+                .into_iter()
+                .map(|(address, it)| (address, (weight(it), &it.target_ref.name[..])))
+                .collect();
         };
-        let member = |node: &Object<Empty>| {
+        let member = |node: &'a Object<Empty>| {
             let weight = match service.spec.external_traffic_policy.as_str() {
                 "Local" => endpoints
                     .iter()
@@ -185,9 +194,26 @@ impl<'a> Context<'a> {
                     .reduce(|a, b| a + b)?,
                 _ => endpoints.last().map(|it| weight(it.1))?,
             };
-            Some((SocketAddr::new(node_address(node, family)?, node_port), weight))
+            Some((
+                SocketAddr::new(node_address(node, family)?, node_port),
+                (weight, &node.id.name[..]),
+            ))
         };
         self.cluster.nodes.values().filter_map(member).collect()
+    }
+
+    fn to_json(&self, members: Members<'_>) -> Value {
+        // A StatefulSet's new pod has the name of the one that is still terminating.
+        let mut counts = HashMap::<&str, usize>::new();
+        members.values().filter(|it| it.0 > 0).for_each(|it| *counts.entry(it.1).or_default() += 1);
+        let mut taken = HashSet::new();
+        let members = members.into_iter().map(|(at, (weight, name))| {
+            let is_current = weight > 0 || !counts.contains_key(name);
+            let is_named = is_current && is_member_name(name) && !self.memory.unnamed_members.contains(&at);
+            let name = (is_named && taken.insert(name)).then_some(name);
+            json!({"name": name, "address": at.ip(), "port": at.port(), "weight": weight.min(WEIGHT_MAX)})
+        });
+        members.collect()
     }
 }
 
@@ -214,6 +240,8 @@ fn node_address(node: &Object<Empty>, family: Option<&String>) -> Option<IpAddr>
         .find(|it| family.is_none_or(|name| name == addresses::family(it)))
 }
 
-fn to_json(members: Members) -> Value {
-    members.into_iter().map(|(at, weight)| json!({"address": at.ip(), "port": at.port(), "weight": weight.min(WEIGHT_MAX)})).collect()
+fn is_member_name(name: &str) -> bool {
+    let mut errors = ballast_model::FieldErrors::default();
+    ballast_model::validate::name(&mut errors, "name", name);
+    errors.is_empty()
 }

@@ -24,6 +24,11 @@ impl Context<'_> {
             .ok()
     }
 
+    /// The chain that Ballast has for the `tls` section of an Ingress.
+    pub(crate) fn previous_chain(&self, secret: &Id, user: &Id) -> Option<&String> {
+        self.memory.chains.get(&self.name(secret, &local_name(user, "")))
+    }
+
     /// Adds the certificate in a Secret, and returns its name. Ballast checks the chain and the key.
     pub(crate) fn certificate(
         &mut self,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -11,6 +13,9 @@ use crate::Fault;
 use crate::objects::{self, Metadata, Namespaces, Reference};
 
 pub(crate) const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
+/// Of a password hash, in Base64.
+const HASH_MAX_BYTES: usize = 512;
+const HEADER_MAX_BYTES: usize = 4_096;
 
 macro_rules! kinds {
     ($($Kind:ident: $group:expr, $version:literal, $plural:literal, $table:ident;)*) => {
@@ -137,15 +142,24 @@ impl<S: DeserializeOwned> Object<S> {
     fn read(id: Id, mut object: Value) -> serde_json::Result<Self> {
         remove_nulls(&mut object);
         if let Some(data) = object.get_mut("data").and_then(Value::as_object_mut) {
-            data.retain(|key, _| {
-                ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"].contains(&key.as_str())
-            });
+            data.retain(|key, value| is_needed(id.kind, key, value.as_str().unwrap_or_default()));
         }
         let mut metadata = Metadata::deserialize(&object["metadata"])?;
         metadata.annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
         let spec = S::deserialize(object.get("spec").unwrap_or(&object))?;
         Ok(Self { id, metadata, spec, status: object["status"].take() })
     }
+}
+
+/// Whether an annotation or a reference could use this entry of a Secret or ConfigMap. The others are not kept in memory.
+fn is_needed(kind: Kind, key: &str, value: &str) -> bool {
+    let is_hash =
+        || STANDARD.decode(value).is_ok_and(|it| it.starts_with(b"$") || it.starts_with(b"{S"));
+    ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"].contains(&key)
+        || match kind {
+            Kind::Secret => value.len() <= HASH_MAX_BYTES && is_hash(),
+            _ => value.len() <= HEADER_MAX_BYTES && !value.trim().contains('\n'),
+        }
 }
 
 type Table<S> = BTreeMap<Id, Object<S>>;

@@ -20,7 +20,7 @@ use crate::cluster::{Object, oldest_first};
 use crate::objects::{Gateway, ListenerSet};
 use crate::rules::Broken;
 use crate::status::condition;
-use crate::{Context, Fault, Id, Kind};
+use crate::{Cluster, Context, Fault, Id, Kind, Settings, StatusUpdate};
 
 /// A Gateway with its ListenerSets.
 struct Site<'a> {
@@ -56,6 +56,39 @@ pub(crate) fn select<'a>(cx: &mut Context<'a>) -> Vec<&'a Object<Gateway>> {
     let mut all = oldest_first(&cx.cluster.gateways);
     all.retain(|it| accepted.contains(&&it.spec.gateway_class_name));
     all
+}
+
+/// The statuses that stop claiming that Ballast serves the Gateways, while the controller cannot tell.
+pub fn unconfirmed(
+    cluster: &Cluster,
+    settings: &Settings,
+    why: &str,
+    now: &str,
+) -> Vec<StatusUpdate> {
+    let is_own = |gateway: &&Object<Gateway>| {
+        let class = Id::new(Kind::GatewayClass, "", &gateway.spec.gateway_class_name);
+        cluster
+            .gateway_classes
+            .get(&class)
+            .is_some_and(|it| it.spec.controller_name == settings.class)
+    };
+    let has_own_parent = |set: &&Object<ListenerSet>| {
+        let parent = set.spec.parent_ref.target(&set.id, Kind::Gateway);
+        parent.and_then(|it| cluster.gateways.get(&it)).filter(is_own).is_some()
+    };
+    let gateways =
+        cluster.gateways.values().filter(is_own).map(|it| (&it.id, &it.metadata, &it.status));
+    let sets = cluster.listener_sets.values().filter(has_own_parent);
+    let all = gateways.chain(sets.map(|it| (&it.id, &it.metadata, &it.status)));
+    all.filter_map(|(id, metadata, status)| {
+        let (mut status, resource_version) = (status.clone(), metadata.resource_version.clone());
+        report::unconfirm(&mut status, why, now).then(|| StatusUpdate {
+            id: id.clone(),
+            resource_version,
+            status,
+        })
+    })
+    .collect()
 }
 
 fn no_parameters() -> Fault {

@@ -1,7 +1,7 @@
 //! Translates Kubernetes objects to a Ballast configuration, status conditions and events.
 //!
 //! ```text
-//! Cluster ─► addresses ─► gateway, ingress, service ─► backends, certificates, rules ─► Output
+//! Cluster ─► addresses ─► gateway, ingress, service ─► backends, certificates, sites ─► Output
 //!                                   ▲                                                     │ Ballast's API validates it
 //!                                   └────────────────────── Rejections ◄──────────────────┘
 //! ```
@@ -12,6 +12,7 @@
 mod addresses;
 mod backends;
 mod certificates;
+pub mod check;
 mod cluster;
 mod gateway;
 mod hosts;
@@ -24,15 +25,18 @@ mod rejections;
 mod rules;
 mod servers;
 mod service;
+mod sites;
 mod status;
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::MeshServiceSpec;
 
 pub use addresses::parse_range;
 pub use cluster::{Cluster, Id, Kind};
+pub use gateway::unconfirmed;
+pub use ingress::Conversions;
 pub use output::{Event, List, Output, Resource, StatusUpdate};
 pub use problems::{Problem, Problems, class_events};
 pub use rejections::Rejections;
@@ -50,6 +54,12 @@ pub struct Settings {
     pub class: String,
     /// The addresses to assign.
     pub addresses: Vec<IpAddr>,
+    /// Those among them that only objects get that ask for the pool, by its name.
+    pub address_pools: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// Whether Ingresses must not use ExternalName Services.
+    pub refuses_external_names: bool,
+    /// A self-signed certificate and its key, for the hosts of Ingresses that have none.
+    pub fallback_certificate: Option<[String; 2]>,
     /// Whether members are node ports instead of pods.
     pub uses_node_ports: bool,
     /// TCP ports that daemons on the Ballast nodes listen on.
@@ -75,6 +85,10 @@ pub struct Memory {
     pub proxy_protocols: BTreeMap<String, String>,
     /// The mesh services that the controller can see, by name.
     pub mesh_services: BTreeMap<String, MeshServiceSpec>,
+    /// The members that Ballast has without a name. Renaming one would end its sessions.
+    pub unnamed_members: BTreeSet<SocketAddr>,
+    /// The snippets that were converted.
+    pub conversions: Conversions,
     /// What the nodes report.
     pub problems: Problems,
 }
@@ -86,6 +100,12 @@ impl Memory {
         let servers = output.resources.iter().filter(|it| it.0.0 == List::VirtualServers);
         self.servers = servers.map(|((_, name), it)| (name.clone(), it.spec.clone())).collect();
         let pools = output.resources.iter().filter(|it| it.0.0 == List::Pools);
+        let members = pools.clone().flat_map(|it| cluster::items(&it.1.spec["members"]));
+        let unnamed = members.filter(|it| it["name"].is_null()).filter_map(|it| {
+            let port = it["port"].as_u64()?.try_into().ok()?;
+            Some(SocketAddr::new(it["address"].as_str()?.parse().ok()?, port))
+        });
+        self.unnamed_members = unnamed.collect();
         let versions = pools.filter_map(|((_, name), it)| {
             Some((name.clone(), it.spec["send_proxy_protocol"].as_str()?.into()))
         });

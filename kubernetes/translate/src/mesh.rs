@@ -13,7 +13,7 @@ use crate::objects::{Port, Service};
 use crate::{Context, Fault, Id};
 
 /// On a Service, names the mesh service.
-const SERVICE: &str = "ballast.lb/mesh-service";
+pub(crate) const SERVICE: &str = "ballast.lb/mesh-service";
 /// On a Service, names one of that service's pools. The default is the first.
 const POOL: &str = "ballast.lb/mesh-pool";
 

@@ -30,11 +30,12 @@ types! {
         r#type: String, ports: Vec<Port>, ip_families: Vec<String>, external_traffic_policy: String,
         load_balancer_class: Option<String>, load_balancer_source_ranges: Vec<String>,
         #[serde(rename = "loadBalancerIP")] load_balancer_ip: Option<String>,
-        session_affinity: String, session_affinity_config: Value,
+        session_affinity: String, session_affinity_config: Value, external_name: String,
     }
-    Port { name: String, port: u16, protocol: String, app_protocol: String, node_port: Option<u16> }
+    Port { name: String, port: u16, protocol: String, app_protocol: String, node_port: Option<u16>, target_port: Value }
     Slice { address_type: String, ports: Vec<Port>, endpoints: Vec<Endpoint> }
-    Endpoint { addresses: Vec<String>, conditions: EndpointConditions, node_name: String }
+    Endpoint { addresses: Vec<String>, conditions: EndpointConditions, node_name: String, target_ref: Target }
+    Target { name: String }
     EndpointConditions { ready: Option<bool>, serving: Option<bool>, terminating: bool }
 
     IngressClass { controller: String }

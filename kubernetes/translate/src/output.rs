@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cluster::remove_nulls;
 use crate::{CONTROLLER, Context, Fault, Id, Settings};
 
-/// Leaves room for a hash and a shard number within Ballast's 128 characters.
+/// Leaves room for a hash within Ballast's 128 characters.
 const NAME_MAX_BYTES: usize = 100;
 const LABEL_MAX_BYTES: usize = 256;
 
@@ -21,13 +21,21 @@ pub enum List {
     Policies,
     Pools,
     Regions,
+    Sites,
     VirtualServers,
 }
 
 impl List {
     /// The field names, by position.
-    pub const FIELDS: [&str; 6] =
-        ["certificates", "credential_sets", "policies", "pools", "regions", "virtual_servers"];
+    pub const FIELDS: [&str; 7] = [
+        "certificates",
+        "credential_sets",
+        "policies",
+        "pools",
+        "regions",
+        "sites",
+        "virtual_servers",
+    ];
 }
 
 /// A Ballast resource.
@@ -74,6 +82,8 @@ pub struct Output {
     pub statuses: Vec<StatusUpdate>,
     /// All current warnings.
     pub events: BTreeSet<Event>,
+    /// The Ingresses of which some requests fail because of one of these.
+    pub refused: BTreeSet<Id>,
 }
 
 impl Output {
@@ -101,7 +111,8 @@ impl Output {
                 json!({"name": name, "description": description, "labels": labels, "spec": spec}),
             );
         }
-        lists.into_iter().collect()
+        // Nodes of an older version do not know sites, but can serve LoadBalancer Services.
+        lists.into_iter().filter(|(field, list)| *field != "sites" || !list.is_empty()).collect()
     }
 }
 
@@ -126,6 +137,18 @@ impl Context<'_> {
         }
         self.out.resources.insert((list, name.clone()), Resource { source: source.clone(), spec });
         Ok(name)
+    }
+
+    /// Warns of a fault that makes requests fail.
+    pub(crate) fn refuse(&mut self, id: &Id, fault: Fault) {
+        self.out.refused.insert(id.clone());
+        self.warn(id, fault);
+    }
+
+    /// The name of a virtual server, if it is in the output.
+    pub(crate) fn server(&self, source: &Id, part: &str) -> Option<String> {
+        let key = (List::VirtualServers, self.name(source, part));
+        self.out.resources.contains_key(&key).then_some(key.1)
     }
 
     pub(crate) fn warn(&mut self, id: &Id, Fault(reason, message): Fault) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 use std::net::IpAddr;
 
-use ballast_model::limits::POLICY_RULE_MAX_COUNT;
+use ballast_model::limits::SITE_ROUTE_MAX_COUNT;
 use ballast_model::spec::policy::syntax::Regex;
 use serde_json::Value;
 
@@ -30,12 +30,21 @@ impl Rejections {
         let path: Vec<_> = pointer.split('/').collect();
         let at = |depth: usize| declaration.pointer(&path.get(..depth)?.join("/"));
         let Some(resource) = at(3) else { return false };
-        let (culprits, depth) = match (path[1], at(6)) {
-            ("policies", Some(rule)) => (vec![(&rule["name"], rule)], 6),
-            ("policies", None) => (largest_share(&resource["spec"]["rules"]), 4),
-            ("virtual_servers", _) if path.get(8) == Some(&"client_auth") => {
-                (at(9).map(|it| (&Value::Null, it)).into_iter().collect(), 9)
+        let protection = at(6).filter(|_| path[4] == "protections").map(|it| {
+            let mut it = it.clone();
+            it.as_object_mut()
+                .into_iter()
+                .for_each(|it| it.retain(|key, _| key != "name" && key != "routes"));
+            it
+        });
+        let field = path.get(4).filter(|_| path[1] == "sites").copied();
+        let (culprits, depth) = match (field, at(6)) {
+            (Some("routes"), Some(route)) => (vec![(&route["name"], route)], 6),
+            (Some("routes"), None) => (largest_share(&resource["spec"]["routes"]), 4),
+            (Some("protections"), Some(_)) => {
+                (protection.iter().map(|it| (&Value::Null, it)).collect(), 6)
             }
+            (Some("client_auth"), _) => (vec![(&Value::Null, &resource["spec"]["client_auth"])], 5),
             _ => (vec![(&resource["name"], &resource["spec"])], 4),
         };
         let (field, count) = (path.get(depth..).unwrap_or_default().join("."), self.messages.len());
@@ -77,9 +86,9 @@ impl Rejections {
     }
 }
 
-/// A limit on a whole policy is blamed on the largest object of the namespace that uses the most of it.
+/// A limit on a whole site is blamed on the largest object of the namespace that uses the most of it.
 fn largest_share(rules: &Value) -> Vec<(&Value, &Value)> {
-    let is_too_long = items(rules).count() > POLICY_RULE_MAX_COUNT;
+    let is_too_long = items(rules).count() > SITE_ROUTE_MAX_COUNT;
     let mut suspects: Vec<_> =
         items(rules).map(|it| (it, if is_too_long { 1 } else { regex_cost(it) })).collect();
     // Rule names start with the namespace and the object's name.

@@ -1,134 +1,75 @@
-//! Orders the HTTP rules of one virtual server, and divides them among policies.
+//! The HTTP rules of Ingresses and routes, before they become the routes and protections of a site.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{items, remove_nulls};
+use crate::cluster::items;
 use crate::output::{local_name, stable_hash, unique_name};
-use crate::{Context, Fault, Id, Kind, List, Resource, hosts};
+use crate::{Context, Fault, Id, Kind};
 
-/// Above this many rules, exact hosts are spread over policies, so that a change rewrites only a small one.
-const SINGLE_POLICY_MAX_COUNT: usize = 256;
-/// A virtual server has up to 16 policies. The first is for checks, and the last for wildcards.
-const SHARD_COUNT: u64 = 14;
 /// The fields of a RouteFilter. The others could reach another team's pools, or files on the nodes.
 const EXTENSION_FILTERS: [&str; 7] =
     ["api_key", "basic_auth", "cache", "challenge", "compression", "lua", "waf"];
 const EXTENSION_FIELDS: [&str; 6] =
     ["body_max_bytes", "deny_regions", "persistence", "rate_limits", "require_jwt", "timeouts"];
 
-/// A policy rule before it has its place.
+/// A route with its protections.
 #[derive(Clone)]
 pub(crate) struct Rule<'a> {
     pub(crate) source: &'a Id,
     /// Which of the source's rules it comes from, and which variant of that it is.
     pub(crate) number: [usize; 2],
-    /// `None` comes before all hosts.
-    pub(crate) host: Option<&'a str>,
-    /// Among the rules of a host, higher ones come first. Equal ones keep their order.
-    pub(crate) rank: [usize; 5],
     pub(crate) conditions: Vec<Value>,
     /// Left out if Ballast refuses the rule, so that a broken deny rule fails closed.
     pub(crate) extra_condition: Option<Value>,
     /// Replaces `conditions` if Ballast refuses them, so that a restricted path does not fall through to an open one.
     pub(crate) broader_condition: Option<Value>,
-    /// All fields except `name` and `when`.
+    /// The fields of the route, except `name` and `when`.
     pub(crate) fields: Value,
+    /// The fields of each protection, except `name` and `routes`.
+    pub(crate) protections: Vec<Value>,
 }
 
 impl<'a> Rule<'a> {
-    pub(crate) fn new(
-        source: &'a Id,
-        number: [usize; 2],
-        host: Option<&'a str>,
-        fields: Value,
-    ) -> Self {
+    /// Moves the fields that restrict access into a protection.
+    pub(crate) fn new(source: &'a Id, number: [usize; 2], mut fields: Value) -> Self {
         Self {
             source,
             number,
-            host,
-            rank: [0; 5],
             conditions: Vec::new(),
             extra_condition: None,
             broader_condition: None,
+            protections: take_protection(&mut fields).into_iter().collect(),
             fields,
         }
     }
 
-    fn finish(&self, name: &str, mut fields: Value, extra: Option<Value>) -> Value {
-        let host = self.host.filter(|it| !it.is_empty()).map(|it| json!({"host": [it]}));
-        let mut all: Vec<_> =
-            host.into_iter().chain(self.conditions.iter().cloned()).chain(extra).collect();
-        fields["when"] =
-            if all.len() > 1 { Value::from_iter([("all", all)]) } else { all.pop().into() };
-        fields["name"] = name.into();
-        remove_nulls(&mut fields);
-        fields
+    /// Whether no request gets past it.
+    pub(crate) fn takes_all(&self) -> bool {
+        self.conditions.is_empty()
+            && self.extra_condition.is_none()
+            && !self.fields["action"].is_null()
     }
+}
+
+/// Removes the fields that a site has in its protections.
+pub(crate) fn take_protection(fields: &mut Value) -> Option<Value> {
+    let mut protection = serde_json::Map::new();
+    let mut take = |from: Option<&mut Value>, names: &[&str]| {
+        if let Some(Value::Object(from)) = from {
+            protection.extend(names.iter().filter_map(|it| from.remove_entry(*it)));
+        }
+    };
+    take(fields.get_mut("filters"), &["api_key", "basic_auth", "challenge", "waf"]);
+    take(Some(fields), &["deny_regions", "rate_limits", "require_jwt"]);
+    (!protection.is_empty()).then(|| protection.into())
 }
 
 /// The source and the number of a rule that responds with 500 instead, and why.
 pub(crate) type Broken<'a> = (&'a Id, usize, Fault);
 
 impl Context<'_> {
-    /// Adds the policies, and returns their names in order.
-    pub(crate) fn policies<'a>(
-        &mut self,
-        owner: &Id,
-        port: u16,
-        mut rules: Vec<Rule<'a>>,
-        broken: &mut Vec<Broken<'a>>,
-    ) -> Vec<String> {
-        rules.sort_by_key(|rule| (rule.host.map(hosts::precedence), Reverse(rule.rank)));
-        let (is_sharded, mut shards) =
-            (rules.len() > SINGLE_POLICY_MAX_COUNT, BTreeMap::from([(0, Vec::new())]));
-        for mut rule in rules {
-            let ([number, variant], host) = (rule.number, rule.host.unwrap_or_default());
-            let name = unique_name(&local_name(
-                rule.source,
-                format!("{number}.{variant}_{host}").trim_end_matches('_'),
-            ));
-            let (fields, extra) = (rule.fields.take(), rule.extra_condition.take());
-            let mut json = rule.finish(&name, fields, extra);
-            if let Some(why) = self.memory.rejections.find(&name, &json) {
-                let mut outcome = "the rule responds with 500";
-                json = rule.finish(&name, respond(500), None);
-                let is_refused = |json: &Value| self.memory.rejections.find(&name, json).is_some();
-                if let Some(broader) = rule.broader_condition.take().filter(|_| is_refused(&json)) {
-                    rule.conditions = vec![broader];
-                    outcome = "its whole path prefix responds with 500, because the rule may restrict access";
-                    json = rule.finish(&name, respond(500), None);
-                }
-                let is_skipped = is_refused(&json);
-                let why =
-                    format!("{why}; {}", if is_skipped { "the rule is skipped" } else { outcome });
-                broken.push((rule.source, number, Fault("UnsupportedValue", why)));
-                if is_skipped {
-                    continue;
-                }
-            }
-            let shard = match rule.host.filter(|_| is_sharded) {
-                None => 0,
-                Some(host) if hosts::is_exact(host) => 1 + stable_hash(host) % SHARD_COUNT,
-                Some(_) => 1 + SHARD_COUNT,
-            };
-            shards.entry(shard).or_default().push(json);
-        }
-        let add = |(shard, rules): (u64, Vec<Value>)| {
-            let (name, spec) = (
-                self.name(owner, &format!("{port}-{shard}")),
-                Value::from_iter([("rules", rules)]),
-            );
-            self.out
-                .resources
-                .insert((List::Policies, name.clone()), Resource { source: owner.clone(), spec });
-            name
-        };
-        shards.into_iter().map(add).collect()
-    }
-
     /// Copies the settings of a RouteFilter in the namespace of `from` into a rule.
     pub(crate) fn extend(&self, from: &Id, name: &str, fields: &mut Value) -> Result<(), Fault> {
         let id = Id::new(Kind::RouteFilter, &from.namespace, name);
@@ -174,7 +115,7 @@ fn with_zone(mut limit: Value, index: usize, user: &Id, (filter, uid): (&Id, &st
     );
     if limit.is_object() {
         limit["zone"] = private_zone(&zone, uid).into();
-        // The rules are spread over policies and ports.
+        // The rules can be in several sites.
         limit["across_policies"] = true.into();
     }
     limit
@@ -191,6 +132,11 @@ pub(crate) fn respond(status: u16) -> Value {
 
 /// Matches at least the paths that a regular expression does, even an unsupported one.
 pub(crate) fn literal_prefix(regex: &str) -> Value {
+    json!({"path": {"regex": format!("(?i)^{}", literal_start(regex))}})
+}
+
+/// The text that every match of a regular expression starts with.
+pub(crate) fn literal_start(regex: &str) -> &str {
     let end = regex.find(|it: char| !it.is_ascii_alphanumeric() && !"/-_".contains(it));
     let (mut prefix, rest) = regex.split_at(end.unwrap_or(regex.len()));
     let mut depth = 0;
@@ -203,7 +149,7 @@ pub(crate) fn literal_prefix(regex: &str) -> Value {
     } else if rest.starts_with(['?', '*', '{']) {
         prefix = &prefix[..prefix.len().saturating_sub(1)];
     }
-    json!({"path": {"regex": format!("(?i)^{prefix}")}})
+    prefix
 }
 
 /// Whether a rule with these fields may keep some clients out.

@@ -56,7 +56,7 @@ impl Context<'_> {
             return Err(Fault(unavailable, why));
         }
         if HTTP.iter().any(|it| spec["protocol"] == *it) {
-            // Otherwise one team's path rule would make these paths fail for all hosts.
+            // Other controllers accept these paths, and applications such as GitLab depend on that.
             spec["http"]["allow_encoded_slashes"] = true.into();
             spec["http"]["escape_non_ascii"] = true.into();
         }
@@ -119,12 +119,6 @@ fn merge(mut spec: Value, settings: &Value) -> Value {
         for (name, value) in names.split(' ').filter_map(|it| Some((it, given.get(it)?))) {
             let target = if section.is_empty() { &mut spec } else { &mut spec[section] };
             target[name] = value.clone();
-            // Hosts with their own TLS settings inherit nothing.
-            for named in
-                target.get_mut("by_name").and_then(Value::as_array_mut).into_iter().flatten()
-            {
-                named["tls"][name] = value.clone();
-            }
         }
     }
     spec

@@ -93,12 +93,13 @@ fn warn_of_surprises(cx: &mut Context<'_>, service: &Object<Service>) {
         .annotations
         .keys()
         .filter(|it| it.starts_with("metallb.") && it.ends_with("/address-pool"))
+        .filter(|_| cx.settings.address_pools.is_empty())
     {
         cx.warn(
             id,
             Fault(
                 "UnsupportedAnnotation",
-                format!("{key} is ignored; select addresses with {}", addresses::ANNOTATION),
+                format!("{key} is ignored, because the chart has no addressPools"),
             ),
         );
     }

@@ -26,7 +26,7 @@ IngressPathsAndAnnotations:
         ingressClassName: ballast
         rules: [{host: paths.test, http: {paths: [{path: /a/admin, pathType: Prefix, backend: *v1}]}}]
     - kind: Ingress
-      metadata: {name: snippet, annotations: {nginx.ingress.kubernetes.io/configuration-snippet: deny all;}}
+      metadata: {name: snippet, annotations: {nginx.ingress.kubernetes.io/configuration-snippet: "auth_request /check;"}}
       spec:
         ingressClassName: ballast
         rules: [{host: snippet.test, http: &root {paths: [{path: /, pathType: Prefix, backend: *v1}]}}]
@@ -133,7 +133,7 @@ IngressBasicAuthentication:
       spec: {ingressClassName: ballast, defaultBackend: *v1}
   steps:
     - defaults: {to: Ingress/staff}
-    - requests: [{status: 401}, {headers: &ann {Authorization: Basic YW5uOnRlc3Q=}, backend: infra-backend-v1}]
+    - requests: [{status: 401}, {headers: &ann {Authorization: Basic YW5uOnRlc3Q=}, received: {headers: {Authorization: null}}}]
     - patch: {of: Secret/staff, with: {stringData: {auth: "bob:{SHA}qUqP5cyxm6YcTAhz05Hph5gvu9M="}}}
     - requests: [{headers: *ann, status: 401}]
     - delete: Secret/staff

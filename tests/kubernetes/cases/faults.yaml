@@ -110,3 +110,12 @@ EditsInBallastAreOverwritten:
     - requests: *served
     - fault: deleted_server
     - requests: *served
+
+GatewaysAreNotProgrammedWhileBallastIsDown:
+  profiles: [ballast]
+  level: core
+  steps:
+    - fault: frozen_node
+    - status: {of: Gateway/same-namespace, conditions: [Accepted=True, Programmed=Unknown]}
+    - fault: none
+    - ready: gateways

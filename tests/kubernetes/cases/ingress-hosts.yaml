@@ -104,3 +104,101 @@ CostlyRegularExpressionsAffectOnlyTheirIngress:
   steps:
     - event: {of: Ingress/costly, reason: UnsupportedValue, message: total regular expression size}
     - requests: [{to: Ingress/modest, host: modest.test, path: /a, backend: infra-backend-v2}]
+
+IngressRedirectsByTheSchemeAndTheHostsCertificate:
+  profiles: [ballast]
+  level: core
+  steps:
+    - ingresses:
+        shop: {tls: [{secretName: tls-validity-checks-certificate}]}
+        zone: {namespace: gateway-conformance-web-backend, paths: {/api: "web-backend:8080"}}
+        forced: {host: forced.test, annotations: {force-ssl-redirect: "true"}}
+        missing: {host: missing.org, tls: [{hosts: [missing.org], secretName: missing}]}
+    - defaults: {to: Ingress/shop, host: example.org}
+    - requests:
+        - {status: 308, redirect: {scheme: https}}
+        - {path: /api, status: 308, redirect: {scheme: https}}
+        - {host: forced.test, headers: &secure {X-Forwarded-Proto: https}, status: 308}
+        # The other namespace's certificate would be valid for it.
+        - {host: missing.org, sni: missing.org, fails: connection}
+    - patch:
+        of: IngressClass/ballast
+        with: {metadata: {annotations: {ballast.lb/settings: '{"http": {"trusted_proxies": ["0.0.0.0/0"]}}'}}}
+    - requests:
+        - {host: forced.test, headers: *secure, backend: infra-backend-v1}
+        - {headers: *secure, backend: infra-backend-v1}
+        - {host: forced.test, status: 308}
+    - patch: {of: IngressClass/ballast, with: {metadata: {annotations: {ballast.lb/settings: null}}}}
+
+IngressAnnotationValuesThatNginxAccepts:
+  profiles: [ballast]
+  level: core
+  objects:
+    - {kind: ConfigMap, metadata: {name: headers}, data: {X-Team: "shop $1"}}
+    - {kind: Secret, metadata: {name: users}, stringData: {auth: "ann:{SHA}qUqP5cyxm6YcTAhz05Hph5gvu9M="}}
+  steps:
+    - ingresses:
+        groups:
+          type: ImplementationSpecific
+          paths: {"/api(/|$)(.*)": "infra-backend-v2:8080", /: "infra-backend-v1:8080"}
+          annotations: {rewrite-target: /$2, custom-headers: headers, enable-cors: "true", cors-expose-headers: "*"}
+        root: {host: root.test, annotations: {app-root: "/ui/#/home"}}
+        wildcard: {host: "*.w.test"}
+        guarded: {host: sso.test, annotations: {auth-url: "https://$host/sso/check", auth-signin: "https://$host/in?board=main"}}
+        verifier: {host: sso.test, paths: {/sso: "infra-backend-v3:8080"}, annotations: {rewrite-target: /verify}}
+        moved: {host: moved.test, annotations: {permanent-redirect: "https://example.org$request_uri"}}
+        either: {host: either.test, annotations: {auth-type: basic, auth-secret: users, satisfy: any, whitelist-source-range: 0.0.0.0/0}}
+        exempt: {host: exempt.test, annotations: {limit-rpm: "1", limit-burst-multiplier: "1", limit-whitelist: 0.0.0.0/0}}
+        pages: {host: pages.test, annotations: {custom-http-errors: "404", default-backend: infra-backend-v3, limit-rate: "1000"}}
+        auto: {host: auto.test, annotations: {backend-protocol: AUTO_HTTP}}
+        main: {host: canary.test}
+        next:
+          host: canary.test
+          paths: {/: "infra-backend-v2:8080"}
+          annotations: {canary: "true", canary-by-header: X-Canary, canary-by-header-value: ""}
+    - defaults: {to: Ingress/groups}
+    - requests:
+        - {host: example.org, path: /api/x, backend: infra-backend-v2, received: {path: /x}}
+        - host: example.org
+          path: /home
+          headers: {Origin: "https://a.test"}
+          received: {path: /}
+          response_headers: {X-Team: "shop $1", Access-Control-Expose-Headers: "*"}
+        - {host: root.test, status: 302, response_headers: {Location: "/ui/#/home"}}
+        - {host: x.w.test, backend: infra-backend-v1}
+        - {host: x.y.w.test, status: 404}
+        - {host: sso.test, headers: {X-Echo-Status: "403"}, status: 403, backend: infra-backend-v3, received: {path: /verify}}
+        - {host: sso.test, headers: {X-Echo-Status: "401"}, status: 302, redirect: {path: /in, query: "board=main&rd=http%3A%2F%2Fsso.test%2F"}}
+        - {host: moved.test, path: "/a?b", status: 301, redirect: {scheme: https, host: example.org, query: b}}
+        - {host: either.test, backend: infra-backend-v1}
+        - {host: exempt.test, backend: infra-backend-v1, repeat: 5}
+        - {host: pages.test, path: /a, headers: {X-Echo-Status: "404"}, status: 404, backend: infra-backend-v3, received: {path: /, headers: {X-Code: "404"}}}
+        - {host: auto.test, backend: infra-backend-v1}
+        - {host: canary.test, headers: {X-Canary: always}, backend: infra-backend-v2}
+    - checked: {of: Ingress, verdict: works}
+    - members: {of: kubernetes_gateway-conformance-infra_infra-backend-v1_service_8080-http1, prefix: infra-backend-v1-}
+
+SnippetsAffectOnlyTheirIngressAndBypassNoAccessControl:
+  profiles: [ballast]
+  level: core
+  steps:
+    - ingresses:
+        admin: {paths: {/admin: "infra-backend-v2:8080"}, annotations: {whitelist-source-range: 203.0.113.0/24}}
+        jump: {paths: {/: "infra-backend-v1:8080"}, annotations: {configuration-snippet: "rewrite ^/jump /admin/users last;"}}
+        files: {paths: {/files: "infra-backend-v1:8080"}, annotations: {configuration-snippet: "root /etc;"}}
+        escape: {paths: {/escape: "infra-backend-v1:8080"}, annotations: {configuration-snippet: "} location /admin/ { return 200;"}}
+        tests-files: {paths: {/exists: "infra-backend-v1:8080"}, annotations: {configuration-snippet: "if ($ssl_cipher = x) { return 403; }"}}
+        bypass: {host: bypass.org, tls: true, annotations: {ssl-passthrough: "true", whitelist-source-range: 203.0.113.0/24}}
+    - defaults: {to: Ingress/admin, host: example.org}
+    - requests:
+        - {path: /shop, backend: infra-backend-v1}
+        - {path: /admin/users, status: 403}
+        - {path: /jump, status: 403}
+        - {path: /files/passwd, status: 403}
+        - {path: /escape, status: 403}
+        - {path: /exists, status: 403}
+        - {host: bypass.org, sni: bypass.org, status: 403}
+    - checked: {of: Ingress/jump, verdict: works}
+    - checked: {of: Ingress/files, verdict: refused}
+    - checked: {of: Ingress/tests-files, verdict: refused}
+    - checked: {of: Ingress/bypass, verdict: differs}

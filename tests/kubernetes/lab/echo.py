@@ -77,7 +77,7 @@ def serve_http1(session: Session) -> None:
                 fields += [("Content-Type", "application/json"), ("Content-Length", str(len(body)))]
                 if last:
                     fields.append(("Connection", "close"))
-                session.stream.sendall(_head("200 OK", fields) + body)
+                session.stream.sendall(_head(f"{headers.get('x-echo-status', 200)} Echo", fields) + body)
             if last:
                 return
 

@@ -11,7 +11,7 @@ from lab.api import Json
 from lab.wait import Failure
 
 ROOT = Path(__file__).resolve().parents[1]
-PROFILES = ("HTTP", "gRPC", "TLS", "TCP", "UDP", "ballast")
+PROFILES = ("HTTP", "gRPC", "TLS", "TCP", "UDP", "charts", "ballast")
 
 # A schema is a type, a regular expression, [item], (alternatives), {str: value}, or {key: value}, where "!" marks
 # a required key.
@@ -39,7 +39,7 @@ REQUEST = {
     "namespace": str,
     "received": {"host": str, "path": str, "headers": HEADERS, "tls": bool, "sni": str, "certificate": REF},
     "response_headers": HEADERS,
-    "redirect": {"scheme": str, "host": str, "port": int, "path": str},
+    "redirect": {"scheme": str, "host": str, "port": int, "path": str, "query": str},
     "backend_named_by": str,
     "mirrors": {str: int},
     "weights": {str: int},
@@ -56,7 +56,18 @@ STATUS = {
     "listener_sets": int,
     "addresses": [str],
 }
+INGRESS = {
+    "namespace": str,
+    "host": str,
+    "tls": (bool, [dict]),
+    "type": "Prefix|Exact|ImplementationSpecific",
+    "paths": {str: r"[\w-]+:[\w-]+"},
+    "annotations": {str: str},
+}
 STEP = {
+    "ingresses": {str: INGRESS},
+    "checked": {"of!": REF, "verdict!": "works|differs|refused"},
+    "members": {"of!": str, "prefix!": str},
     "ready": "gateways",
     "accepted": (REF, [REF]),
     "unresolved": {"of!": REF, "reason!": str},
@@ -77,7 +88,7 @@ STEP = {
     "mesh": str,
     "ballast": dict,
     "api_server": "stop|start",
-    "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|foreign_pool|deleted_server|none",
+    "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|foreign_pool|deleted_server|frozen_node|none",
     "certificates": {str: [str]},
     "start_load": [REQUEST],
     "await_load": int,

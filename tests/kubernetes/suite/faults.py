@@ -50,6 +50,18 @@ def frozen_leader(lab: Lab) -> Iterator[None]:
 
 
 @contextmanager
+def frozen_node(lab: Lab) -> Iterator[None]:
+    """Freeze the only Ballast node, like a machine that has lost power."""
+    node = lab.processes.running["ballastd"]
+    node.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.send_signal(signal.SIGCONT)
+        _await_metric(lab, "ready 1")
+
+
+@contextmanager
 def wrong_token(lab: Lab) -> Iterator[None]:
     """Replace the controller's token with one for another scope."""
     file = lab.ballast.token_file

@@ -86,7 +86,7 @@ class Probe:
         url = urlsplit(urljoin(f"{scheme}://{self.request.authority()}{self.request.path}", location))
         wanted = {"scheme": scheme, "path": urlsplit(self.request.path).path}
         wanted |= self.spec["redirect"]
-        actual = {"scheme": url.scheme, "host": url.hostname, "port": url.port, "path": url.path}
+        actual = {"scheme": url.scheme, "host": url.hostname, "port": url.port, "path": url.path, "query": url.query}
         expect(all(actual[key] == value for key, value in wanted.items()), f"a redirect to {wanted}", location)
         if "port" not in wanted:
             expect(url.port in (None, 443 if url.scheme == "https" else 80), "a redirect to the default port", location)

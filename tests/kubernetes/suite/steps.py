@@ -1,12 +1,13 @@
 """The steps of a case. Each public method implements the step of the same name."""
 
+import json
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 
 from lab.api import Json
 from lab.certificates import issue
 from lab.wait import Failure, expect
-from suite import faults, mesh, status, traffic
+from suite import faults, ingresses, mesh, status, traffic
 from suite.fixtures import USABLE_PLACEHOLDER
 from suite.load import Load
 from suite.probe import Probe
@@ -85,6 +86,20 @@ class Steps:
         """Create or replace objects."""
         for document in documents:
             self._scope.apply(document)
+
+    def ingresses(self, shorts: dict[str, Json]) -> None:
+        """Create or replace Ingresses from their short form."""
+        self.apply([ingresses.expand(name, short) for name, short in shorts.items()])
+
+    def checked(self, step: Json) -> None:
+        """Wait until the controller's check and the Events agree on a verdict."""
+        self._scope.wait(ingresses.check_verdicts, self._scope.lab, self._scope.select(step["of"]), step["verdict"])
+
+    def members(self, step: Json) -> None:
+        """Check the names of a pool's members."""
+        pool = json.loads(self._scope.lab.ballast.ctl("get", "pool", step["of"], "--output=json"))
+        names = [member.get("name") or "" for member in pool["spec"]["members"]]
+        expect(names and all(name.startswith(step["prefix"]) for name in names), f"names {step['prefix']}…", names)
 
     def patch(self, step: Json) -> None:
         """Change an object. A change of its spec must increase its generation."""

@@ -27,6 +27,9 @@ spec:
             - {{ print "--name=" .Values.name | quote }}
             - {{ print "--token-secret=" .Values.ballast.tokenSecret | quote }}
             - {{ join "," .Values.addresses | print "--addresses=" | quote }}
+            {{- range .Values.addressPools }}
+            - {{ join "," . | print "--addresses=" | quote }}
+            {{- end }}
             - {{ toJson .Values.cluster.trafficGroup | print "--traffic-group=" | quote }}
           resources: {{ toJson .Values.resources }}
           {{ include "ballast.securityContext" list }}

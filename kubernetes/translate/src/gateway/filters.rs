@@ -1,4 +1,4 @@
-//! The filters of HTTPRoutes and GRPCRoutes, as fields of a policy rule.
+//! The filters of HTTPRoutes and GRPCRoutes, as fields of a rule.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,7 @@
-//! The rules of an HTTP or HTTPS port.
+//! The sites of an HTTP or HTTPS port: one for each host name.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
 
 use serde_json::{Value, json};
 
@@ -6,19 +9,44 @@ use super::ports::Port;
 use super::{Findings, backend_tls, filters, matches, routes};
 use crate::objects::{Match, Reference, RouteRule};
 use crate::rules::{Rule, forward, may_restrict, respond};
+use crate::sites::{Site, to_route};
 use crate::{Context, Fault, Id, Kind, hosts};
 
 const DAY_MS: u64 = 86_400_000;
 
-pub(super) fn rules<'a>(
+/// The rules for each host name, in order of precedence.
+type ByHost<'a> = BTreeMap<&'a str, Vec<Rule<'a>>>;
+
+pub(super) fn sites<'a>(
     cx: &mut Context<'a>,
     port: &Port<'_, 'a>,
     findings: &mut Findings<'a>,
-) -> Vec<Rule<'a>> {
-    let (mut rules, everything) = (isolation(port), [Match::default()]);
-    // As for Ingresses. Applications trust this header, so a client must not be able to set it.
-    let real_ip = json!({"request_headers": {"set": {"X-Real-IP": "${client_address}"}}});
-    rules.push(Rule::new(&port.site.gateway.id, [0, 0], None, real_ip));
+) -> Vec<Site<'a>> {
+    let (gateway, mut by_host) = (&port.site.gateway.id, by_host(cx, port, findings));
+    let names: Vec<&'a str> = port.listeners.iter().map(|it| it.spec.hostname.as_str()).collect();
+    for (index, name) in names.iter().enumerate().filter(|_| names.len() > 1) {
+        // A request stays within its listener. It gets 404 instead of the routes of a wider one.
+        if names[index + 1..].iter().any(|wider| hosts::covers(wider, name)) {
+            by_host.entry(name).or_default().push(Rule::new(gateway, [404, 0], respond(404)));
+        } else if port.protocol == "https" {
+            // The rules that respond with 421 run only for sites.
+            by_host.entry(name).or_default();
+        }
+    }
+    let site = |host: &&'a str| {
+        let rules = with_wider(&by_host, host);
+        let source = by_host[host].first().map_or(gateway, |it| it.source);
+        Site { source, hosts: vec![(*host).to_owned()], rules, spec: json!({}) }
+    };
+    by_host.keys().map(site).collect()
+}
+
+fn by_host<'a>(
+    cx: &mut Context<'a>,
+    port: &Port<'_, 'a>,
+    findings: &mut Findings<'a>,
+) -> ByHost<'a> {
+    let (mut ranked, everything) = (BTreeMap::<_, Vec<_>>::new(), [Match::default()]);
     for (route, hosts) in port.routes() {
         for (number, rule) in route.spec.rules.iter().enumerate() {
             let all = if rule.matches.is_empty() { &everything[..] } else { &rule.matches };
@@ -31,40 +59,61 @@ pub(super) fn rules<'a>(
                 let (conditions, rank) = matches::compile(wanted);
                 let rule = Rule {
                     conditions,
-                    rank,
                     broader_condition: may_restrict(&fields).then(|| matches::broader(wanted)),
-                    ..Rule::new(&route.id, [number, variant], None, fields)
+                    ..Rule::new(&route.id, [number, variant], fields)
                 };
-                let copies = hosts.iter().zip(std::iter::repeat_n(rule, hosts.len()));
-                rules.extend(copies.map(|(host, rule)| Rule { host: Some(host), ..rule }));
+                for (host, rule) in hosts.iter().zip(std::iter::repeat_n(rule, hosts.len())) {
+                    ranked.entry(*host).or_default().push((Reverse(rank), rule));
+                }
             }
+        }
+    }
+    let sorted = ranked.into_iter().map(|(host, mut rules)| {
+        rules.sort_by_key(|it| it.0);
+        (host, rules.into_iter().map(|it| it.1).collect())
+    });
+    sorted.collect()
+}
+
+/// A host's own rules, and then those of the wildcards that cover it, as far as requests can reach them.
+fn with_wider<'a>(by_host: &ByHost<'a>, host: &str) -> Vec<Rule<'a>> {
+    let (mut rules, mut seen) = (by_host[host].clone(), HashSet::new());
+    seen.extend(rules.iter().map(|it| (it.source, it.number)));
+    let mut is_complete = rules.iter().any(Rule::takes_all);
+    let wider = host.match_indices('.').map(|(at, _)| format!("*{}", &host[at..]));
+    let wider = wider.chain([String::new()]).filter_map(|it| by_host.get(it.as_str())).flatten();
+    for rule in wider {
+        if is_complete {
+            break;
+        }
+        if seen.insert((rule.source, rule.number)) {
+            is_complete = rule.takes_all();
+            rules.push(rule.clone());
         }
     }
     rules
 }
 
-/// Keeps requests within their listener: 404 instead of a wider listener's routes, and 421 if the TLS handshake was for
-/// another listener.
-fn isolation<'a>(port: &Port<'_, 'a>) -> Vec<Rule<'a>> {
-    let names: Vec<&'a str> = port.listeners.iter().map(|it| it.spec.hostname.as_str()).collect();
-    let (id, mut rules) = (&port.site.gateway.id, Vec::new());
-    for (index, name) in names.iter().enumerate().filter(|_| names.len() > 1) {
-        if names[index + 1..].iter().any(|wider| hosts::covers(wider, name)) {
-            rules.push(Rule::new(id, [404, 0], Some(name), respond(404)));
-        }
-        if port.protocol == "https" {
-            let narrower: Vec<_> =
-                names[..index].iter().filter(|it| hosts::covers(name, it)).collect();
-            let selects = |field: &str| -> Vec<Value> {
-                let own = (!name.is_empty()).then(|| json!({field: [name]}));
-                own.into_iter()
-                    .chain(narrower.chunks(1_024).map(|it| json!({"not": {field: it}})))
-                    .collect()
-            };
-            let conditions =
-                [selects("host"), vec![json!({"not": {"all": selects("sni")}})]].concat();
-            rules.push(Rule { conditions, ..Rule::new(id, [421, index], None, respond(421)) });
-        }
+/// The rules for all sites of a port. A request gets 421 if its TLS handshake was for another listener.
+pub(super) fn shared_rules(port: &Port<'_, '_>) -> Vec<Value> {
+    let names: Vec<_> = port.listeners.iter().map(|it| it.spec.hostname.as_str()).collect();
+    // As for Ingresses. Applications trust this header, so a client must not be able to set it.
+    let real_ip =
+        json!({"name": "real-ip", "request_headers": {"set": {"X-Real-IP": "${client_address}"}}});
+    let mut rules = vec![real_ip];
+    for (index, name) in
+        names.iter().enumerate().filter(|_| names.len() > 1 && port.protocol == "https")
+    {
+        let narrower: Vec<_> = names[..index].iter().filter(|it| hosts::covers(name, it)).collect();
+        let selects = |field: &str| -> Vec<Value> {
+            let own = (!name.is_empty()).then(|| json!({field: [name]}));
+            own.into_iter()
+                .chain(narrower.chunks(1_024).map(|it| json!({"not": {field: it}})))
+                .collect()
+        };
+        let conditions =
+            selects("host").into_iter().chain([json!({"not": {"all": selects("sni")}})]);
+        rules.push(to_route(&format!("misdirected-{index}"), conditions, respond(421)));
     }
     rules
 }

@@ -72,10 +72,13 @@ fn serve<'a>(
         .ok_or_else(|| Fault("Pending", "the Gateway has no address".into()))?;
     let tls = port.listeners[0].client_auth.as_ref().map(|it| json!({ "client_auth": it }));
     let mut server = json!({"protocol": port.protocol, "addresses": addresses, "ports": [port.number], "certificates": certificates, "tls": tls});
+    let mut sites = Vec::new();
     match port.protocol {
         "http" | "https" => {
-            let rules = http::rules(cx, port, findings);
-            server["policies"] = cx.policies(id, port.number, rules, &mut findings.broken).into();
+            sites = http::sites(cx, port, findings);
+            let policy =
+                cx.put_site_policy(id, &port.number.to_string(), &http::shared_rules(port))?;
+            (server["sites_only"], server["site_policies"]) = (true.into(), json!([policy]));
         }
         "tls_passthrough" => passthrough(cx, port, &mut server, findings),
         _ => {
@@ -97,11 +100,22 @@ fn serve<'a>(
             }
         }
     }
-    if server["pool"].is_null() && server["policies"].is_null() {
+    if server["pool"].is_null() && server["sites_only"].is_null() {
         return Ok(());
     }
     let part = format!("{}-{}", port.number, if port.protocol == "udp" { "udp" } else { "tcp" });
-    cx.put_server(id, &part, server, "Pending")
+    let result = cx.put_server(id, &part, server, "Pending");
+    if let Some(name) = cx.server(id, &part) {
+        for site in sites {
+            cx.put_site(
+                (id, Some(port.number)),
+                site,
+                std::slice::from_ref(&name),
+                &mut findings.broken,
+            );
+        }
+    }
+    result
 }
 
 fn passthrough<'a>(

@@ -169,6 +169,22 @@ fn is_marked_valid(cx: &Context<'_>, route: &Object<Route>) -> bool {
     items(&route.status["parents"]).map(is_current).eq(route.spec.parent_refs.iter().map(|_| true))
 }
 
+/// Replaces each `Programmed=True` in `status` with `Unknown`. Returns whether there was one.
+pub(crate) fn unconfirm(status: &mut Value, why: &str, now: &str) -> bool {
+    let mut has_changed = false;
+    for it in status.get_mut("conditions").and_then(Value::as_array_mut).into_iter().flatten() {
+        if it["type"] == "Programmed" && it["status"] == "True" {
+            (it["status"], it["reason"]) = ("Unknown".into(), "Pending".into());
+            (it["message"], it["lastTransitionTime"]) = (why.into(), now.into());
+            has_changed = true;
+        }
+    }
+    for it in status.get_mut("listeners").and_then(Value::as_array_mut).into_iter().flatten() {
+        has_changed |= unconfirm(it, why, now);
+    }
+    has_changed
+}
+
 pub(super) fn tls_policies(cx: &mut Context<'_>, findings: &Findings<'_>) {
     for policy in cx.cluster.tls_policies.values() {
         let entries = findings.tls_policies.get(&policy.id).into_iter().flatten().map(|(id, conditions)| {

@@ -2,268 +2,384 @@
 //!
 //! Invariant: each one is applied or gets an event. If one that may restrict access is not applied, requests get 403.
 
+mod known;
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use ballast_import::snippet::{self, Statement};
 use serde_json::{Value, json};
 
+use super::auth::{self, object};
+use super::hosts::redirect;
+use super::{backends, tls};
 use crate::cluster::Object;
-use crate::objects::Ingress;
-use crate::{Context, Fault, addresses, hosts};
+use crate::objects::{Ingress, IngressBackend};
+use crate::rules::{literal, take_protection};
+use crate::{Context, Fault, Id, Kind, hosts};
 
-const PREFIX: &str = "nginx.ingress.kubernetes.io/";
+pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 /// Browsers keep no cookie for longer.
-const COOKIE_MAX_S: u64 = 400 * 86_400;
+const COOKIE_MAX_S: u32 = 400 * 86_400;
 /// Names a RouteFilter.
 const FILTER: &str = "ballast.lb/route-filter";
-/// Parts of the names of annotations that may restrict access.
-const RESTRICTING: [&str; 10] = [
-    "filter",
-    "auth-",
-    "snippet",
-    "source-range",
-    "modsecurity",
-    "owasp",
-    "ssl-passthrough",
-    "proxy-ssl-",
-    "backend-protocol",
-    "limit-rp",
-];
 
-/// Exceptions to the above, as prefixes.
-const HARMLESS: [&str; 4] =
-    ["auth-always-set-cookie", "auth-cache-", "auth-keepalive", "auth-tls-pass-certificate"];
-
-/// What the annotations of an Ingress ask for.
-#[derive(Default)]
+/// An Ingress, and what its annotations ask for.
 pub(super) struct Options<'a> {
-    /// Of each policy rule.
+    pub(super) ingress: &'a Object<Ingress>,
+    /// Identifies it in converted snippets.
+    pub(super) author: Rc<str>,
+    /// Of each route.
     pub(super) fields: Value,
+    /// The protections of each route, apart from `authentication`, which ACME challenges skip.
+    pub(super) protections: Vec<Value>,
+    pub(super) authentication: Vec<Value>,
     /// The settings of its pools, or null.
     pub(super) pool: Value,
-    /// Conditions for 403.
-    pub(super) denied: Vec<Value>,
+    /// Whether plain HTTP requests reach the pods without TLS, although `pool` has it.
+    pub(super) follows_scheme: bool,
+    /// The pool for Services without pods.
+    pub(super) default_pool: Option<String>,
+    /// The `persistence_cookie` of its sites, or null.
+    pub(super) cookie: Value,
+    /// Its `configuration-snippet`, and the annotations whose values have nginx variables.
+    pub(super) statements: Vec<Statement>,
+    /// `None` if it is missing or not supported.
+    pub(super) server_snippet: Option<Vec<Statement>>,
+    pub(super) certificates: Vec<tls::Certificate>,
     pub(super) is_closed: bool,
-    pub(super) rewrite: Option<&'a str>,
-}
-
-pub(super) fn get<'a>(ingress: &'a Object<Ingress>, name: &str) -> Option<&'a str> {
-    ingress.metadata.annotations.get(&format!("{PREFIX}{name}")).map(|it| it.trim())
-}
-
-pub(super) fn flag(ingress: &Object<Ingress>, name: &str) -> Option<bool> {
-    match get(ingress, name)?.to_ascii_lowercase().as_str() {
-        "true" | "t" | "1" => Some(true),
-        "false" | "f" | "0" | "off" => Some(false),
-        _ => None,
-    }
 }
 
 pub(super) fn read<'a>(cx: &mut Context<'_>, ingress: &'a Object<Ingress>) -> Options<'a> {
-    let mut options = Options {
-        fields: json!({"request_headers": {"set": {"X-Real-IP": "${client_address}"}}}),
-        ..Options::default()
-    };
+    let mut options = Options::new(ingress);
     for (key, value) in &ingress.metadata.annotations {
         // An Ingress has only one annotation with Ballast's prefix.
         let is_misspelled = key.starts_with("ballast.lb/") && key != FILTER;
         let Some(name) = key.strip_prefix(PREFIX).or(is_misspelled.then_some(key)) else {
             continue;
         };
-        if options.apply(ingress, name, value.trim()).is_none() {
-            let closes = RESTRICTING.iter().any(|it| name.contains(it))
-                && !HARMLESS.iter().any(|it| name.starts_with(it))
-                && (name.contains("source-range") || flag(ingress, name) != Some(false));
-            let effect = if closes {
-                "it may restrict access, so all requests get 403"
-            } else {
-                "it is ignored"
-            };
-            cx.warn(
-                &ingress.id,
-                Fault(
-                    "UnsupportedAnnotation",
-                    format!("{key} or its value is not supported; {effect}"),
-                ),
-            );
-            options.is_closed |= closes;
+        if options.apply(name, value.trim()).is_some() {
+            continue;
+        }
+        if known::may_restrict(&options, name) {
+            let why = format!("{key} or its value is not supported; it may restrict access");
+            options.close(cx, Fault("UnsupportedAnnotation", why));
+        } else {
+            let why = format!("{key} or its value is not supported; it is ignored");
+            cx.warn(&ingress.id, Fault("UnsupportedAnnotation", why));
         }
     }
-    let authenticated = super::auth::apply(cx, ingress, &mut options.fields);
-    let filter = ingress
-        .metadata
-        .annotations
-        .get(FILTER)
-        .map_or(Ok(()), |name| cx.extend(&ingress.id, name, &mut options.fields));
-    if let Err(Fault(reason, why)) =
-        authenticated.and(filter).and(super::tls::backend(cx, ingress, &mut options.pool))
-    {
-        cx.warn(&ingress.id, Fault(reason, format!("{why}; all requests get 403")));
-        options.is_closed = true;
+    if let Err(fault) = options.read_snippets().and_then(|()| options.resolve(cx)) {
+        options.close(cx, fault);
     }
+    options.resolve_optional(cx);
     options
 }
 
+/// Whether it is a path that nginx would use as it is.
+pub(super) fn is_local_url(text: &str) -> bool {
+    text.starts_with('/') && !text.starts_with("//") && is_plain(text)
+}
+
+/// Whether it is an absolute URL without variables.
+pub(super) fn is_fixed_url(text: &str) -> bool {
+    (text.starts_with("https://") || text.starts_with("http://")) && is_plain(text)
+}
+
+fn is_plain(text: &str) -> bool {
+    text.bytes().all(|it| it.is_ascii_graphic() && it != b'$')
+}
+
 impl<'a> Options<'a> {
-    /// Whether some clients may be refused.
-    pub(super) fn may_restrict(&self) -> bool {
-        let controls = ["filters", "require_jwt", "deny_regions"];
-        self.is_closed
-            || !self.denied.is_empty()
-            || controls.iter().any(|it| !self.fields[it].is_null())
+    /// Without reading the annotations.
+    pub(super) fn new(ingress: &'a Object<Ingress>) -> Self {
+        Self {
+            ingress,
+            author: ingress.id.to_string().into(),
+            fields: json!({}),
+            protections: Vec::new(),
+            authentication: Vec::new(),
+            pool: Value::Null,
+            follows_scheme: false,
+            default_pool: None,
+            cookie: Value::Null,
+            statements: Vec::new(),
+            server_snippet: None,
+            certificates: Vec::new(),
+            is_closed: false,
+        }
+    }
+
+    pub(super) fn id(&self) -> &'a Id {
+        &self.ingress.id
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&'a str> {
+        self.ingress.metadata.annotations.get(&format!("{PREFIX}{name}")).map(|it| it.trim())
+    }
+
+    pub(super) fn flag(&self, name: &str) -> Option<bool> {
+        match self.get(name)?.to_ascii_lowercase().as_str() {
+            "true" | "t" | "1" => Some(true),
+            "false" | "f" | "0" | "off" => Some(false),
+            _ => None,
+        }
+    }
+
+    pub(super) fn number(&self, name: &str) -> Option<u32> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// The hosts of its rules. One without rules has the empty name.
+    pub(super) fn hosts(&self) -> BTreeSet<&'a str> {
+        let rules = &self.ingress.spec.rules;
+        rules.iter().map(|it| &it.host[..]).chain(rules.is_empty().then_some("")).collect()
+    }
+
+    /// The valid names in `server-alias`.
+    pub(super) fn aliases(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.get("server-alias")
+            .into_iter()
+            .flat_map(|it| it.split([',', ' ']))
+            .filter(|it| hosts::is_valid(it))
+    }
+
+    /// The name that `from-to-www-redirect` redirects to `host`.
+    pub(super) fn www_name(&self, host: &str) -> Option<String> {
+        let other = host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), Into::into);
+        (self.flag("from-to-www-redirect") == Some(true) && hosts::is_exact(host)).then_some(other)
+    }
+
+    /// Whether only the importer can convert its paths.
+    pub(super) fn needs_nginx(&self) -> bool {
+        let is_simple = |target: &str| {
+            let has_only_groups =
+                target.split('$').skip(1).all(|it| it.starts_with(|it: char| it.is_ascii_digit()));
+            target.is_empty() || has_only_groups && target.starts_with(['/', '$'])
+        };
+        !self.statements.is_empty() || !self.get("rewrite-target").is_none_or(is_simple)
+    }
+
+    fn close(&mut self, cx: &mut Context<'_>, Fault(reason, why): Fault) {
+        cx.refuse(self.id(), Fault(reason, format!("{why}, so all requests get 403")));
+        self.is_closed = true;
+    }
+
+    fn read_snippets(&mut self) -> Result<(), Fault> {
+        let parse = |name: &str| {
+            let parsed = self.get(name).map(|it| snippet::parse(&self.author, it)).transpose();
+            let why =
+                |why| format!("{PREFIX}{name} is not supported: {why}; it may restrict access");
+            parsed.map_err(|it| Fault("UnsupportedAnnotation", why(it)))
+        };
+        let (server, own) = (parse("server-snippet")?, parse("configuration-snippet"));
+        self.server_snippet = server;
+        self.statements.splice(..0, own?.unwrap_or_default());
+        Ok(())
+    }
+
+    /// Applies the annotations that name other objects, and without which it must not be served.
+    fn resolve(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        let authentication = auth::protections(cx, self)?;
+        self.protect(authentication);
+        if let Some(name) = self.ingress.metadata.annotations.get(FILTER) {
+            cx.extend(self.id(), name, &mut self.fields)?;
+            self.protections.extend(take_protection(&mut self.fields));
+        }
+        tls::backend(cx, self)
+    }
+
+    /// Applies the other annotations that name objects.
+    fn resolve_optional(&mut self, cx: &mut Context<'_>) {
+        if self.get("custom-headers").is_some() {
+            let id = object(self, Kind::ConfigMap, "custom-headers");
+            match cx.cluster.data.get(&id) {
+                Some(map) => map.spec.data.iter().for_each(|(name, value)| {
+                    self.fields["response_headers"]["set"][name] = literal(value.trim()).into();
+                }),
+                None => cx.warn(
+                    self.id(),
+                    Fault(
+                        "UnsupportedValue",
+                        format!("custom-headers is ignored: {id} does not exist"),
+                    ),
+                ),
+            }
+        }
+        let Some(name) = self.get("default-backend") else { return };
+        let service = cx.cluster.services.get(&Id::new(Kind::Service, &self.id().namespace, name));
+        let mut backend = IngressBackend::default();
+        backend.service.name = name.to_owned();
+        backend.service.port.number =
+            service.and_then(|it| it.spec.ports.first()).map_or(80, |it| it.port);
+        let pool = backends::of_ingress(cx, self.id(), &backend, &Value::Null);
+        let ignored =
+            |Fault(reason, why)| Fault(reason, format!("default-backend is ignored: {why}"));
+        self.default_pool = pool.map_err(|fault| cx.warn(self.id(), ignored(fault))).ok();
+        if let Some((pool, statuses)) = self.default_pool.as_ref().zip(self.error_statuses()) {
+            self.fields["filters"]["error_pages"] =
+                json!({"pages": [{"statuses": statuses, "pool": pool, "intercept": true}]});
+        }
+    }
+
+    fn error_statuses(&self) -> Option<BTreeSet<u16>> {
+        let statuses = self.get("custom-http-errors")?.split(',');
+        statuses.map(|it| it.trim().parse().ok().filter(|it| (400..600).contains(it))).collect()
     }
 
     /// Returns `None` if the annotation or its value is not supported.
-    fn apply(&mut self, ingress: &Object<Ingress>, name: &str, value: &'a str) -> Option<()> {
-        let (fields, number) =
-            (&mut self.fields, |name: &str| get(ingress, name)?.parse::<u32>().ok().map(u64::from));
-        let ms = number(name).map(|seconds| (seconds * 1_000).clamp(100, 86_400_000));
-        // nginx would expand variables.
-        let text = Some(value).filter(|it| !it.contains('$'));
+    fn apply(&mut self, name: &str, value: &'a str) -> Option<()> {
+        let number = self.number(name).map(u64::from);
+        let ms = number.map(|seconds| (seconds * 1_000).clamp(100, 86_400_000));
+        let has_variables = value.contains('$');
         match name {
-            "rewrite-target" => {
-                let has_only_groups = value
-                    .split('$')
-                    .skip(1)
-                    .all(|it| it.starts_with(|it: char| it.is_ascii_digit()));
-                self.rewrite =
-                    Some((has_only_groups && value.starts_with(['/', '$'])).then_some(value)?);
-            }
-            "whitelist-source-range" | "allowlist-source-range" => {
-                self.denied.push(json!({"not": {"source": addresses::networks(value)?}}));
-            }
-            "denylist-source-range" => {
-                self.denied.push(json!({"source": addresses::networks(value)?}));
-            }
             "proxy-body-size" => {
-                fields["body_max_bytes"] = Some(size_bytes(value)?).filter(|it| *it > 0).into();
+                self.fields["body_max_bytes"] = Some(size_bytes(value)?).filter(|it| *it > 0).into();
             }
             "proxy-connect-timeout" => self.pool["connect_timeout_ms"] = ms?.min(60_000).into(),
-            "proxy-send-timeout" => fields["timeouts"]["body_idle_timeout_ms"] = ms?.into(),
+            "proxy-send-timeout" => self.fields["timeouts"]["body_idle_timeout_ms"] = ms?.into(),
             "proxy-read-timeout" => {
                 for field in
                     ["response_timeout_ms", "response_idle_timeout_ms", "tunnel_idle_timeout_ms"]
                 {
-                    fields["timeouts"][field] = ms?.into();
+                    self.fields["timeouts"][field] = ms?.into();
                 }
             }
-            "upstream-vhost" => fields["rewrite"]["host"] = text?.into(),
+            "upstream-vhost" if has_variables => self.add(&["proxy_set_header", "Host", value]),
+            "upstream-vhost" => self.fields["rewrite"]["host"] = value.into(),
+            "x-forwarded-prefix" if has_variables => {
+                self.add(&["proxy_set_header", "X-Forwarded-Prefix", value]);
+            }
             "x-forwarded-prefix" => {
-                fields["request_headers"]["set"]["X-Forwarded-Prefix"] = text?.into();
+                self.fields["request_headers"]["set"]["X-Forwarded-Prefix"] = value.into();
             }
-            "enable-access-log" => fields["access_log"] = flag(ingress, name)?.into(),
-            "enable-cors" if flag(ingress, name)? => fields["filters"]["cors"] = cors(ingress)?,
-            "affinity" if value == "cookie" => {
-                let (name, ttl_s) = (
-                    get(ingress, "session-cookie-name"),
-                    number("session-cookie-max-age")
-                        .or(number("session-cookie-expires"))
-                        .map(|it| it.min(COOKIE_MAX_S)),
-                );
-                // An ejection would end sessions.
-                self.pool["outlier_ejection"] = Value::Null;
-                fields["persistence"] = json!({"type": "cookie", "name": name.unwrap_or("INGRESSCOOKIE"), "ttl_s": ttl_s});
+            "enable-access-log" => self.fields["access_log"] = self.flag(name)?.into(),
+            "enable-cors" if self.flag(name)? => self.fields["filters"]["cors"] = self.cors()?,
+            "limit-rate" if number? > 0 => {
+                let after_bytes = u64::from(self.number("limit-rate-after").unwrap_or(0)) * 1_024;
+                self.fields["filters"]["bandwidth"] =
+                    json!({"download_bytes_per_s": number? * 1_024, "after_bytes": after_bytes});
             }
-            "limit-rps" | "limit-rpm" => {
-                let (requests, interval_s) =
-                    (number(name).filter(|it| *it > 0)?, if name == "limit-rps" { 1 } else { 60 });
-                let burst = requests * number("limit-burst-multiplier").unwrap_or(5);
-                let zone = crate::output::local_name(&ingress.id, name);
-                let zone = crate::rules::private_zone(&zone, &ingress.metadata.uid);
-                let limit = json!({"key": ["address"], "requests": requests, "interval_s": interval_s, "burst": burst, "status": 503, "zone": zone, "across_policies": true});
-                fields["rate_limits"] =
-                    crate::cluster::items(&fields["rate_limits"]).cloned().chain([limit]).collect();
+            "custom-http-errors" if value.is_empty() => {}
+            "custom-http-errors" => _ = self.error_statuses().zip(self.get("default-backend"))?,
+            "affinity" if value == "cookie" => self.add_affinity(),
+            "permanent-redirect" | "temporal-redirect" => {
+                let status =
+                    self.number(&format!("{name}-code")).filter(|it| (300..=308).contains(it));
+                let status = status
+                    .map_or(if name == "permanent-redirect" { 301 } else { 302 }, |it| it as u16);
+                if has_variables {
+                    self.add(&["return", &status.to_string(), value]);
+                } else {
+                    let fields = redirect(Some(value).filter(|it| is_fixed_url(it))?, status);
+                    self.fields["action"] = fields["action"].clone();
+                    self.fields["response_headers"] = fields["response_headers"].clone();
+                }
             }
-            "permanent-redirect" => {
-                fields["action"] =
-                    redirect(value, number("permanent-redirect-code").unwrap_or(301))?;
+            "proxy-redirect-from" if value != "off" && value != "default" => {
+                self.add(&["proxy_redirect", value, self.get("proxy-redirect-to")?]);
             }
-            "temporal-redirect" => {
-                fields["action"] =
-                    redirect(value, number("temporal-redirect-code").unwrap_or(302))?;
+            "proxy-cookie-domain" | "proxy-cookie-path" if value != "off" => {
+                let (from, to) = value.split_once(' ')?;
+                self.add(&[&name.replace('-', "_"), from, to.trim().trim_matches('"')]);
             }
             _ => self
                 .apply_to_pool(name, value)
-                .or(needs_nothing(ingress, name, value).then_some(()))?,
+                .or_else(|| known::needs_nothing(self, name, value).then_some(()))?,
         }
         Some(())
+    }
+
+    fn add(&mut self, words: &[&str]) {
+        self.statements.push(Statement::new(&self.author, words));
+    }
+
+    fn add_affinity(&mut self) {
+        let ttl_s = self.number("session-cookie-max-age").or(self.number("session-cookie-expires"));
+        let name = self.get("session-cookie-name").unwrap_or("INGRESSCOOKIE");
+        self.fields["persistence"] =
+            json!({"type": "cookie", "name": name, "ttl_s": ttl_s.map(|it| it.min(COOKIE_MAX_S))});
+        // An ejection would end sessions.
+        self.pool["outlier_ejection"] = Value::Null;
+        let mut cookie = json!({
+            "same_site": self.same_site(), "always_secure": self.flag("session-cookie-secure").filter(|it| *it),
+            "domain": self.cookie_domain(),
+        });
+        crate::cluster::remove_nulls(&mut cookie);
+        self.cookie = Some(cookie).filter(|it| *it != json!({})).into();
+    }
+
+    fn same_site(&self) -> Option<String> {
+        let value = self.get("session-cookie-samesite")?.to_ascii_lowercase();
+        ["none", "lax", "strict"].contains(&value.as_str()).then_some(value)
+    }
+
+    fn cookie_domain(&self) -> Option<&'a str> {
+        let domain = self.get("session-cookie-domain")?.trim_start_matches('.');
+        (hosts::is_exact(domain) && hosts::is_valid(domain)).then_some(domain)
     }
 
     fn apply_to_pool(&mut self, name: &str, value: &str) -> Option<()> {
         match name {
             "backend-protocol" => {
-                let index = ["HTTP", "HTTPS", "GRPC", "GRPCS"]
-                    .iter()
-                    .position(|it| it.eq_ignore_ascii_case(value))?;
-                self.pool["protocol"] = if index < 2 { "http1" } else { "http2" }.into();
+                let all = ["HTTP", "HTTPS", "GRPC", "GRPCS", "AUTO_HTTP"];
+                let index = all.iter().position(|it| it.eq_ignore_ascii_case(value))?;
+                self.pool["protocol"] =
+                    if index == 2 || index == 3 { "http2" } else { "http1" }.into();
                 // ingress-nginx does not verify backends by default either.
-                self.pool["tls"] = (index % 2 == 1).then(|| json!({"verify": false})).into();
+                self.pool["tls"] =
+                    (index != 0 && index != 2).then(|| json!({"verify": false})).into();
+                self.follows_scheme = index == 4;
             }
             "load-balance" if value == "ewma" => self.pool["algorithm"] = "peak_ewma".into(),
             "upstream-hash-by" => {
                 self.pool["consistent_hash"] = json!({"key": hash_key(value)?});
                 self.pool["algorithm"] = "consistent_hash".into();
             }
+            "proxy-next-upstream" => {
+                let has = |word| value.split_whitespace().any(|it| it == word);
+                let statuses = value
+                    .split_whitespace()
+                    .filter_map(|it| it.strip_prefix("http_")?.parse().ok());
+                let statuses: BTreeSet<u16> = statuses.collect();
+                let causes = [
+                    ("connect_failure", has("error") || has("timeout")),
+                    ("reset_before_response", has("error")),
+                    ("status", !statuses.is_empty()),
+                    ("timeout", has("timeout")),
+                ];
+                let retry = &mut self.pool["retry"];
+                retry["causes"] = causes.iter().filter(|it| it.1).map(|it| it.0).collect();
+                retry["statuses"] = json!((!statuses.is_empty()).then_some(statuses));
+                retry["non_idempotent"] = has("non_idempotent").into();
+            }
+            "proxy-next-upstream-tries" => {
+                // In nginx, 0 means no limit.
+                let count = self.number(name).map(|it| if it == 0 { 10 } else { it.min(10) });
+                self.pool["retry"]["max_attempts"] = count?.into();
+            }
             _ => return None,
         }
         Some(())
     }
-}
 
-/// Whether an annotation is valid, and either is read elsewhere or describes what Ballast does anyway.
-fn needs_nothing(ingress: &Object<Ingress>, name: &str, value: &str) -> bool {
-    match name {
-        "canary"
-        | "cors-allow-credentials"
-        | "enable-cors"
-        | "force-ssl-redirect"
-        | "from-to-www-redirect"
-        | "ssl-redirect"
-        | "use-regex" => flag(ingress, name).is_some(),
-        "auth-tls-verify-depth"
-        | "canary-weight"
-        | "canary-weight-total"
-        | "cors-max-age"
-        | "limit-burst-multiplier"
-        | "permanent-redirect-code"
-        | "proxy-ssl-verify-depth"
-        | "session-cookie-expires"
-        | "session-cookie-max-age"
-        | "temporal-redirect-code" => value.parse::<u32>().is_ok(),
-        "app-root" => value.starts_with('/'),
-        "configuration-snippet" | "server-snippet" => value.is_empty(),
-        "auth-realm"
-        | "auth-response-headers"
-        | "auth-secret"
-        | "auth-signin"
-        | "auth-tls-secret"
-        | "auth-url"
-        | "canary-by-cookie"
-        | "canary-by-header"
-        | "canary-by-header-pattern"
-        | "canary-by-header-value"
-        | "cors-allow-headers"
-        | "cors-allow-methods"
-        | "cors-allow-origin"
-        | "cors-expose-headers"
-        | "proxy-ssl-name"
-        | "proxy-ssl-secret"
-        | "session-cookie-name" => true,
-        "auth-tls-pass-certificate-to-upstream"
-        | "proxy-buffering"
-        | "proxy-request-buffering"
-        | "service-upstream"
-        | "ssl-passthrough" => flag(ingress, name) == Some(false),
-        "server-alias" => value.split([',', ' ']).all(|it| it.is_empty() || hosts::is_valid(it)),
-        _ => matches!(
-            (name, value),
-            ("affinity-mode", "persistent")
-                | ("auth-method", "GET")
-                | ("auth-secret-type", "auth-file")
-                | ("auth-tls-verify-client", "on" | "off" | "optional")
-                | ("auth-type", "basic")
-                | ("load-balance", "round_robin")
-                | ("proxy-http-version", "1.1")
-                | ("proxy-ssl-server-name" | "proxy-ssl-verify", "on" | "off")
-                | ("session-cookie-path", "/")
-        ),
+    fn cors(&self) -> Option<Value> {
+        let list = |name: &str| {
+            let entries = self.get(name)?.split(',').map(|it| it.trim().trim_end_matches('/'));
+            Some(entries.filter(|it| !it.is_empty()).collect::<Vec<_>>())
+        };
+        let limited = |name: &str| list(name).filter(|it| !it.contains(&"*"));
+        let origins = limited("cors-allow-origin").filter(|it| !it.is_empty());
+        origins.iter().flatten().all(|it| it.contains("://") && !it.contains('$')).then_some(())?;
+        Some(json!({
+            // Browsers ignore credentials together with `*`.
+            "allow_credentials": origins.is_some() && self.flag("cors-allow-credentials") != Some(false),
+            "allow_origins": origins.unwrap_or_else(|| vec!["*"]),
+            "allow_methods": limited("cors-allow-methods"),
+            "allow_headers": limited("cors-allow-headers"),
+            "expose_headers": list("cors-expose-headers"),
+            "max_age_s": self.number("cors-max-age").unwrap_or(u32::MAX).min(86_400),
+        }))
     }
 }
 
@@ -286,53 +402,8 @@ fn hash_key(variable: &str) -> Option<Value> {
 
 fn size_bytes(text: &str) -> Option<u64> {
     let digits = text.trim_end_matches(char::is_alphabetic);
-    let power =
-        ["", "k", "m", "g"].iter().position(|it| it.eq_ignore_ascii_case(&text[digits.len()..]))?;
+    let power = ["", "k", "m", "g", "t"]
+        .iter()
+        .position(|it| it.eq_ignore_ascii_case(&text[digits.len()..]))?;
     digits.parse::<u64>().ok()?.checked_mul(1 << (10 * power))
-}
-
-fn cors(ingress: &Object<Ingress>) -> Option<Value> {
-    let list = |name: &str| {
-        Some(
-            get(ingress, name)
-                .filter(|it| *it != "*")?
-                .split(',')
-                .map(|it| it.trim().trim_end_matches('/'))
-                .filter(|it| !it.is_empty())
-                .collect::<Vec<_>>(),
-        )
-    };
-    let origins = list("cors-allow-origin");
-    origins.iter().flatten().all(|it| it.contains("://") && !it.contains('$')).then_some(())?;
-    Some(json!({
-        // Browsers ignore credentials together with `*`.
-        "allow_credentials": origins.is_some() && flag(ingress, "cors-allow-credentials") != Some(false),
-        "allow_origins": origins.unwrap_or_else(|| vec!["*"]),
-        "allow_methods": list("cors-allow-methods"),
-        "allow_headers": list("cors-allow-headers"),
-        "expose_headers": list("cors-expose-headers"),
-        "max_age_s": get(ingress, "cors-max-age").and_then(|it| it.parse().ok()).unwrap_or(u32::MAX).min(86_400),
-    }))
-}
-
-/// To a fixed URL, or to a host followed by `$request_uri`.
-fn redirect(url: &str, status: u64) -> Option<Value> {
-    let kept = url.strip_suffix("$request_uri");
-    let (scheme, rest) =
-        Some(kept.unwrap_or(url)).filter(|it| !it.contains(['$', '#']))?.split_once("://")?;
-    let (rest, query) = rest
-        .split_once('?')
-        .map_or((rest, json!("drop")), |(rest, query)| (rest, json!({ "set": query })));
-    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let (host, port) =
-        authority.rsplit_once(':').map_or(Some((authority, None)), |(host, port)| {
-            Some((host, Some(port.parse::<u16>().ok()?)))
-        })?;
-    let (path, query) = match kept {
-        Some(_) => (json!({"prefix": {"from": "/", "to": format!("/{path}")}}), json!("keep")),
-        None => (json!({"set": format!("/{path}")}), query),
-    };
-    Some(
-        json!({"redirect": {"status": status, "scheme": scheme, "host": host, "port": port, "path": path, "query": query}}),
-    )
 }

@@ -1,135 +1,286 @@
 //! Basic and external authentication, as ingress-nginx annotates them.
 
+use ballast_import::snippet::{self, Statement};
+use regex_automata::meta::Regex;
+use regex_automata::util::syntax;
 use serde_json::{Value, json};
 
-use super::annotations::get;
-use crate::backends::Backend;
-use crate::cluster::Object;
-use crate::objects::Ingress;
+use super::annotations::Options;
+use super::backends;
 use crate::{Context, Fault, Id, Kind, List};
+
+/// The headers that Ballast sends to an authentication service anyway, with their values in nginx's variables.
+const SENT: [(&str, &[&str]); 9] = [
+    ("x-forwarded-for", &["$remote_addr", "$proxy_add_x_forwarded_for"]),
+    ("x-forwarded-host", &["$http_host", "$host", "$best_http_host"]),
+    ("x-forwarded-method", &["$request_method"]),
+    ("x-forwarded-proto", &["$scheme", "$pass_access_scheme"]),
+    ("x-forwarded-uri", &["$request_uri"]),
+    ("x-original-method", &["$request_method"]),
+    ("x-real-ip", &["$remote_addr"]),
+    ("connection", &[""]),
+    ("content-length", &[""]),
+];
 
 fn invalid(why: impl Into<String>) -> Fault {
     Fault("InvalidAuthentication", why.into())
 }
 
-/// Adds the filters to a rule's fields.
-pub(super) fn apply(
+/// The fields of a protection for each kind of authentication. It takes the statements that pass on the user's identity.
+pub(super) fn protections(
     cx: &mut Context<'_>,
-    ingress: &Object<Ingress>,
-    fields: &mut Value,
-) -> Result<(), Fault> {
-    if get(ingress, "auth-type").is_some() {
-        fields["filters"]["basic_auth"] = basic(cx, ingress)?;
+    options: &mut Options<'_>,
+) -> Result<Vec<Value>, Fault> {
+    let mut all = Vec::new();
+    if options.get("auth-type").is_some() {
+        all.push(json!({"basic_auth": basic(cx, options)?}));
     }
-    if let Some(url) = get(ingress, "auth-url") {
-        fields["filters"]["forward_auth"] = external(cx, ingress, url)?;
+    if let Some(url) = options.get("auth-url") {
+        all.push(json!({"forward_auth": external(cx, options, url)?}));
     }
-    Ok(())
+    Ok(all)
 }
 
-/// The Secret that an annotation names. It must be in the namespace of the Ingress.
-pub(super) fn secret(ingress: &Object<Ingress>, annotation: &str) -> Id {
-    let (namespace, name) = (&ingress.id.namespace, get(ingress, annotation).unwrap_or_default());
-    Id::new(Kind::Secret, namespace, name.trim_start_matches(&format!("{namespace}/")))
+/// The Secret or ConfigMap that an annotation names. It must be in the namespace of the Ingress.
+pub(super) fn object(options: &Options<'_>, kind: Kind, annotation: &str) -> Id {
+    let (namespace, name) = (&options.id().namespace, options.get(annotation).unwrap_or_default());
+    Id::new(kind, namespace, name.trim_start_matches(&format!("{namespace}/")))
 }
 
-fn basic(cx: &mut Context<'_>, ingress: &Object<Ingress>) -> Result<Value, Fault> {
-    let id = secret(ingress, "auth-secret");
-    let htpasswd = cx
-        .secret_text(&id, "auth")
-        .ok_or_else(|| invalid(format!("{id} does not exist, or has no key auth")))?;
-    let set =
-        cx.put(List::CredentialSets, &id, "", json!({ "htpasswd": htpasswd })).map_err(invalid)?;
-    Ok(
-        json!({"credential_set": set, "realm": get(ingress, "auth-realm"), "forward_credentials": true}),
-    )
+/// Removes the `proxy_set_header` statements that have this value, and returns their headers.
+fn take_headers(statements: &mut Vec<Statement>, value: &str) -> Vec<String> {
+    let found =
+        statements.extract_if(.., |it| it.word(0) == "proxy_set_header" && it.word(2) == value);
+    found.map(|it| it.word(1).to_owned()).collect()
 }
 
-fn external(cx: &mut Context<'_>, ingress: &Object<Ingress>, url: &str) -> Result<Value, Fault> {
-    let unsupported = || {
-        invalid(
-            "auth-url must be http://SERVICE.NAMESPACE.svc, https://$host or another HTTPS URL, without other variables",
-        )
+fn basic(cx: &mut Context<'_>, options: &mut Options<'_>) -> Result<Value, Fault> {
+    let id = object(options, Kind::Secret, "auth-secret");
+    let (htpasswd, part, needed) = if options.get("auth-secret-type") == Some("auth-map") {
+        let users = cx.cluster.data.get(&id).into_iter().flat_map(|it| it.spec.data.keys());
+        let lines =
+            users.filter_map(|user| Some(format!("{user}:{}", cx.secret_text(&id, user)?.trim())));
+        (lines.reduce(|all, line| format!("{all}\n{line}")), "map", "password hashes")
+    } else {
+        (cx.secret_text(&id, "auth"), "", "key auth")
     };
+    let htpasswd =
+        htpasswd.ok_or_else(|| invalid(format!("{id} does not exist, or has no {needed}")))?;
+    let set = cx
+        .put(List::CredentialSets, &id, part, json!({ "htpasswd": htpasswd }))
+        .map_err(invalid)?;
+    let forwards = take_headers(&mut options.statements, "$http_authorization");
+    let user_header = take_headers(&mut options.statements, "$remote_user");
+    if user_header.len() > 1 || forwards.iter().any(|it| !it.eq_ignore_ascii_case("authorization"))
+    {
+        return Err(invalid(
+            "a snippet can pass on $remote_user in one header, and $http_authorization in its own",
+        ));
+    }
+    Ok(json!({
+        "credential_set": set, "realm": options.get("auth-realm").filter(|it| !it.is_empty()),
+        "user_header": user_header.first(), "forward_credentials": !forwards.is_empty(),
+    }))
+}
+
+fn external(cx: &mut Context<'_>, options: &mut Options<'_>, url: &str) -> Result<Value, Fault> {
+    let mut filter = service(cx, options, url)?;
+    filter["headers"] = headers(cx, options)?;
+    let listed = options.get("auth-response-headers").into_iter().flat_map(|it| it.split(','));
+    // Ballast passes the service's cookies to the client, and they mean nothing in a request.
+    let listed =
+        listed.map(str::trim).filter(|it| !it.is_empty() && !it.eq_ignore_ascii_case("set-cookie"));
+    let mut copied: Vec<_> = listed.map(str::to_owned).collect();
+    let sets: Vec<_> =
+        options.statements.extract_if(.., |it| it.word(0) == "auth_request_set").collect();
+    for set in sets {
+        let from = set.word(2).strip_prefix("$upstream_http_").map(|it| it.replace('_', "-"));
+        let targets = take_headers(&mut options.statements, set.word(1));
+        match (from, &targets[..]) {
+            (Some(from), [to]) if !from.eq_ignore_ascii_case(to) => {
+                filter["copy_headers_as"][from] = json!(to);
+            }
+            (Some(_), [to]) => copied
+                .extend((!copied.iter().any(|it| it.eq_ignore_ascii_case(to))).then(|| to.clone())),
+            _ => options.statements.push(set),
+        }
+    }
+    filter["copy_headers"] = copied.into();
+    if let Some(url) = options.get("auth-signin") {
+        let (url, is_relative) =
+            sign_in_url(url, options.get("auth-signin-redirect-param").unwrap_or("rd"))?;
+        (filter["sign_in_url"], filter["relative_return_url"]) = (url.into(), is_relative.into());
+    }
+    Ok(filter)
+}
+
+/// The `pool`, `host` and `path` for `auth-url`.
+fn service(cx: &mut Context<'_>, options: &Options<'_>, url: &str) -> Result<Value, Fault> {
+    let unsupported =
+        || invalid("auth-url must be an HTTP or HTTPS URL, with no variables except $host");
     let (scheme, rest) = url.split_once("://").ok_or_else(unsupported)?;
     let (authority, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
     let (host, port) = authority
         .split_once(':')
         .unwrap_or((authority, if scheme == "http" { "80" } else { "443" }));
     let port: u16 = port.parse().ok().filter(|_| !path.contains('$')).ok_or_else(unsupported)?;
-    let plain = json!({"protocol": "http1"});
-    let pool = match (scheme, &host.split('.').collect::<Vec<_>>()[..]) {
-        (_, ["$host"]) => cx.pool(sibling(cx, ingress, path)?, "http1", plain)?,
-        ("http", [name, namespace] | [name, namespace, "svc", ..]) => {
-            let backend = cx.backend(&Id::new(Kind::Service, namespace, name), |it| {
-                it.port == port && it.protocol == "TCP"
-            })?;
-            // No ReferenceGrant covers this annotation, and its requests would have the identity `ingress`.
-            if backend.mesh.is_some() && *namespace != ingress.id.namespace {
-                return Err(invalid("auth-url cannot name a mesh service in another namespace"));
-            }
-            cx.pool(backend, "http1", plain)?
+    if ["$host", "$http_host", "$best_http_host"].contains(&host) {
+        return sibling(cx, options, path);
+    }
+    let (id, plain) = (options.id(), json!({"protocol": "http1"}));
+    let pool = match (scheme, backends::in_cluster(cx, id, host, port)) {
+        ("http", Some(backend)) => cx.pool(backend?, "http1", plain)?,
+        // ingress-nginx does not verify the service either.
+        ("https", Some(backend)) => {
+            cx.pool(backend?, "https", json!({"tls": {"verify": false}}))?
+        }
+        ("http", None) if !cx.settings.refuses_external_names => {
+            backends::remote(cx, (id, "auth"), (host, port), plain)?
         }
         // Verifying the certificate keeps an annotation from reaching the nodes' internal services.
-        ("https", _) => cx
-            .put(
-                List::Pools,
-                &ingress.id,
-                "auth",
-                json!({"dns_members": [{"host": host, "port": port}], "tls": {}}),
-            )
-            .map_err(invalid)?,
-        _ => return Err(unsupported()),
-    };
-    let headers = get(ingress, "auth-response-headers")
-        .map(|it| it.split(',').map(str::trim).collect::<Vec<_>>());
-    let (host, sign_in_url) = (
-        (host != "$host").then_some(authority),
-        get(ingress, "auth-signin").map(sign_in_url).transpose()?,
-    );
-    Ok(
-        json!({"pool": pool, "host": host, "path": path, "copy_headers": headers, "sign_in_url": sign_in_url}),
-    )
-}
-
-/// The backend that serves `path` on the Ingress's own host. Another namespace must not be able to decide who gets in.
-fn sibling<'a>(
-    cx: &Context<'a>,
-    ingress: &Object<Ingress>,
-    path: &str,
-) -> Result<Backend<'a>, Fault> {
-    let near = cx
-        .cluster
-        .ingresses
-        .values()
-        .filter(|it| it.id.namespace == ingress.id.namespace && get(it, "auth-url").is_none());
-    let rules = near
-        .flat_map(|it| &it.spec.rules)
-        .filter(|rule| ingress.spec.rules.iter().any(|own| own.host == rule.host));
-    // An application at `/` may respond with 200 to any path.
-    let paths = rules
-        .flat_map(|rule| &rule.http.paths)
-        .filter(|it| it.path.len() > 1 && path.starts_with(&it.path));
-    let found = paths.max_by_key(|it| it.path.len()).ok_or_else(|| {
-        invalid(format!("no other Ingress in this namespace has a path for {path}"))
-    })?;
-    super::paths::backend(cx, &ingress.id, &found.backend)
-}
-
-fn sign_in_url(url: &str) -> Result<String, Fault> {
-    // A redirected browser returns with GET.
-    let url = url.trim_start_matches("https://$host").replace("$request_method", "GET");
-    let url = url.as_str();
-    // The parameter at the end names the requested URL with nginx variables.
-    let (start, parameter) = match url.split_once('$').map(|it| it.0.rsplit_once('=')) {
-        Some(Some((start, _))) => (start, ""),
-        Some(None) => {
+        ("https", None) => {
+            let spec = json!({"dns_members": [{"host": host, "port": port}], "tls": {}});
+            cx.put(List::Pools, id, "auth", spec).map_err(invalid)?
+        }
+        ("http", None) => {
             return Err(invalid(
-                "auth-signin supports variables only as https://$host and in its last parameter",
+                "with externalNames=false, an auth-url outside the cluster must use HTTPS",
             ));
         }
-        None if url.contains("rd=") => return Ok(url.into()),
-        None => (url, if url.contains('?') { "&rd" } else { "?rd" }),
+        _ => return Err(unsupported()),
     };
-    Ok(format!("{start}{parameter}=${{url}}"))
+    Ok(json!({"pool": pool, "host": authority, "path": path}))
+}
+
+/// The backend that serves `target` on the Ingress's own host. Another namespace must not be able to decide who gets in.
+fn sibling(cx: &mut Context<'_>, options: &Options<'_>, target: &str) -> Result<Value, Fault> {
+    let (path, query) = target.find('?').map_or((target, ""), |at| target.split_at(at));
+    let near = cx.cluster.ingresses.values().filter(|it| it.id.namespace == options.id().namespace);
+    let near = near
+        .map(Options::new)
+        .filter(|it| it.get("auth-url").is_none() && it.flag("canary") != Some(true));
+    let mut found = Vec::new();
+    for other in near {
+        let rules =
+            other.ingress.spec.rules.iter().filter(|it| options.hosts().contains(&it.host[..]));
+        // An application at `/` may respond with 200 to any path.
+        for it in rules.flat_map(|rule| &rule.http.paths).filter(|it| it.path.len() > 1) {
+            let rewritten = match other.get("rewrite-target").filter(|target| *target != it.path) {
+                Some(target) => rewritten(&it.path, target, path),
+                None => path.starts_with(&it.path).then(|| path.to_owned()),
+            };
+            found.extend(rewritten.map(|path| (it, path, other.ingress)));
+        }
+    }
+    let (found, path, other) =
+        found.into_iter().max_by_key(|it| it.0.path.len()).ok_or_else(|| {
+            invalid(format!("no other Ingress in this namespace has a path for {path}"))
+        })?;
+    let other = Options::new(other);
+    let protocol = other.get("backend-protocol").is_some_and(|it| !it.eq_ignore_ascii_case("http"));
+    if protocol || other.get("configuration-snippet").is_some_and(|it| it.contains("rewrite")) {
+        return Err(invalid(format!(
+            "{} has settings that auth-url cannot follow; use the Service's URL",
+            other.id()
+        )));
+    }
+    let pool = backends::of_ingress(cx, options.id(), &found.backend, &Value::Null)?;
+    let query = if path.contains('?') { query.replacen('?', "&", 1) } else { query.to_owned() };
+    Ok(json!({"pool": pool, "path": path + &query}))
+}
+
+/// What `rewrite-target` makes of `path`, if `pattern` matches it.
+fn rewritten(pattern: &str, target: &str, path: &str) -> Option<String> {
+    ballast_model::spec::policy::syntax::Regex::parse(pattern).ok()?;
+    let regex = Regex::builder()
+        .configure(Regex::config().utf8_empty(false))
+        .syntax(syntax::Config::new().unicode(false).utf8(false).case_insensitive(true))
+        .build(&format!("^(?:{pattern})"))
+        .ok()?;
+    let mut captures = regex.create_captures();
+    regex.captures(path, &mut captures);
+    let group = |index| {
+        captures.get_group(index).and_then(|span| path.get(span.range())).unwrap_or_default()
+    };
+    let target =
+        (1..=9).fold(target.to_owned(), |target, it| target.replace(&format!("${it}"), group(it)));
+    captures.is_match().then_some(target)
+}
+
+/// The headers for the service: those of ingress-nginx's template, and then those of the annotations.
+fn headers(cx: &Context<'_>, options: &Options<'_>) -> Result<Value, Fault> {
+    let redirect = options.get("auth-request-redirect").unwrap_or("$request_uri");
+    let mut list = vec![
+        ("X-Auth-Request-Redirect".to_owned(), redirect.to_owned()),
+        ("X-Sent-From".to_owned(), "nginx-ingress-controller".to_owned()),
+    ];
+    if options.get("auth-method").is_some() {
+        let pairs = [("X-Original-URI", "$request_uri"), ("X-Scheme", "$scheme")];
+        list.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+    if options.get("auth-proxy-set-headers").is_some() {
+        let id = object(options, Kind::ConfigMap, "auth-proxy-set-headers");
+        let map =
+            cx.cluster.data.get(&id).ok_or_else(|| invalid(format!("{id} does not exist")))?;
+        list.extend(map.spec.data.clone());
+    }
+    let snippet = snippet::parse(&options.author, options.get("auth-snippet").unwrap_or_default());
+    for it in snippet.map_err(|why| invalid(format!("auth-snippet is not supported: {why}")))? {
+        if it.word(0) != "proxy_set_header" {
+            return Err(invalid("auth-snippet supports only proxy_set_header"));
+        }
+        list.push((it.word(1).to_owned(), it.word(2).to_owned()));
+    }
+    let mut headers = json!({});
+    for (name, value) in list {
+        let (lowercase, value) = (name.to_ascii_lowercase(), value.trim());
+        let is_sent = SENT.iter().any(|(it, values)| *it == lowercase && values.contains(&value))
+            || value == format!("$http_{}", lowercase.replace('-', "_"))
+                && !lowercase.starts_with("x-");
+        let value =
+            with_url(value).replace("$request_uri", "${uri}").replace("$scheme", "${scheme}");
+        if value.replace("${", "").contains('$') && !is_sent {
+            return Err(invalid(format!(
+                "the header {name} for auth-url has a variable that is not supported"
+            )));
+        }
+        headers[name] = json!((!is_sent).then_some(value));
+    }
+    Ok(headers)
+}
+
+/// Replaces the nginx variables that together make up the requested URL.
+fn with_url(text: &str) -> String {
+    let mut text = text
+        .replace("$escaped_request_uri", "$request_uri")
+        .replace("$pass_access_scheme", "$scheme");
+    for host in ["$http_host", "$best_http_host"] {
+        text = text.replace(host, "$host");
+    }
+    let schemes = ["$scheme://", "https://", "http://", "https%3A%2F%2F", "$scheme%3A%2F%2F"];
+    schemes
+        .iter()
+        .fold(text, |text, scheme| text.replace(&format!("{scheme}$host$request_uri"), "${url}"))
+}
+
+/// The URL with the placeholder, and whether that stands only for the path and query.
+fn sign_in_url(url: &str, parameter: &str) -> Result<(String, bool), Fault> {
+    // A redirected browser returns with GET.
+    let url = with_url(url).replace("$request_method", "GET");
+    let url = ["https://$host", "http://$host", "$scheme://$host"]
+        .iter()
+        .find_map(|it| url.strip_prefix(it))
+        .unwrap_or(&url);
+    let is_relative = url.contains("$request_uri") && !url.contains("${url}");
+    let mut url = if is_relative { url.replace("$request_uri", "${url}") } else { url.to_owned() };
+    if url.replace("${url}", "").contains('$') {
+        return Err(invalid(
+            "auth-signin supports variables only for its own host and for the requested URL",
+        ));
+    }
+    let mut parameters = url.split_once('?').into_iter().flat_map(|it| it.1.split('&'));
+    if !url.contains("${url}") && !parameters.any(|it| it.split('=').next() == Some(parameter)) {
+        url = format!("{url}{}{parameter}=${{url}}", if url.contains('?') { '&' } else { '?' });
+    }
+    Ok((url, is_relative))
 }

@@ -1,204 +1,303 @@
-//! The certificates of an IngressClass, and mTLS with clients and backends.
+//! The certificates of Ingresses, TLS passthrough, and mTLS with clients and backends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ballast_import::certificate_covers;
+use ballast_model::limits::SITE_CERTIFICATE_MAX_COUNT;
 use serde_json::{Value, json};
 
-use super::annotations::get;
-use super::names;
+use super::annotations::Options;
+use super::auth::object;
+use super::hosts::{Host, redirect};
 use crate::certificates::Usage;
 use crate::cluster::Object;
-use crate::objects::{Ingress, IngressClass};
+use crate::objects::IngressClass;
 use crate::rules::{Rule, respond};
-use crate::{Context, Fault, Id, Kind, hosts};
+use crate::{Context, Fault, Id, Kind, List, hosts};
 
 /// `NAMESPACE/SECRET`, for hosts without a certificate.
 const DEFAULT: &str = "ballast.lb/default-certificate";
 const INVALID: &str = "InvalidCertificate";
-/// Ballast's limit for `tls.by_name`.
-const CA_MAX_COUNT: usize = 64;
 
-/// The default certificate comes first. If several Ingresses list a host, the oldest one's is used.
+/// The certificate in one Secret of an Ingress.
+pub(super) struct Certificate {
+    /// Of the resource. `None` if the Secret is missing or invalid.
+    name: Option<String>,
+    /// The names that it is for.
+    hosts: BTreeSet<String>,
+}
+
+impl Options<'_> {
+    fn covering(&self, host: &str) -> impl Iterator<Item = &Certificate> {
+        self.certificates
+            .iter()
+            .filter(move |it| it.hosts.iter().any(|name| hosts::covers(name, host)))
+    }
+
+    /// The names of its certificates for `host`.
+    pub(super) fn certificates_for(&self, host: &str) -> Vec<&String> {
+        self.covering(host)
+            .filter_map(|it| it.name.as_ref())
+            .take(SITE_CERTIFICATE_MAX_COUNT)
+            .collect()
+    }
+
+    /// Whether it asks for client certificates, and then whether it requires them.
+    fn client_mode(&self) -> Option<bool> {
+        let mode =
+            self.get("auth-tls-verify-client").or(self.get("auth-tls-secret").and(Some("on")))?;
+        (mode != "off").then_some(mode != "optional")
+    }
+}
+
+/// Adds the certificates of the Ingresses. Returns those that are also for hosts without a site of their own.
 pub(super) fn certificates(
     cx: &mut Context<'_>,
     class: &Object<IngressClass>,
-    ingresses: &[&Object<Ingress>],
+    all: &mut [Options<'_>],
 ) -> Vec<String> {
-    let lacks_secret =
-        |it: &&&Object<Ingress>| it.spec.tls.iter().any(|it| it.secret_name.is_empty());
-    for ingress in ingresses
-        .iter()
-        .filter(lacks_secret)
-        .filter(|_| !class.metadata.annotations.contains_key(DEFAULT))
-    {
-        cx.warn(
-            &ingress.id,
-            Fault(
-                INVALID,
-                "tls has no secretName, and the class has no default certificate".into(),
-            ),
-        );
-    }
-    let mut all = Vec::new();
-    let mut add = |user: &Id, secret: Id, hosts: &[&str]| match cx.certificate(
-        &secret,
-        Usage { user, part: "", hosts },
-        INVALID,
-    ) {
-        Ok(name) => all.push(name),
-        Err(fault) => cx.warn(user, fault),
-    };
-    if let Some(path) = class.metadata.annotations.get(DEFAULT) {
-        let (namespace, name) = path.split_once('/').unwrap_or(("default", path));
-        add(&class.id, Id::new(Kind::Secret, namespace, name), &[]);
-    }
-    for ingress in ingresses {
-        let (entries, redirects) = (&ingress.spec.tls, names::redirects(ingress));
-        let mut unlisted = names::declared(ingress);
-        unlisted.extend(names::aliases(ingress).chain(redirects.iter().map(|it| &it.0[..])));
-        unlisted.retain(|host| {
-            !host.is_empty() && !entries.iter().flat_map(|it| &it.hosts).any(|it| it == host)
-        });
+    let mut shared = Vec::new();
+    for options in all {
+        let (entries, id, declared) = (&options.ingress.spec.tls, options.id(), options.hosts());
+        let mut own: BTreeSet<_> =
+            declared.iter().copied().chain(options.aliases()).map(str::to_owned).collect();
+        own.extend(declared.iter().filter_map(|it| options.www_name(it)));
+        own.remove("");
+        let is_listed = |host: &&String| entries.iter().any(|it| it.hosts.contains(host));
+        let unlisted: Vec<_> = own.iter().filter(|it| !is_listed(it)).collect();
         let mut secrets = BTreeMap::<_, BTreeSet<_>>::new();
-        for entry in entries.iter().filter(|it| !it.secret_name.is_empty()) {
-            secrets
-                .entry(&entry.secret_name)
-                .or_insert_with(|| unlisted.clone())
-                .extend(entry.hosts.iter().map(String::as_str));
+        for entry in entries {
+            secrets.entry(&entry.secret_name).or_default().extend(entry.hosts.iter().cloned());
         }
-        for (name, hosts) in secrets {
-            add(
-                &ingress.id,
-                Id::new(Kind::Secret, &ingress.id.namespace, name),
-                &Vec::from_iter(hosts),
-            );
+        for (secret, mut hosts) in secrets {
+            let secret = Id::new(Kind::Secret, &id.namespace, secret);
+            let pem = cx.secret_text(&secret, "tls.crt").filter(|_| !unlisted.is_empty());
+            // While a Secret is invalid, its previous certificate stays in use for the same hosts.
+            let pem = pem
+                .filter(|it| it.contains("-----BEGIN"))
+                .or_else(|| cx.previous_chain(&secret, id).cloned());
+            let is_covered =
+                |host: &&&String| pem.as_ref().is_some_and(|it| certificate_covers(it, host));
+            let names: Vec<_> =
+                hosts.iter().chain(unlisted.iter().copied()).map(String::as_str).collect();
+            let is_shared = names.is_empty()
+                || names.iter().any(|it| !own.contains(*it) || !hosts::is_exact(it));
+            let name = match secret.name.is_empty() {
+                true if class.metadata.annotations.contains_key(DEFAULT) => Ok(None),
+                true => Err(Fault(
+                    INVALID,
+                    "tls has no secretName, and the class has no default certificate".into(),
+                )),
+                false => cx
+                    .certificate(&secret, Usage { user: id, part: "", hosts: &names }, INVALID)
+                    .map(Some),
+            };
+            let name = name.map_err(|fault| cx.warn(id, fault)).ok().flatten();
+            hosts.extend(unlisted.iter().filter(is_covered).map(|it| (*it).clone()));
+            shared.extend(name.clone().filter(|_| is_shared));
+            options.certificates.push(Certificate { name, hosts });
         }
     }
-    all
+    shared
 }
 
-/// Whether an Ingress asks for client certificates, and then whether it requires them.
-pub(super) fn client_mode(ingress: &Object<Ingress>) -> Option<bool> {
-    let mode = get(ingress, "auth-tls-verify-client")
-        .or(get(ingress, "auth-tls-secret").and(Some("on")))?;
-    (mode != "off").then_some(mode != "optional")
+/// The certificates of the HTTPS virtual server, if the class needs one. The first is for clients that match no other.
+pub(super) fn with_default(
+    cx: &mut Context<'_>,
+    class: &Object<IngressClass>,
+    shared: Vec<String>,
+    is_needed: bool,
+) -> Option<Vec<String>> {
+    let default = class.metadata.annotations.get(DEFAULT).and_then(|path| {
+        let (namespace, name) = path.split_once('/').unwrap_or(("default", path));
+        let usage = Usage { user: &class.id, part: "", hosts: &[] };
+        let name = cx.certificate(&Id::new(Kind::Secret, namespace, name), usage, INVALID);
+        name.map_err(|fault| cx.warn(&class.id, fault)).ok()
+    });
+    if default.is_none() && !is_needed {
+        return None;
+    }
+    // Otherwise a host without a certificate would get that of another namespace.
+    let default = default.or_else(|| {
+        let [chain, key] = cx.settings.fallback_certificate.as_ref()?;
+        let spec = match cx.memory.chains.get(&cx.name(&class.id, "self-signed")) {
+            Some(kept) => json!({ "chain_pem": kept }),
+            None => json!({"chain_pem": chain, "private_key_pem": key}),
+        };
+        let fresh = json!({"chain_pem": chain, "private_key_pem": key});
+        [spec, fresh]
+            .into_iter()
+            .find_map(|it| cx.put(List::Certificates, &class.id, "self-signed", it).ok())
+    });
+    Some(default.into_iter().chain(shared).collect())
 }
 
-/// Returns the virtual server's `tls`. As in ingress-nginx, `auth-tls-secret` protects all paths of its hosts.
+/// Gives a site the certificates of the oldest Ingress that has any for it. Returns whether the host is meant for HTTPS.
+pub(super) fn site(host: &Host<'_, '_>, spec: &mut Value) -> bool {
+    let names = [&host.name].into_iter().chain(&host.aliases).filter(|it| !it.is_empty());
+    let first = |name: &&str| {
+        host.ingresses.iter().map(|it| it.certificates_for(name)).find(|it| !it.is_empty())
+    };
+    let all: BTreeSet<_> = names.filter_map(first).flatten().collect();
+    spec["certificates"] =
+        json!(all.into_iter().take(SITE_CERTIFICATE_MAX_COUNT).collect::<Vec<_>>());
+    !host.name.is_empty() && host.ingresses.iter().any(|it| it.covering(host.name).next().is_some())
+}
+
+/// The passthrough route of a host, if the Ingress for its path `/` has `ssl-passthrough`.
+pub(super) fn passthrough(cx: &mut Context<'_>, host: &Host<'_, '_>) -> Option<Value> {
+    let options = host.ingresses.iter().find(|it| it.flag("ssl-passthrough") == Some(true))?;
+    let root = host.paths.iter().find(|it| it.text.len() <= 1 && it.options.id() == options.id());
+    let restricts = |it: &&Options<'_>| it.may_restrict() || it.client_mode().is_some();
+    let pool = match root {
+        _ if !hosts::is_exact(host.name) || !hosts::is_valid(host.name) => {
+            Err("it needs an exact host name".into())
+        }
+        _ if !host.is_owned_by(options) => {
+            Err("another namespace has an older Ingress for the host".into())
+        }
+        _ if host.ingresses.iter().any(restricts) => {
+            Err("it would bypass the host's access controls or snippets".into())
+        }
+        None => Err("it needs the path /".to_owned()),
+        Some(path) => {
+            let service = cx.cluster.services.get(&Id::new(
+                Kind::Service,
+                &options.id().namespace,
+                &path.backend.service.name,
+            ));
+            // A pool of the mesh adds its own TLS.
+            match service
+                .is_some_and(|it| it.metadata.annotations.contains_key(crate::mesh::SERVICE))
+            {
+                true => Err("the backend is a mesh service".into()),
+                false => super::backends::of_ingress(cx, options.id(), path.backend, &options.pool)
+                    .map_err(|it| it.1),
+            }
+        }
+    };
+    let why = |why| {
+        format!(
+            "ssl-passthrough is ignored for {:?}, because {why}; Ballast terminates TLS",
+            host.name
+        )
+    };
+    let pool =
+        pool.map_err(|it| cx.warn(options.id(), Fault("UnsupportedAnnotation", why(it)))).ok()?;
+    Some(json!({"server_names": [host.name], "pool": pool}))
+}
+
+/// What `auth-tls-secret` means for a host.
+#[derive(Default)]
+pub(super) struct ClientAuth<'a> {
+    /// Whether clients are asked for a certificate.
+    pub(super) is_asked: bool,
+    /// They come before the rules of the paths.
+    pub(super) rules: Vec<Rule<'a>>,
+    /// The Ingresses whose own setting cannot apply.
+    pub(super) refused: Vec<&'a Id>,
+}
+
+/// Sets a site's `client_auth`. As in ingress-nginx, `auth-tls-secret` protects all paths of its hosts.
 pub(super) fn client_auth<'a>(
     cx: &mut Context<'_>,
-    ingresses: &[&'a Object<Ingress>],
-    rules: &mut Vec<Rule<'a>>,
-) -> Option<Value> {
-    let (mut groups, mut taken) = (Vec::<(Value, Vec<&str>)>::new(), BTreeMap::new());
-    let owners = names::owners(ingresses);
-    for (ingress, is_required) in ingresses.iter().filter_map(|it| Some((it, client_mode(it)?))) {
-        let tls = ca(cx, ingress, "auth-tls-secret").and_then(|(secret, pem)| {
-            let mut tls = json!({"client_auth": {"mode": "optional", "ca_pem": pem, "crl_pem": cx.secret_text(&secret, "ca.crl")}});
-            crate::cluster::remove_nulls(&mut tls);
-            cx.memory.rejections.find("", &tls["client_auth"]).map_or(Ok(tls), |why| Err(format!("{secret}: {why}")))
-        });
-        // This includes aliases, whichever Ingress has added them.
-        let mut hosts: BTreeSet<_> =
-            rules.iter().filter(|it| *it.source == ingress.id).filter_map(|it| it.host).collect();
-        hosts.extend(names::declared(ingress));
-        for host in hosts {
-            let is_owner = owners.get(host).is_none_or(|it| **it == ingress.id.namespace);
-            let joined = tls.clone().and_then(|tls| {
-                let index = groups.iter().position(|it| it.0 == tls).unwrap_or(groups.len());
-                match taken.get(host) {
-                    Some(older) if *older == index => return Ok(()),
-                    Some(_) => return Err("an older Ingress has another CA".into()),
-                    None if !is_owner => {
-                        return Err("another namespace has an older Ingress for the host".into());
-                    }
-                    None if !hosts::is_valid(host) => {
-                        return Err("auth-tls-secret needs a host name".into());
-                    }
-                    None if index >= CA_MAX_COUNT => {
-                        return Err(format!("a class can have {CA_MAX_COUNT} client CAs"));
-                    }
-                    None => taken.insert(host, index),
-                };
-                groups.resize(groups.len().max(index + 1), (tls, Vec::new()));
-                groups[index].1.push(host);
-                Ok(())
-            });
-            if let Err(why) = &joined {
-                cx.warn(
-                    &ingress.id,
-                    Fault(
-                        "InvalidAuthentication",
-                        format!("{why}; its requests for {host:?} get 403"),
-                    ),
-                );
+    host: &Host<'_, 'a>,
+    spec: &mut Value,
+) -> ClientAuth<'a> {
+    let mut result = ClientAuth::default();
+    for (options, is_required) in
+        host.ingresses.iter().filter_map(|it| Some((it, it.client_mode()?)))
+    {
+        let settings = ca(cx, options, "auth-tls-secret").and_then(|(secret, pem)| {
+            let mut settings = json!({"mode": "optional", "ca_pem": pem, "crl_pem": cx.secret_text(&secret, "ca.crl")});
+            crate::cluster::remove_nulls(&mut settings);
+            match cx.memory.rejections.find("", &settings) {
+                Some(why) => Err(format!("{secret}: {why}")),
+                None if spec["client_auth"] == settings => Ok(settings),
+                None if result.is_asked => Err("an older Ingress has another CA".into()),
+                None if !host.is_owned_by(options) => Err("another namespace has an older Ingress for the host".into()),
+                None if !hosts::is_valid(host.name) => Err("auth-tls-secret needs a host name".into()),
+                None => Ok(settings),
             }
-            if joined.is_ok() || (is_owner && !taken.contains_key(host)) {
-                rules.extend(guards(&ingress.id, host, joined.is_ok().then_some(is_required)));
-            } else {
-                let own =
-                    rules.iter_mut().filter(|it| *it.source == ingress.id && it.host == Some(host));
-                own.for_each(|it| it.fields = respond(403));
+        });
+        match settings {
+            Ok(settings) if host.is_owned_by(options) => {
+                (spec["client_auth"], result.is_asked) = (settings, true);
+                result.rules.extend(guards(options, is_required));
+            }
+            // It may rely on the owner's setting, but not tighten it.
+            Ok(_)
+                if host.owners().any(|it| it.client_mode() == Some(true))
+                    && options.get("auth-tls-match-cn").is_none() => {}
+            other => {
+                let why = other.err().unwrap_or_else(|| {
+                    "another namespace has an older Ingress for the host".into()
+                });
+                let why = format!("{why}; its requests for {:?} get 403", host.name);
+                cx.refuse(options.id(), Fault("InvalidAuthentication", why));
+                result.refused.push(options.id());
+                if host.is_owned_by(options) && !result.is_asked {
+                    result.is_asked = true;
+                    result.rules.push(guard(options, 403, None, respond(403)));
+                }
             }
         }
     }
-    let by_name: Vec<_> =
-        groups.into_iter().map(|(tls, names)| json!({"server_names": names, "tls": tls})).collect();
-    (!by_name.is_empty()).then(|| json!({ "by_name": by_name }))
+    result
 }
 
-/// The rules that precede all others of a host. `is_required` is `None` if certificates cannot be verified.
-fn guards<'a>(source: &'a Id, host: &'a str, is_required: Option<bool>) -> [Rule<'a>; 2] {
+/// A rule for the requests over HTTPS. The others are redirected, except for ACME challenges.
+fn guard<'a>(
+    options: &Options<'a>,
+    variant: usize,
+    extra_condition: Option<Value>,
+    fields: Value,
+) -> Rule<'a> {
+    let conditions = vec![json!({"scheme": "https"})];
+    Rule { conditions, extra_condition, ..Rule::new(options.id(), [400, variant], fields) }
+}
+
+fn guards<'a>(options: &Options<'a>, is_required: bool) -> Vec<Rule<'a>> {
     let pass = |result: &str| {
         let set = json!({"ssl-client-verify": result, "ssl-client-subject-dn": "${client_certificate.subject}", "ssl-client-issuer-dn": "${client_certificate.issuer}"});
         json!({"request_headers": {"remove": ["ssl-client-cert"], "set": set}})
     };
+    let page = options.get("auth-tls-error-page").filter(|it| super::annotations::is_fixed_url(it));
+    let missing =
+        if is_required { page.map_or(respond(403), |it| redirect(it, 302)) } else { pass("NONE") };
     let verified = json!({"client_certificate": {}});
-    let cases = [
-        (401, json!({ "not": verified }), (is_required == Some(false)).then(|| pass("NONE"))),
-        (403, verified, is_required.map(|_| pass("SUCCESS"))),
-    ];
-    cases.map(|(variant, condition, fields)| Rule {
-        rank: [usize::MAX; 5],
-        extra_condition: Some(condition),
-        ..Rule::new(source, [0, variant], Some(host), fields.unwrap_or_else(|| respond(403)))
-    })
+    let mut rules = vec![guard(options, 0, Some(json!({ "not": verified })), missing)];
+    rules.extend(options.get("auth-tls-match-cn").map(|pattern| {
+        let matches = json!({"client_certificate": {"field": "subject", "regex": pattern}});
+        guard(options, 1, Some(json!({ "not": matches })), respond(403))
+    }));
+    rules.push(guard(options, 2, Some(verified), pass("SUCCESS")));
+    rules
 }
 
 /// Applies `proxy-ssl-*` to the settings of pools with TLS.
-pub(super) fn backend(
-    cx: &mut Context<'_>,
-    ingress: &Object<Ingress>,
-    pool: &mut Value,
-) -> Result<(), Fault> {
-    let Some(tls) = pool.get_mut("tls").filter(|it| !it.is_null()) else { return Ok(()) };
-    tls["server_name"] = get(ingress, "proxy-ssl-name").into();
-    if get(ingress, "proxy-ssl-verify") == Some("on") {
-        let (_, pem) = ca(cx, ingress, "proxy-ssl-secret").map_err(|why| Fault(INVALID, why))?;
+pub(super) fn backend(cx: &mut Context<'_>, options: &mut Options<'_>) -> Result<(), Fault> {
+    let mut tls = options.pool["tls"].clone();
+    if tls.is_null() {
+        return Ok(());
+    }
+    tls["server_name"] = options.get("proxy-ssl-name").into();
+    if options.get("proxy-ssl-verify") == Some("on") {
+        let (_, pem) = ca(cx, options, "proxy-ssl-secret").map_err(|why| Fault(INVALID, why))?;
         (tls["verify"], tls["ca_pem"]) = (true.into(), pem.into());
     }
-    let secret = super::auth::secret(ingress, "proxy-ssl-secret");
-    if !secret.name.is_empty()
-        && (cx.secret_text(&secret, "tls.key").is_some()
-            || cx.secret_text(&secret, "ca.crt").is_none())
-    {
-        tls["client_certificate"] = cx
-            .certificate(
-                &secret,
-                Usage { user: &ingress.id, part: "backend", hosts: &[] },
-                INVALID,
-            )?
-            .into();
+    let secret = object(options, Kind::Secret, "proxy-ssl-secret");
+    let has = |key| cx.secret_text(&secret, key).is_some();
+    if !secret.name.is_empty() && (has("tls.key") || !has("ca.crt")) {
+        let usage = Usage { user: options.id(), part: "backend", hosts: &[] };
+        tls["client_certificate"] = cx.certificate(&secret, usage, INVALID)?.into();
     }
+    options.pool["tls"] = tls;
     Ok(())
 }
 
-fn ca(
-    cx: &Context<'_>,
-    ingress: &Object<Ingress>,
-    annotation: &str,
-) -> Result<(Id, String), String> {
-    let secret = super::auth::secret(ingress, annotation);
+fn ca(cx: &Context<'_>, options: &Options<'_>, annotation: &str) -> Result<(Id, String), String> {
+    let secret = object(options, Kind::Secret, annotation);
     let pem = cx.secret_text(&secret, "ca.crt").ok_or_else(|| {
         format!("{annotation} must name a Secret in this namespace with the key ca.crt")
     })?;

@@ -1,5 +1,7 @@
 //! The translation without an API server. `cargo xtask conformance` tests the routing with real traffic.
 
+mod check;
+mod ingresses;
 mod mesh;
 mod mistakes;
 
@@ -204,22 +206,22 @@ fn a_refused_rule_or_a_forbidden_extension_fails_only_its_own_requests() {
         world.put(Kind::HTTPRoute, &format!("a/{name}"), route(&format!("{name}.test"), rule));
     }
     let declaration = world.run().declaration(&world.settings, None);
-    assert!(world.memory.rejections.add(
-        &declaration,
-        "/policies/0/spec/rules/1/action",
-        "is wrong"
-    ));
+    assert!(world.memory.rejections.add(&declaration, "/sites/0/spec/routes/0/action", "is wrong"));
     let failure = json!({"respond": {"status": 500}});
-    let rules = &world.spec(List::Policies, "k_a_edge_gateway_80-0")["rules"];
-    assert_eq!(rules[0]["request_headers"]["set"]["X-Real-IP"], "${client_address}");
+    let action = |host| {
+        world.spec(List::Sites, &format!("k_a_edge_gateway_80-{host}.test"))["routes"][0]["action"]
+            .take()
+    };
     assert_eq!(
-        column(rules, "action"),
-        json!([null, failure, {"pool": "k_a_web_service_80-http1"}, failure])
+        ["x", "y", "z"].map(action),
+        [failure.clone(), json!({"pool": "k_a_web_service_80-http1"}), failure]
     );
+    let shared = &world.spec(List::Policies, "k_a_edge_gateway_80")["rules"];
+    assert_eq!(shared[0]["request_headers"]["set"]["X-Real-IP"], "${client_address}");
 }
 
 #[test]
-fn one_route_among_many_rewrites_one_small_policy() {
+fn one_route_among_many_adds_one_site() {
     let mut world = World::new();
     (0..1_000).for_each(|at| {
         world.put(Kind::HTTPRoute, &format!("a/r{at}"), route(&format!("r{at}.test"), json!({})));
@@ -227,8 +229,7 @@ fn one_route_among_many_rewrites_one_small_policy() {
     let before = world.run();
     world.put(Kind::HTTPRoute, &format!("a/{}", "long".repeat(60)), route("new.test", json!({})));
     let change = world.run().declaration(&world.settings, Some(&before));
-    assert_eq!(List::FIELDS.map(|it| change[it].as_array().unwrap().len()), [0, 0, 1, 0, 0, 0]);
-    assert!(change["policies"][0]["spec"]["rules"].as_array().unwrap().len() < 150);
+    assert_eq!(List::FIELDS.map(|it| change[it].as_array().unwrap().len()), [0, 0, 0, 0, 0, 1, 0]);
 }
 
 #[test]
@@ -255,8 +256,11 @@ fn annotations_are_applied_or_reported_and_restrictions_fail_closed() {
         (&supported[..], 0, false),
         (&[("permanent-redirect", "https://a.test:8443$request_uri")], 0, false),
         (&[("temporal-redirect", "https://a.test/b?c=d")], 0, false),
-        (&[("proxy-buffer-size", "16k"), ("enable-modsecurity", "false")], 2, false),
-        (&[("configuration-snippet", "deny all;")], 1, true),
+        (&[("proxy-buffer-size", "16k"), ("enable-modsecurity", "false")], 0, false),
+        (&[("limit-connections", "5"), ("mirror-target", "https://a.test")], 2, false),
+        (&[("configuration-snippet", "deny all;")], 0, true),
+        (&[("configuration-snippet", "auth_request /check;")], 1, true),
+        (&[("server-snippet", "location / { return 200; }")], 1, true),
         (
             &[
                 ("auth-url", "http://web.a.svc.cluster.local/auth"),
@@ -272,13 +276,12 @@ fn annotations_are_applied_or_reported_and_restrictions_fail_closed() {
         ),
         (&[("auth-url", "https://$host/oauth2/auth")], 1, true),
         (&[("auth-type", "basic"), ("auth-secret", "missing")], 1, true),
-        (&[("auth-tls-match-cn", "CN=a")], 1, true),
+        (&[("enable-modsecurity", "true")], 1, true),
         (&[("whitelist-source-range", "10.0.0/8")], 1, true),
     ] {
         let mut world = World::new();
         world.put(Kind::Ingress, "a/shop", ingress(annotations));
-        let actions =
-            column(&world.spec(List::Policies, "k_lb_ingressclass_80-0")["rules"], "action");
+        let actions = column(&ingress_rules(&world), "action");
         assert_eq!(
             (world.run().events.len(), actions == json!([{"respond": {"status": 403}}])),
             (event_count, is_closed),
@@ -304,8 +307,12 @@ fn a_service_keeps_its_address_until_it_gets_the_requested_one() {
     }
 }
 
+fn shop(world: &World) -> Value {
+    world.spec(List::Sites, "k_lb_ingressclass_shop.test")
+}
+
 fn ingress_rules(world: &World) -> Value {
-    world.spec(List::Policies, "k_lb_ingressclass_80-0")["rules"].take()
+    shop(world)["routes"].take()
 }
 
 #[test]
@@ -319,19 +326,8 @@ fn a_restricted_path_with_an_unsupported_regex_fails_closed() {
         );
         admin["spec"]["rules"][0]["http"]["paths"][0]["path"] = regex.into();
         world.put(Kind::Ingress, "a/admin", admin);
-        for _attempt in 0..2 {
-            let sent = translate(&world.cluster, &world.settings, &world.memory, "")
-                .declaration(&world.settings, None);
-            for rule in 0..2 {
-                assert!(world.memory.rejections.add(
-                    &sent,
-                    &format!("/policies/1/spec/rules/{rule}/when"),
-                    "no lookaround"
-                ));
-            }
-        }
         let rule = &ingress_rules(&world)[0];
-        assert_eq!(rule["when"]["all"][1]["path"]["regex"], format!("(?i)^{closed}"));
+        assert_eq!(rule["when"]["path"]["regex"], format!("(?i)^(?:{closed})"));
         assert_eq!(rule["action"]["respond"]["status"], 500);
     }
 }
@@ -449,12 +445,10 @@ fn mistakes_in_the_annotations_of_a_class_change_nothing() {
         r#"{"http": {"trusted_proxies": ["10.0.0.0/8"], "hsts": {"max_age_s": 9}}}"#,
         "192.0.2.3",
     );
+    let http = &good["http"];
     assert_eq!(
-        (&good["http"], event_count),
-        (
-            &json!({"allow_encoded_slashes": true, "escape_non_ascii": true, "forwarded_for": "replace", "trusted_proxies": ["10.0.0.0/8"]}),
-            0
-        )
+        (&http["trusted_proxies"], &http["hsts"], event_count),
+        (&json!(["10.0.0.0/8"]), &Value::Null, 0)
     );
     for (settings, addresses) in [
         ("{", "192.0.2"),

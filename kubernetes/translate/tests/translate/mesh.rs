@@ -3,7 +3,7 @@
 use ballast_kubernetes::{Kind, List};
 use serde_json::{Value, json};
 
-use crate::{World, balancer, ingress, ingress_rules, route};
+use crate::{World, balancer, ingress, ingress_rules, route, shop};
 
 /// Namespace `a` may use `shop` (HTTP) and `db` (TCP), but not `theirs` or `vm`.
 fn world() -> World {
@@ -37,9 +37,10 @@ fn annotate(world: &mut World, path: &str, service: Option<&str>, pool: Option<&
 
 /// The action of the Gateway's rule for the route `a/NAME`.
 fn action(world: &World, name: &str) -> Value {
-    let rules = world.spec(List::Policies, "k_a_edge_gateway_80-0")["rules"].take();
-    let is_own = |it: &&Value| it["name"].as_str().unwrap().starts_with(&format!("a_{name}_"));
-    rules.as_array().unwrap().iter().find(is_own).unwrap()["action"].clone()
+    let sites = world.run().resources.into_iter().filter(|it| it.0.0 == List::Sites);
+    let mut routes = sites.flat_map(|it| it.1.spec["routes"].as_array().unwrap().clone());
+    let is_own = |it: &Value| it["name"].as_str().unwrap().starts_with(&format!("a_{name}_"));
+    routes.find(is_own).unwrap()["action"].take()
 }
 
 fn status(world: &World, name: &str) -> String {
@@ -109,7 +110,8 @@ fn an_auth_url_cannot_call_the_mesh_service_of_another_namespace() {
         world.put(Kind::Ingress, "a/old", ingress(&[("auth-url", &url)]));
         let rules = ingress_rules(&world);
         assert_eq!(rules[0]["action"]["respond"]["status"] != 403, is_allowed, "{rules}");
-        assert_eq!(rules.to_string().contains(&format!(r#""pool":"{service}""#)), is_allowed);
+        let site = shop(&world).to_string();
+        assert_eq!(site.contains(&format!(r#""pool":"{service}""#)), is_allowed, "{site}");
     }
 }
 

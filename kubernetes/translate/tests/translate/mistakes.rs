@@ -3,7 +3,7 @@
 use ballast_kubernetes::{Kind, List};
 use serde_json::{Value, json};
 
-use crate::{World, balancer, column, ingress, ingress_rules, route};
+use crate::{World, balancer, column, ingress, ingress_rules, route, shop};
 
 #[test]
 fn the_regex_limit_is_blamed_on_the_costliest_object_and_not_the_longest() {
@@ -13,7 +13,7 @@ fn the_regex_limit_is_blamed_on_the_costliest_object_and_not_the_longest() {
         world.put(Kind::HTTPRoute, name, route("shop.test", json!({ "matches": matches })));
     }
     let declaration = world.run().declaration(&world.settings, None);
-    assert!(world.memory.rejections.add(&declaration, "/policies/0/spec/rules", "too large"));
+    assert!(world.memory.rejections.add(&declaration, "/sites/0/spec/routes", "too large"));
     let refused =
         world.run().statuses.into_iter().filter(|it| it.status.to_string().contains("too large"));
     assert!(refused.map(|it| it.id.name).eq(["costly"]));
@@ -21,18 +21,13 @@ fn the_regex_limit_is_blamed_on_the_costliest_object_and_not_the_longest() {
 
 #[test]
 fn only_the_namespace_that_owns_a_host_can_close_it() {
-    for (annotation, status) in
-        [("server-snippet", "/respond/status"), ("auth-tls-secret", "/redirect/status")]
-    {
+    for annotation in ["server-snippet", "auth-tls-secret"] {
         for (name, closes) in [("b/newer", false), ("a/with-annotation", true)] {
             let mut world = World::new();
             world.put(Kind::Ingress, "a/shop", ingress(&[]));
             world.put(Kind::Ingress, name, ingress(&[(annotation, "x")]));
-            assert_eq!(
-                ingress_rules(&world)[0]["action"].pointer(status).is_some(),
-                closes,
-                "{name} {annotation}"
-            );
+            let status = &ingress_rules(&world)[0]["action"]["respond"]["status"];
+            assert_eq!(status == 403, closes, "{name} {annotation}");
         }
     }
 }
@@ -58,21 +53,21 @@ fn harmless_annotations_leave_the_site_serving() {
 
 #[test]
 fn rate_limits_combine_and_a_misspelled_filter_fails_closed() {
-    let (mut world, mut shop) = (World::new(), ingress(&[("limit-rpm", "5")]));
+    let (mut world, mut object) = (World::new(), ingress(&[("limit-rpm", "5")]));
     world.put(
         Kind::RouteFilter,
         "a/f",
         json!({"spec": {"rate_limits": [{"key": ["address"], "requests": 3, "interval_s": 60}]}}),
     );
-    shop["metadata"]["annotations"]["ballast.lb/route-filter"] = "f".into();
-    world.put(Kind::Ingress, "a/shop", shop.clone());
-    let limits = &ingress_rules(&world)[0]["rate_limits"];
-    assert_eq!(column(limits, "across_policies"), json!([true, true]));
+    object["metadata"]["annotations"]["ballast.lb/route-filter"] = "f".into();
+    world.put(Kind::Ingress, "a/shop", object.clone());
+    let limits = column(&shop(&world)["protections"], "rate_limits");
     for (index, prefix) in ["a_shop_ingress_limit-rpm_", "a_shop_ingress_f_0_"].iter().enumerate() {
-        assert!(limits[index]["zone"].as_str().unwrap().starts_with(prefix), "{limits}");
+        assert!(limits[index][0]["zone"].as_str().unwrap().starts_with(prefix), "{limits}");
+        assert_eq!(limits[index][0]["across_policies"], true);
     }
-    shop["metadata"]["annotations"]["ballast.lb/route-filters"] = "f".into();
-    world.put(Kind::Ingress, "a/shop", shop);
+    object["metadata"]["annotations"]["ballast.lb/route-filters"] = "f".into();
+    world.put(Kind::Ingress, "a/shop", object);
     assert_eq!(ingress_rules(&world)[0]["action"]["respond"]["status"], 403);
 }
 
@@ -141,15 +136,11 @@ fn a_restricted_route_with_an_unsupported_regex_fails_closed() {
     );
     for _attempt in 0..2 {
         let sent = world.run_unchecked().declaration(&world.settings, None);
-        assert!(world.memory.rejections.add(
-            &sent,
-            "/policies/0/spec/rules/1/when",
-            "no lookaround"
-        ));
+        assert!(world.memory.rejections.add(&sent, "/sites/0/spec/routes/0/when", "no lookaround"));
     }
     let output = world.run();
-    let rule = &output.declaration(&world.settings, None)["policies"][0]["spec"]["rules"][1];
-    assert_eq!(rule["when"]["all"][1]["path"]["regex"], "(?i)^/admin/");
+    let rule = &output.declaration(&world.settings, None)["sites"][0]["spec"]["routes"][0];
+    assert_eq!(rule["when"]["path"]["regex"], "(?i)^/admin/");
     assert_eq!(rule["action"]["respond"]["status"], 500);
     assert!(
         output

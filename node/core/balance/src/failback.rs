@@ -22,6 +22,8 @@ use crate::pool::Pool;
 const ENTRY: Known = Known { client: ClientKey(0), timeout_ms: 30 * 24 * 3_600 * 1_000 };
 /// Minimum time between two changes on one node. It damps nodes that disagree about which members are up.
 const HOLD_MS: u64 = 1_000;
+/// How often the entry is repeated. Otherwise a peer would miss one that was restored after the tables were exchanged.
+const ANNOUNCE_INTERVAL_MS: u64 = 1_000;
 
 /// The member whose priority group is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +49,7 @@ pub(crate) struct Failback {
 struct State {
     active: Option<ActiveMember>,
     changed_ms: u64,
+    announced_ms: u64,
     /// Requests sent outside the active group, as of the last time that the group was available.
     diverted_count: u64,
 }
@@ -72,6 +75,10 @@ impl Pool {
         if let Some(successor) = self.successor(failback, &mut state, now_ms) {
             self.persistence_table().put(ENTRY, successor.key(), now_ms);
             self.synchronize(&mut state, now_ms);
+        }
+        if state.active.is_some() && now_ms.abs_diff(state.announced_ms) >= ANNOUNCE_INTERVAL_MS {
+            state.announced_ms = now_ms;
+            self.persistence_table().announce(ENTRY.client);
         }
         state.active
     }

@@ -143,6 +143,14 @@ impl PersistenceTable {
         self.merge(&record, now_ms);
     }
 
+    /// Sends an entry to the other nodes again.
+    pub(crate) fn announce(&self, client: ClientKey) {
+        if let Some(mut shard) = self.existing(client) {
+            shard.announce(client);
+            self.note_changes(true);
+        }
+    }
+
     /// Removes an entry on this node only.
     pub(crate) fn forget(&self, client: ClientKey) {
         if self.existing(client).is_some_and(|mut shard| shard.forget(client)) {

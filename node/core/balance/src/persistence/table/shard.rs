@@ -222,6 +222,13 @@ impl Shard {
         (end < self.slots.len()).then_some(end)
     }
 
+    /// Queues an unchanged entry for the other nodes.
+    pub(super) fn announce(&mut self, client: ClientKey) {
+        if let Some(at) = self.map.get(&client).copied() {
+            self.list(at);
+        }
+    }
+
     /// Notes that there is something to tell of an entry.
     fn list(&mut self, at: u32) {
         let slot = &mut self.slots[at as usize];

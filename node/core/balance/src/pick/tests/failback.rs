@@ -119,6 +119,20 @@ fn nodes_agree_on_the_latest_failover_and_remember_it_across_restarts() {
 }
 
 #[test]
+fn a_restarted_node_tells_a_running_one_of_the_failover_that_it_missed() {
+    let stored = Node::new(1, None).outage(0);
+    let (mut restarted, mut running, mut changes) =
+        (Node::new(1, stored), Node::new(2, None), Vec::new());
+    restarted.update();
+    restarted.pool().persistence_table().take_changes(10, restarted.now_ms, &mut changes);
+    for record in &changes {
+        running.pool().persistence_table().merge(record, running.now_ms);
+    }
+    running.update();
+    assert_eq!(running.request(), 1);
+}
+
+#[test]
 fn only_turning_failback_on_forgets_the_active_member() {
     let mut node = Node::new(1, None);
     node.outage(0);

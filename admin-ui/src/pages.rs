@@ -127,6 +127,7 @@ fn algorithm_text(algorithm: ballast_model::Algorithm) -> &'static str {
     match algorithm {
         Algorithm::Adaptive => tr!("Adaptive"),
         Algorithm::ConsistentHash => tr!("Consistent hash"),
+        Algorithm::First => tr!("First available"),
         Algorithm::LeastConnections => tr!("Least connections"),
         Algorithm::LeastTime => tr!("Least time"),
         Algorithm::P2c => tr!("Power of two choices"),

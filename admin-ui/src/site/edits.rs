@@ -88,7 +88,10 @@ pub(crate) fn set_filter(site: &mut Value, name: &str, is_on: bool) -> bool {
 pub(crate) fn waf(site: &Value) -> Option<(&Value, bool)> {
     let all = entries(site, PROTECTIONS).iter().chain([&site["spec"]["filters"]]);
     let wafs = all.filter(|it| it["waf"].is_object()).map(|it| {
-        (&it["waf"], ["when", "except", "routes"].iter().all(|field| it[field].is_null()))
+        (
+            &it["waf"],
+            ["when", "except", "routes", "except_routes"].iter().all(|field| it[field].is_null()),
+        )
     });
     wafs.max_by_key(|(waf, is_whole)| (waf["mode"] == "block", waf["mode"] != "off", *is_whole))
 }
@@ -198,7 +201,23 @@ pub(crate) fn set_canary(site: &mut Value, pool: &str, percent: u8) -> bool {
         });
     }
     let action = json!({ "split": { "pools": pools, "stable_by": "source" } });
+    let protections = site["spec"]["protections"].clone();
+    let is_named = |name: &Value| {
+        let lists = protections
+            .as_array()
+            .into_iter()
+            .flatten()
+            .flat_map(|it| [&it["routes"], &it["except_routes"]]);
+        lists.filter_map(Value::as_array).any(|it| it.contains(name))
+    };
     edit_list(site, ROUTES, |routes| {
+        // Imports end with such a route. Without its action, it applies to the canary too.
+        let is_rest = |it: &&mut Value| {
+            it["when"].is_null() && it["action"] == "stop" && it["rewrite"]["path"].is_null()
+        };
+        if let Some(last) = routes.last_mut().filter(|it| is_rest(it) && !is_named(&it["name"])) {
+            last["action"] = "continue".into();
+        }
         insert(routes, json!({ "name": CANARY, "action": action }));
     });
     true
@@ -222,6 +241,14 @@ mod tests {
         assert_eq!(site.pointer("/spec/routes/1/action/split/pools/0/percent"), Some(&json!(50)));
         assert!(finish_canary(&mut site) && !finish_canary(&mut site));
         assert_eq!((&site["spec"]["pool"], entries(&site, ROUTES).len()), (&json!("next"), 1));
+    }
+
+    #[test]
+    fn a_canary_is_reached_behind_the_last_route_of_an_import() {
+        let root = json!({ "name": "root", "rewrite": { "host": "a" }, "action": "stop" });
+        let mut site = json!({ "spec": { "pool": "web", "routes": [root] } });
+        assert!(set_canary(&mut site, "next", 10) && shadowed_routes(&site).is_empty());
+        assert_eq!(entries(&site, ROUTES)[1]["name"], "canary");
     }
 
     #[test]

@@ -134,6 +134,7 @@ options:
     choices:
       - adaptive
       - consistent_hash
+      - first
       - least_connections
       - least_time
       - p2c
@@ -635,6 +636,13 @@ options:
           - Number of consecutive failures that eject a member (0 to 1,000). Set to 0 to disable this check.
           - The default is C(5).
         type: int
+      ignore_statuses:
+        description:
+          - >-
+            Whether every response counts as a success, whatever its status. Only connection failures and timeouts
+            then eject a member.
+          - The default is C(false).
+        type: bool
       interval_ms:
         description:
           - Interval between comparisons of success rate and latency, in milliseconds (1 second to 1 day).

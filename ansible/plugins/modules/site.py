@@ -723,6 +723,11 @@ options:
               - Required unless it is already set.
             type: list
             elements: str
+          direct_subdomains_only:
+            description:
+              - Whether C(https://*.example.com) allows only direct subdomains, and not C(https://a.b.example.com).
+              - The default is C(false).
+            type: bool
           expose_headers:
             description:
               - Response headers that scripts may read, in addition to the CORS-safelisted ones (up to 256).
@@ -1965,6 +1970,14 @@ options:
                 use RE2 syntax, without lookaround or backreferences. They operate on bytes and match anywhere unless
                 anchored; `(?i)` ignores ASCII case.
             type: dict
+      except_routes:
+        description:
+          - >-
+            Names of routes whose requests are exempt (up to 256). The protection applies to all others, including
+            routes that are added later, and requests that no route serves. Each route must have a final action. Not
+            allowed with C(routes).
+        type: list
+        elements: str
       forward_auth:
         description:
           - Authentication by an external service, such as Authelia, authentik or oauth2-proxy.
@@ -3180,6 +3193,13 @@ options:
                 type: list
                 elements: str
                 required: true
+              direct_subdomains_only:
+                description:
+                  - >-
+                    Whether C(https://*.example.com) allows only direct subdomains, and not
+                    C(https://a.b.example.com).
+                  - The default is C(false).
+                type: bool
               expose_headers:
                 description:
                   - Response headers that scripts may read, in addition to the CORS-safelisted ones (up to 256).

@@ -786,6 +786,13 @@ options:
                   - Required unless it is already set.
                 type: list
                 elements: str
+              direct_subdomains_only:
+                description:
+                  - >-
+                    Whether C(https://*.example.com) allows only direct subdomains, and not
+                    C(https://a.b.example.com).
+                  - The default is C(false).
+                type: bool
               expose_headers:
                 description:
                   - Response headers that scripts may read, in addition to the CORS-safelisted ones (up to 256).

@@ -26,6 +26,11 @@ pub(crate) fn condition(rule: &Value) -> Vec<Span> {
         if is_set(&rule["when"]) {
             line.text(tr!(" AND ")).condition(&rule["when"], true);
         }
+    } else if is_set(&rule["except_routes"]) {
+        line.text(tr!("Not served by route ")).list(&rule["except_routes"]);
+        if is_set(&rule["when"]) {
+            line.text(tr!(" AND ")).condition(&rule["when"], true);
+        }
     } else {
         line.condition(&rule["when"], false);
     }

@@ -224,6 +224,7 @@ OPTIONS = {
                             "allow_headers": {"type": "list", "elements": "str"},
                             "allow_methods": {"type": "list", "elements": "str"},
                             "allow_origins": {"type": "list", "elements": "str", "required": True},
+                            "direct_subdomains_only": {"type": "bool"},
                             "expose_headers": {"type": "list", "elements": "str"},
                             "max_age_s": {"type": "int"},
                         },

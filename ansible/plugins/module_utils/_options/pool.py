@@ -34,6 +34,7 @@ OPTIONS = {
         "choices": [
             "adaptive",
             "consistent_hash",
+            "first",
             "least_connections",
             "least_time",
             "p2c",
@@ -141,6 +142,7 @@ OPTIONS = {
         "options": {
             "base_ejection_ms": {"type": "int"},
             "consecutive_failures": {"type": "int"},
+            "ignore_statuses": {"type": "bool"},
             "interval_ms": {"type": "int"},
             "latency_percent": {"type": "int"},
             "max_ejected_percent": {"type": "int"},

@@ -194,6 +194,7 @@ OPTIONS = {
                     "allow_headers": {"type": "list", "elements": "str"},
                     "allow_methods": {"type": "list", "elements": "str"},
                     "allow_origins": {"type": "list", "elements": "str"},
+                    "direct_subdomains_only": {"type": "bool"},
                     "expose_headers": {"type": "list", "elements": "str"},
                     "max_age_s": {"type": "int"},
                 },
@@ -530,6 +531,7 @@ OPTIONS = {
                     "not": {"type": "dict", "recursive": True},
                 },
             },
+            "except_routes": {"type": "list", "elements": "str"},
             "forward_auth": {
                 "type": "dict",
                 "options": {
@@ -931,6 +933,7 @@ OPTIONS = {
                             "allow_headers": {"type": "list", "elements": "str"},
                             "allow_methods": {"type": "list", "elements": "str"},
                             "allow_origins": {"type": "list", "elements": "str", "required": True},
+                            "direct_subdomains_only": {"type": "bool"},
                             "expose_headers": {"type": "list", "elements": "str"},
                             "max_age_s": {"type": "int"},
                         },

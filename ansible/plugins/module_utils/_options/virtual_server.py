@@ -206,6 +206,7 @@ OPTIONS = {
                             "allow_headers": {"type": "list", "elements": "str"},
                             "allow_methods": {"type": "list", "elements": "str"},
                             "allow_origins": {"type": "list", "elements": "str"},
+                            "direct_subdomains_only": {"type": "bool"},
                             "expose_headers": {"type": "list", "elements": "str"},
                             "max_age_s": {"type": "int"},
                         },

@@ -14,6 +14,7 @@ use crate::spec::site::{self, RuleRole, SiteSpec};
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
 mod access;
+mod diverted;
 mod shared;
 mod teams;
 
@@ -39,6 +40,7 @@ pub fn site_warnings(
             warnings.extend(taken_offline(&old.spec, site));
             warnings.extend(unused_pool(&old.spec, site));
             warnings.extend(access::removed_protections(&old.spec, site));
+            warnings.extend(diverted::warnings(&old.spec, site));
         }
         warnings.extend(taken_domains(before, config, site));
     }
@@ -47,6 +49,7 @@ pub fn site_warnings(
     );
     warnings.extend(access::forgeable_identities(config, is_edited));
     warnings.extend(access::bypassing_sites(config, is_edited));
+    warnings.extend(access::passed_through(config, is_edited));
     warnings.extend(access::locked_out(config, is_edited));
     warnings.extend(shared::warnings(before, config, is_edited));
     warnings.extend(teams::warnings(before, config, is_edited));
@@ -104,7 +107,12 @@ fn taken_offline(old: &SiteSpec, site: &Resource<SiteSpec>) -> Option<Warning> {
             "this puts the site into maintenance without a deadline, so its requests get 503"
         )
     } else {
-        return None;
+        let left = old.virtual_servers.iter().filter(|it| !site.spec.virtual_servers.contains(it));
+        message!(
+            "plan.site_leaves_servers",
+            "this removes the site from these virtual servers, so it is no longer served there: {names}",
+            names = left.cloned().reduce(|all, name| format!("{all}, {name}"))?
+        )
     };
     Some(Warning::about("sites_unreachable", Kind::Site, &site.name, message))
 }

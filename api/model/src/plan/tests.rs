@@ -328,3 +328,26 @@ fn a_changed_secret_is_one_change_of_the_declared_field() {
     let pointers: Vec<_> = made.items[0].fields.iter().map(|it| &it.pointer).collect();
     assert_eq!(pointers, ["/spec/private_key_pem"]);
 }
+
+#[test]
+fn replacing_a_standby_and_adding_a_member_without_a_priority_are_warned_of() {
+    let draft = |members: &[(&str, u8, u32)]| {
+        let members = members.iter().map(|(name, last, priority)| {
+            serde_json::json!({ "name": name, "address": format!("10.0.0.{last}"), "port": 1, "priority": priority })
+        });
+        let spec = serde_json::json!({
+            "priority_min_members": 1, "failback": false, "outlier_ejection": {}, "members": members.collect::<Value>(),
+        });
+        vec![AnyDraft::Pool(Draft::new("db", serde_json::from_value(spec).unwrap()))]
+    };
+    let (options, first) = (PlanOptions::default(), ("a", 1, 2));
+    let (config, _) = applied(&Config::default(), draft(&[first, ("b", 2, 1)]), &options);
+    for (members, expected) in [
+        (&[first, ("renamed", 2, 1)][..], &["active_group_lost"][..]),
+        (&[first, ("b", 2, 1), ("c", 3, 0)], &["member_is_backup"]),
+        (&[first, ("b", 2, 1), ("c", 3, 2)], &[]),
+    ] {
+        let made = plan(&config, 2, &draft(members), &options);
+        assert_eq!(made.diagnostics.iter().map(|it| &it.code).collect::<Vec<_>>(), expected);
+    }
+}

@@ -370,7 +370,7 @@ fn revocations(field: &str, text: &str, authorities_pem: &str, errors: &mut Fiel
         if let Err(error) = trusted.clone().client_verifier(&provider, &[der], true) {
             let message = message!(
                 "api.invalid_crl",
-                "contains an invalid CRL (number {number}): {error}",
+                "contains an invalid CRL (number {number}): {error}; it must have version 2, for which OpenSSL needs crlnumber",
                 number,
                 error
             );

@@ -38,13 +38,23 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
     }));
     outages.extend(uncovered.into_iter().filter_map(|(site, hosts)| {
         let spec = &config.sites.get(site)?.spec;
-        let (is_ordered, hosts) = (spec.acme.is_some(), hosts.clone());
+        let (is_ordered, mut hosts) = (spec.acme.is_some(), hosts.clone());
+        // Their members present the certificate.
+        let passthrough = config.servers_of(spec).filter_map(|it| it.spec.tls_passthrough.as_ref());
+        for route in passthrough.flat_map(|it| &it.routes).filter(|it| it.alpn_protocols.is_empty())
+        {
+            hosts.retain(|it| !route.server_names.contains(it));
+        }
         // Without a certificate and a redirect, clients are expected to use plain HTTP.
         let is_plain = !spec.redirect_to_https
             && !is_ordered
             && spec.certificates.is_empty()
             && config.servers_of(spec).any(|it| it.spec.protocol == Protocol::Http);
-        (!is_plain).then(|| SiteProblem::Uncovered { site: site.clone(), hosts, is_ordered })
+        (!is_plain && !hosts.is_empty()).then(|| SiteProblem::Uncovered {
+            site: site.clone(),
+            hosts,
+            is_ordered,
+        })
     }));
     for resource in config.sites.iter().filter(|site| site.spec.enabled) {
         let (site, spec) = (|| resource.name.clone(), &resource.spec);

@@ -389,6 +389,7 @@ impl<'a> Candidates<'a> {
         match self.pool.spec().algorithm {
             Algorithm::Adaptive => self.adaptive(&mut state.tally, input),
             Algorithm::ConsistentHash => self.consistent_hash(input),
+            Algorithm::First => self.indices().next(),
             Algorithm::LeastConnections => self.least(input.random, |index| self.load(index)),
             Algorithm::LeastTime => {
                 self.least(input.random, |index| self.timed_load(index, input.now_ms))

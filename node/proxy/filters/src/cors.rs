@@ -26,7 +26,9 @@ impl CorsFilter {
         let origin = request.headers.get_str("origin")?;
         let mut patterns =
             self.settings.allow_origins.iter().filter_map(|it| OriginPattern::parse(it));
-        patterns.any(|pattern| pattern.matches(origin)).then_some(origin)
+        let is_too_deep =
+            |it: OriginPattern<'_>| self.settings.direct_subdomains_only && it.is_deeper(origin);
+        patterns.any(|it| it.matches(origin) && !is_too_deep(it)).then_some(origin)
     }
 
     fn allow(&self, origin: &str, headers: &mut Headers) {

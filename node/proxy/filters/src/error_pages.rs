@@ -140,6 +140,14 @@ impl Filter for ErrorPagesFilter {
             Source::File(file) => file.content(cx).await.map(|content| (content, None)),
             Source::Pool(pool) => Box::pin(pool.content(cx, status)).await,
         };
+        // The member's own page may show what the custom one is meant to hide.
+        let content = content.or_else(|error| match page.source {
+            Source::Pool(_) if !is_own => {
+                *state = Some(error);
+                Ok((format!("Error {status}\n").into(), Some("text/plain".to_owned())))
+            }
+            _ => Err(error),
+        });
         match content {
             Ok((content, content_type)) => {
                 let headers = &mut response.head.headers;

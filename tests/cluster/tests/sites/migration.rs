@@ -214,3 +214,25 @@ async fn only_a_site_on_an_accounts_own_port_can_have_a_teams_domain_and_no_site
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_protection_with_exempt_routes_covers_all_other_requests() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let world = World::start(&lab).await?;
+    let route = |name: &str, enabled: bool| json!({"name": name, "enabled": enabled, "when": {"path": {"prefix": format!("/{name}")}}, "action": {"pool": "app"}});
+    let spec = json!({
+        "domains": ["shop.test"], "virtual_servers": ["front"], "pool": "app",
+        "routes": [route("open", true), route("closed", true), route("off", false)],
+        "protections": [{"name": "staff", "allow_sources": ["192.0.2.0/24"], "except_routes": ["open", "off"]}],
+    });
+    let pool = json!({"name": "app", "spec": {"members": [member("app").await?]}});
+    world
+        .cluster
+        .apply(&json!({"pools": [pool], "sites": [{"name": "shop", "spec": spec}]}))
+        .await?;
+    for (path, status) in [("/open", 200), ("/closed", 403), ("/off", 403), ("/", 403)] {
+        let response = world.get("shop.test", path, "").await?;
+        ensure!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
+    }
+    Ok(())
+}

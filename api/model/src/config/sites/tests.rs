@@ -250,6 +250,7 @@ fn the_plan_warns_of_a_lost_protection_an_endless_maintenance_and_an_unused_pool
     assert_eq!(codes("protections", json!([])), ["protection_removed"]);
     assert_eq!(codes("protections", json!([{"name": "renamed", "deny": true}])), [""; 0]);
     assert_eq!(codes("maintenance", json!({})), ["sites_unreachable"]);
+    assert!(codes("virtual_servers", json!(["http"])).contains(&"sites_unreachable".to_owned()));
 
     let mut moved =
         with("routes", json!([{"name": "all", "action": {"respond": {"status": 204}}}]));
@@ -353,4 +354,54 @@ fn the_plan_warns_of_a_sites_default_cache_lifetime() {
         warning_codes(&base(), &applied(&base(), &shop, 2).unwrap()),
         ["cache_ignores_sessions"]
     );
+}
+
+#[test]
+fn the_plan_warns_of_a_new_route_that_takes_requests_from_a_protected_one() {
+    let with = |routes: &[(&str, &str)], named: &[&str]| {
+        let mut shop = site("shop", &["shop.test"], "https", true);
+        let spec = &mut shop["sites"][0]["spec"];
+        let route = |(name, path): &(&str, &str)| json!({"name": name, "when": {"path": {"prefix": path}}, "action": "stop"});
+        spec["routes"] = routes.iter().map(route).collect();
+        spec["protections"] =
+            json!([{"name": "staff", "allow_sources": ["10.0.0.0/8"], "routes": named}]);
+        shop
+    };
+    let admin = ("admin", "/admin");
+    let config = applied(&base(), &with(&[admin], &["admin"]), 2).unwrap();
+    for (routes, named, is_warned) in [
+        ([("new", "/admin/reports"), admin], &["admin"][..], true),
+        ([("new", "/admin/reports"), admin], &["admin", "new"], false),
+        ([("new", "/reports"), admin], &["admin"], false),
+        ([admin, ("new", "/")], &["admin"], false),
+    ] {
+        let codes = warning_codes(&config, &applied(&config, &with(&routes, named), 3).unwrap());
+        assert_eq!(
+            codes.contains(&"route_skips_protection".to_owned()),
+            is_warned,
+            "{routes:?} {named:?}"
+        );
+    }
+    let config = applied(&base(), &with(&[admin, ("root", "/")], &["admin"]), 2).unwrap();
+    let moved = applied(&config, &with(&[("root", "/"), admin], &["admin"]), 3).unwrap();
+    assert!(warning_codes(&config, &moved).contains(&"route_skips_protection".to_owned()));
+}
+
+#[test]
+fn the_plan_warns_of_passthrough_for_a_protected_site() {
+    let mut shop = site("shop", &["shop.test"], "https", true);
+    shop["sites"][0]["spec"]["protections"] = json!([{"name": "a", "deny": true}]);
+    let config = applied(&base(), &shop, 2).unwrap();
+    for (name, is_warned) in [("*.test", true), ("other.test", false)] {
+        let mut spec = json!(config.virtual_servers.get("https").unwrap().spec);
+        spec["tls_passthrough"] =
+            json!({"routes": [{"server_names": [name], "pool": shop["sites"][0]["spec"]["pool"]}]});
+        let next =
+            applied(&config, &json!({"virtual_servers": [{"name": "https", "spec": spec}]}), 3)
+                .unwrap();
+        assert_eq!(
+            warning_codes(&config, &next).contains(&"site_passed_through".to_owned()),
+            is_warned
+        );
+    }
 }

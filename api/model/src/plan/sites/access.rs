@@ -59,6 +59,32 @@ pub(super) fn removed_protections(old: &SiteSpec, site: &Resource<SiteSpec>) -> 
     Some(Warning::about("protection_removed", Kind::Site, &site.name, message))
 }
 
+/// Warns about protected sites whose TLS connections a virtual server passes through.
+pub(super) fn passed_through(
+    config: &Config,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let protected = config
+        .sites
+        .iter()
+        .filter(|it| !it.spec.protections.is_empty() || it.spec.client_auth.is_some());
+    let warnings = protected.filter_map(|site| {
+        let mut servers = config.servers_of(&site.spec).filter(|it| is_edited(Kind::Site, &site.name) || is_edited(Kind::VirtualServer, &it.name));
+        let domain = servers.find_map(|server| {
+            let names = || server.spec.tls_passthrough.iter().flat_map(|it| &it.routes).flat_map(|it| &it.server_names);
+            let covers = |name: &String, domain: &String| name == domain || name.strip_prefix('*').is_some_and(|it| domain.ends_with(it));
+            site.spec.domains.iter().find(|domain| names().any(|it| covers(it, domain)))
+        })?;
+        let message = message!(
+            "plan.site_passed_through",
+            "TLS connections for {domain} are passed through, so the site's protections and client_auth do not apply to them",
+            domain
+        );
+        Some(Warning::about("site_passed_through", Kind::Site, &site.name, message))
+    });
+    warnings.collect()
+}
+
 /// Warns about a site without protections that serves the domain and a pool of a protected site, on another port.
 pub(super) fn bypassing_sites(
     config: &Config,
@@ -141,8 +167,11 @@ pub(super) fn conflicting_allow_lists(site: &Resource<SiteSpec>) -> Option<Warni
 
 /// Whether `outer` certainly applies to all requests that `inner` applies to, in at least one of the routes that it names.
 fn includes(outer: &Protection, inner: &Protection) -> bool {
-    let has_route =
-        outer.routes.is_empty() || inner.routes.iter().any(|it| outer.routes.contains(it));
+    let has_route = match (&outer.routes[..], &inner.routes[..]) {
+        ([], []) => true,
+        ([], named) => named.iter().any(|it| !outer.except_routes.contains(it)),
+        (own, named) => named.iter().any(|it| own.contains(it)),
+    };
     has_route && outer.except.is_none() && covers(outer.when.as_ref(), inner.when.as_ref())
 }
 
@@ -267,7 +296,7 @@ pub(super) fn locked_out(config: &Config, is_edited: &dyn Fn(Kind, &str) -> bool
             rule.filters.basic_auth.as_ref().is_some_and(|it| it.credential_set != *set)
                 && (covers(rule.when.as_ref(), own.when.as_ref())
                     || own.except.is_none()
-                        && own.routes.is_empty()
+                        && !own.depends_on_routes()
                         && covers(own.when.as_ref(), rule.when.as_ref()))
         })?;
         let message = message!(

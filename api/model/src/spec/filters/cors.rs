@@ -19,6 +19,9 @@ pub struct Cors {
     /// `http://localhost:*` all ports, and `*` every origin.
     #[field(count = 1..=LIST_MAX_COUNT)]
     pub allow_origins: Vec<String>,
+    /// Whether `https://*.example.com` allows only direct subdomains, and not `https://a.b.example.com`.
+    #[field(since = MIGRATION)]
+    pub direct_subdomains_only: bool,
     /// Methods that preflight requests may ask for. If empty, any method is allowed.
     #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub allow_methods: Vec<String>,
@@ -68,6 +71,12 @@ impl<'a> OriginPattern<'a> {
             (_, Some(port)) => port,
         };
         (is_made_of(scheme, b"+-.") && is_host && is_port).then_some(Self { scheme, host, port })
+    }
+
+    /// Whether `origin` has more labels than the pattern.
+    pub fn is_deeper(self, origin: &str) -> bool {
+        origin.matches('.').count()
+            > self.scheme.matches('.').count() + self.host.matches('.').count()
     }
 
     /// Whether the value of an `Origin` header matches.

@@ -13,6 +13,10 @@ pub enum Algorithm {
     /// Hashes the request key configured in `consistent_hash`. It uses a Maglev lookup table that is identical on every
     /// node, so adding or removing a member remaps few of the other members' keys.
     ConsistentHash,
+    /// Selects the first member in the list that is below its `connection_limit`, so that as few members as possible are
+    /// in use. Weights are ignored, except for 0.
+    #[variant(since = MIGRATION)]
+    First,
     /// Selects the member with the fewest requests in flight relative to its weight.
     LeastConnections,
     /// Selects the member with the lowest product of latency and requests in flight, relative to its weight. Latency is

@@ -13,6 +13,10 @@ pub struct OutlierEjection {
     /// Number of consecutive failures that eject a member. Set to 0 to disable this check.
     #[field(default = 5, range = 0..=1_000)]
     pub consecutive_failures: u32,
+    /// Whether every response counts as a success, whatever its status. Only connection failures and timeouts then eject
+    /// a member.
+    #[field(since = MIGRATION)]
+    pub ignore_statuses: bool,
     /// Ejects a member whose success rate is this far below the pool's mean, in percent of the standard deviation. For
     /// example, 190 means 1.9 standard deviations. Set to 0 to disable this check.
     #[field(default = 190, range = 0..=1_000)]

@@ -38,6 +38,10 @@ pub struct Protection {
     /// `when` and `except` see the path as that route does. Each route must have a final action.
     #[field(omit_default, count = 0..=ROUTE_MAX_COUNT)]
     pub routes: Vec<String>,
+    /// Names of routes whose requests are exempt. The protection applies to all others, including routes that are added
+    /// later, and requests that no route serves. Each route must have a final action. Not allowed with `routes`.
+    #[field(omit_default, count = 0..=ROUTE_MAX_COUNT)]
+    pub except_routes: Vec<String>,
     /// Whether all matching requests get 403.
     #[field(omit_default)]
     pub deny: bool,
@@ -82,8 +86,13 @@ impl Protection {
 
     /// Whether it checks nothing.
     pub(crate) fn is_empty(&self) -> bool {
-        let Self { name, when, except, routes, .. } = self.clone();
-        *self == Self { name, when, except, routes, ..Self::default() }
+        let Self { name, when, except, routes, except_routes, .. } = self.clone();
+        *self == Self { name, when, except, routes, except_routes, ..Self::default() }
+    }
+
+    /// Whether it is evaluated with the routes, and not before all of them.
+    pub(crate) fn depends_on_routes(&self) -> bool {
+        !self.routes.is_empty() || !self.except_routes.is_empty()
     }
 
     /// Its filters.
@@ -142,28 +151,27 @@ impl Protection {
     /// `final_routes` are the names of the site's routes that have a final action.
     fn validate(&self, final_routes: &BTreeSet<&str>, errors: &mut FieldErrors) {
         self.filters().validate(errors);
-        super::require_distinct(errors, "routes", &self.routes);
-        for (i, name) in self.routes.iter().enumerate().take(ROUTE_MAX_COUNT) {
-            errors.within("routes", |errors| {
-                errors.require(
-                    final_routes.contains(name.as_str()),
-                    i,
-                    "unknown_reference",
-                    || {
-                        message!(
-                            "site.protected_route",
-                            "must name a route of this site that has a final action (got {name:?})",
-                            name
-                        )
-                    },
-                );
-            });
+        for (field, names) in [("routes", &self.routes), ("except_routes", &self.except_routes)] {
+            super::require_distinct(errors, field, names);
+            for (i, name) in names.iter().enumerate().take(ROUTE_MAX_COUNT) {
+                errors.within(field, |errors| {
+                    errors.require(final_routes.contains(name.as_str()), i, "unknown_reference", || {
+                        message!("site.protected_route", "must name a route of this site that has a final action (got {name:?})", name)
+                    });
+                });
+            }
         }
+        errors.require(
+            self.routes.is_empty() || self.except_routes.is_empty(),
+            "except_routes",
+            "conflict",
+            || message!("site.both_route_lists", "cannot be combined with routes"),
+        );
         if let Some(except) = &self.except {
             errors.within("except", |errors| except.validate(errors));
         }
         for (field, condition) in [("/when", &self.when), ("/except", &self.except)] {
-            let Some(condition) = condition.as_ref().filter(|_| self.routes.is_empty()) else {
+            let Some(condition) = condition.as_ref().filter(|_| !self.depends_on_routes()) else {
                 continue;
             };
             condition.visit(field, &mut |pointer, condition| {

@@ -1,9 +1,9 @@
 //! A site's protections, filters and routes as policy rules, so that one engine evaluates sites and policies.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-use super::{Protection, SiteSpec};
-use crate::spec::policy::{KeyPart, PolicyRule, PolicySpec};
+use super::{Protection, Route, SiteSpec};
+use crate::spec::policy::{Action, KeyPart, PolicyRule, PolicySpec};
 use crate::spec::pool::cgi::FastCgiSettings;
 
 /// The name of the rules that stand for a site's own `filters`. It is not valid as the name of a route.
@@ -27,7 +27,7 @@ pub enum RuleRole {
         /// Whether its condition is a list of `when` and the negation of `except`.
         has_exception: bool,
     },
-    /// A protection of the route that follows. It is evaluated in order, like a route.
+    /// A protection of the route that follows, or of the requests that are left. It is evaluated in order, like a route.
     RouteProtection,
     /// A route.
     Route {
@@ -45,14 +45,25 @@ impl SiteSpec {
         let everywhere = Protection::take_from(&mut filters, FILTERS_RULE);
         let mut protections: Vec<_> = self.protections.iter().collect();
         protections.sort_by_key(|it| (stage(it), &it.name));
+        let of_routes: Vec<_> = protections.extract_if(.., |it| it.depends_on_routes()).collect();
         let mut by_route = HashMap::<&str, Vec<&Protection>>::new();
-        for protection in &protections {
-            protection
+        let is_final = |it: &&Route| it.enabled && it.action != Action::Continue;
+        for protection in &of_routes {
+            let exempt: HashSet<_> = protection.except_routes.iter().collect();
+            let others = self
                 .routes
                 .iter()
-                .for_each(|it| by_route.entry(it).or_default().push(protection));
+                .filter(|_| !exempt.is_empty())
+                .filter(is_final)
+                .map(|it| &it.name);
+            for name in protection.routes.iter().chain(others.filter(|it| !exempt.contains(it))) {
+                by_route.entry(name).or_default().push(protection);
+            }
         }
-        protections.retain(|it| it.routes.is_empty());
+        // These protect the requests that no route serves.
+        let has_rest = !self.routes.iter().filter(is_final).any(|it| it.when.is_none());
+        let last = of_routes.iter().filter(|it| has_rest && !it.except_routes.is_empty());
+        let last = last.map(|it| (it.to_rule_for(None), RuleRole::RouteProtection));
         protections.extend(Some(&everywhere).filter(|it| !it.is_empty()));
         let protections = protections.into_iter().map(|protection| {
             let mut rule = protection.to_rule();
@@ -75,7 +86,7 @@ impl SiteSpec {
             };
             Vec::from_iter(protections).into_iter().chain([(rule, role)])
         });
-        let (rules, roles) = protections.chain(own).chain(routes).unzip();
+        let (rules, roles) = protections.chain(own).chain(routes).chain(last).unzip();
         SiteRules { policy: PolicySpec::new(rules), roles }
     }
 }

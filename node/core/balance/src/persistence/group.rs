@@ -49,7 +49,13 @@ impl Pool {
             let theirs = other.member(other.index_of(key)?)?;
             let members = || self.members().iter();
             let has_same_address = || {
-                members().find(|it| it.socket.is_none() && it.address.ip() == theirs.address.ip())
+                let mut all = members()
+                    .filter(|it| it.socket.is_none() && it.address.ip() == theirs.address.ip());
+                // Among several instances on one host, the first would get all clients.
+                let first = all.next();
+                first
+                    .filter(|_| all.next().is_none())
+                    .or_else(|| members().find(|it| it.address == theirs.address))
             };
             let ours = members().find(|it| it.name == theirs.name).or_else(has_same_address)?;
             self.keeps(ours.key(), now_ms).then(|| ours.key())

@@ -47,9 +47,9 @@ const WITHHELD: &[&str] = &[
     "sec-websocket-",
     "trailer",
 ];
-/// Headers that Ballast verifies or generates. The service gets the same values as the member.
+/// Headers that Ballast or a rule verifies or generates. The service gets the same values as the member.
 const AS_FORWARDED: &[&str] =
-    &["cdn-loop", "traceparent", "tracestate", "via", "x-client-", "x-request-id"];
+    &["cdn-loop", "ssl-client-", "traceparent", "tracestate", "via", "x-client-", "x-request-id"];
 
 /// Asks a pool about every request.
 #[derive(Debug)]

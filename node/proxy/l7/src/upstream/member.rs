@@ -204,11 +204,13 @@ impl WorkerMember {
         if !self.pool.observes() {
             return;
         }
+        let is_ignored =
+            || self.pool.spec().outlier_ejection.as_ref().is_some_and(|it| it.ignore_statuses);
         let attempt = Attempt {
             worker: worker.index,
             took_us: worker.clock.now_us().saturating_sub(begin_us),
             // A gateway error that the member passes on also counts as a failure.
-            failed: status.is_none_or(|status| matches!(status, 502..=504)),
+            failed: status.is_none_or(|status| matches!(status, 502..=504) && !is_ignored()),
             now_ms: worker.clock.coarse_unix_ms(),
         };
         if let Some(reason) = self.pool.observe(&self.member, attempt) {

@@ -274,3 +274,18 @@ fn ejected_members_are_not_chosen_until_their_time_is_over() {
         assert_eq!(pool.pick(&mut picker.state, &later).unwrap().index, 1);
     }
 }
+
+#[test]
+fn first_fills_each_member_before_it_uses_the_next_and_never_a_backup() {
+    let mut spec = PoolSpec { algorithm: Algorithm::First, ..grouped(&[1, 0, 1], 1) };
+    spec.members.iter_mut().for_each(|it| it.connection_limit = Some(1));
+    let (pool, mut picker) = (compile(spec), Picker::new(1));
+    let mut held = Vec::new();
+    for expected in [0, 2] {
+        assert_eq!(picker.pick(&pool), Ok(expected));
+        held.push(pool.members()[expected as usize].state.begin(0).unwrap());
+    }
+    assert_eq!(picker.pick(&pool), Err(NoMember::AllBusy));
+    held.clear();
+    assert_eq!(who_serves(&pool), [0]);
+}

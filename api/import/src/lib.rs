@@ -46,8 +46,9 @@ use crate::context::Context;
 pub use crate::files::{INPUT_MAX_BYTES, MemorySource, Source};
 pub use crate::language::Language;
 pub use crate::nginx::snippet;
+pub use crate::policy::for_encoded_path;
 pub use crate::report::{Entry, Outcome, Remark, Report, Summary};
-pub use crate::x509::certificate_covers;
+pub use crate::x509::{certificate_covers, has_version_1_crl};
 
 /// A product whose configuration can be imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

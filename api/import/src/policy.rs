@@ -18,6 +18,7 @@ pub(crate) use actions::{Edit, Side, Url, describe_escaping, edit_header};
 pub(crate) use cond::{Cond, Pattern, StreamTest};
 pub(crate) use expr::{Expr, Field, Part, without_query};
 pub(crate) use lower::server_name;
+pub use paths::for_encoded_path;
 pub(crate) use paths::{has_parameters, on_sent_path};
 pub(crate) use request::Request;
 pub(crate) use rules::{Rules, Step, denial};

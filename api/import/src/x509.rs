@@ -65,6 +65,14 @@ pub fn certificate_covers(pem: &str, name: &str) -> bool {
     of_pem(pem).is_some_and(|it| it.covers(name))
 }
 
+/// Whether `pem` has a CRL of version 1, which Ballast cannot read. OpenSSL writes those unless it has a `crlnumber`.
+pub fn has_version_1_crl(pem: &str) -> bool {
+    let mut blocks = x509_parser::pem::Pem::iter_from_buffer(pem.as_bytes()).map_while(Result::ok);
+    blocks.any(|it| {
+        x509_parser::parse_x509_crl(&it.contents).is_ok_and(|it| it.1.version().is_none())
+    })
+}
+
 fn of_pem(pem: &str) -> Option<Leaf> {
     let body = pem.split_once("BEGIN CERTIFICATE-----")?.1.split('-').next()?;
     Some(Leaf::parse(&STANDARD.decode(body.split_whitespace().collect::<String>()).ok()?))

@@ -1,6 +1,6 @@
 //! Makes the pool of a backend.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ const WITH_VALUE: &str = "addr agent-addr agent-inter agent-port agent-send alpn
     proto proxy-v2-options redir resolve-* resolvers rise slowstart sni socks4 source ssl-m*-ver tcp-ut track verify \
     verifyhost weight ws hash-key guid";
 /// Options that are converted, or that make no difference.
-const KNOWN: &str = "agent-check agent-inter agent-port agent-send alpn backup ca-file check check-send-proxy check-sni \
+const KNOWN: &str = "addr agent-check agent-inter agent-port agent-send alpn backup ca-file check check-send-proxy check-sni \
     check-ssl ciphers ciphersuites cookie crt curves disabled downinter enabled error-limit fall fastinter force-tlsv1* guid \
     id init-addr inter max-reuse maxconn maxqueue no-sslv3 no-tls* no-ssl-reuse observe on-error on-marked-down pool-* port proto \
     resolve-opts resolve-prefer resolvers rise send-proxy send-proxy-v2 slowstart sni source ssl ssl-m*-ver tcp-ut tfo track \
@@ -94,7 +94,10 @@ pub(super) fn servers<'a>(cx: &mut Context<'_>, backend: &Proxy<'a>) -> Vec<Serv
                 None if is_in(KNOWN, option) => drop(options.insert(option, value)),
                 None => {
                     options.insert(option, value);
-                    cx.differs(line.id, note!("The parameter `{}` is left out.", option));
+                    let why = note!("The parameter `{}` is left out.", option);
+                    let is_visible =
+                        is_in("minconn namespace non-stick on-marked-up redir socks4", option);
+                    cx.differs(line.id, if is_visible { why.visible() } else { why });
                 }
             }
         }
@@ -161,14 +164,20 @@ fn spec<'a>(
     let monitors = checks::monitors(cx, config, backend, servers);
     let shared = monitors.iter().find(|it| !it.is_empty());
     let keeps_one = limits::has_one_key(backend);
+    let mut partners = Vec::new();
     if let Some(table) = limits::shared_table(cx, config, backend) {
         spec["persistence_table"]["group"] = cx.resources.shared_name(&table).into();
+        partners = config.backend(&table).map(|it| self::servers(cx, it)).unwrap_or_default();
     }
-    let is_ordered = keeps_one || backend.last("balance").is_some_and(|it| it.arg(0) == "first");
-    let has_backups = servers.iter().any(|it| it.has("backup"));
+    let partners = numbered(&partners);
+    let mut servers = numbered(servers);
+    if spec["algorithm"] == "first" {
+        servers.sort_by_key(|it| it.0);
+    }
+    let has_backups = servers.iter().any(|it| it.2.has("backup"));
     let uses_all_backups = backend.option(cx, "allbackups").is_some();
     let mut backup_priority = 100_u64;
-    for (i, server) in servers.iter().enumerate() {
+    for &(id, i, server) in &servers {
         let member = member(cx, config, server, default_port);
         let Some(mut member) = cx.settle(server.line.id, member) else { continue };
         member.spec["weight"] =
@@ -186,22 +195,49 @@ fn spec<'a>(
             // HAProxy uses one backup at a time.
             backup_priority = if uses_all_backups { 99 } else { backup_priority.saturating_sub(1) };
         }
-        if has_backups || is_ordered {
-            let own = 100 + if is_ordered { servers.len() - 1 - i } else { 0 };
+        if has_backups || keeps_one {
+            let own = 100 + if keeps_one { servers.len() - 1 - i } else { 0 };
             member.spec["priority"] =
                 if server.has("backup") { json!(backup_priority) } else { json!(own) };
         }
         opt_out(server, &spec, &mut member);
         member.set_monitors(&monitors[i], shared);
         member.spec[crate::output::ORIGIN] = json!(server.line.id.0);
-        member.add_to(cx, &mut spec, Some(server.line.arg(0)));
+        // HAProxy pairs the servers of a shared table by name and then by ID. Ballast pairs them by name.
+        cx.spend(partners.len());
+        let named = partners.iter().find(|it| it.2.line.arg(0) == server.line.arg(0));
+        let partner = named.or_else(|| partners.iter().find(|it| it.0 == id));
+        member.add_to(cx, &mut spec, Some(partner.map_or(server, |it| it.2).line.arg(0)));
     }
-    if has_backups || is_ordered {
+    if has_backups || keeps_one {
         spec["priority_min_members"] = json!(1);
-        spec["failback"] = json!(keeps_one.then_some(false));
+        // Nothing keeps the clients on a server with `non-stick`.
+        let stays = keeps_one && servers.iter().skip(1).any(|it| !it.2.has("non-stick"));
+        spec["failback"] = json!(stays.then_some(false));
+        if stays && backend.option(cx, "redispatch").is_some() && spec["outlier_ejection"].is_null()
+        {
+            // A retry never reaches the standby, so failed connections must cause the failover.
+            spec["outlier_ejection"] = json!({
+                "consecutive_failures": 3, "ignore_statuses": is_http.then_some(true), "success_rate_deviations_percent": 0,
+                "max_ejected_percent": 100,
+            });
+            let why = note!(
+                "The next member takes over after three failed connections, which are not retried there."
+            );
+            cx.differs(backend.section.id, why.visible());
+        }
     }
     spec["monitors"] = json!(shared);
     spec
+}
+
+/// Each server with its ID and its position. One without an `id` gets the lowest that is free.
+fn numbered<'s, 'a>(servers: &'s [Server<'a>]) -> Vec<(u64, usize, &'s Server<'a>)> {
+    let declared = |it: &Server<'_>| it.get("id")?.parse::<u64>().ok();
+    let taken: BTreeSet<_> = servers.iter().filter_map(declared).collect();
+    let mut free = (1..).filter(|it| !taken.contains(it));
+    let all = servers.iter().enumerate();
+    all.map(|(at, it)| (declared(it).or_else(|| free.next()).unwrap_or_default(), at, it)).collect()
 }
 
 /// Exempts a member from the settings of the pool that its server does not have.
@@ -306,8 +342,8 @@ fn balance(cx: &mut Context<'_>, backend: &Proxy<'_>, spec: &mut Value) {
         .remove(0);
     let hash = |key: Value| Ok(("consistent_hash", key));
     let result = match call.name.as_str() {
-        // The members of `first` get priorities.
-        "roundrobin" | "static-rr" | "first" | "" => return cx.converted(line.id),
+        "roundrobin" | "static-rr" | "" => return cx.converted(line.id),
+        "first" => Ok(("first", Value::Null)),
         "leastconn" => Ok(("least_connections", Value::Null)),
         "random" => Ok((if call.arg(0) == "1" { "random" } else { "p2c" }, Value::Null)),
         "source" | "src" => Ok(("source_hash", Value::Null)),
@@ -453,6 +489,8 @@ fn server_settings(
     }
     if first("observe").is_some() {
         spec["outlier_ejection"] = json!({ "consecutive_failures": first("error-limit").and_then(|it| it.parse().ok()).unwrap_or(10), "max_ejected_percent": 100 });
+        spec["outlier_ejection"]["ignore_statuses"] =
+            json!((first("observe") == Some("layer4")).then_some(true));
     }
     let lengths: Option<Vec<u64>> =
         servers.iter().map(|it| it.get("maxqueue")?.parse().ok().filter(|it| *it > 0)).collect();

@@ -28,7 +28,10 @@ pub(super) fn monitors<'a>(
         let own = match server.get("track") {
             _ if !cx.spend(backend.lines.len()) => None,
             Some(name) => tracking_monitor(cx, config, backend, (server, name), &mut tracked),
-            None if server.has("check") => monitor(cx, config, backend, server, server.get("port")),
+            None if server.has("check") => {
+                require_own_address(cx, server, server);
+                monitor(cx, config, backend, server, server.get("port"))
+            }
             None => None,
         };
         own.into_iter()
@@ -36,6 +39,19 @@ pub(super) fn monitors<'a>(
             .collect()
     };
     servers.iter().map(of_server).collect()
+}
+
+/// Reports a server whose state depends on the check of another address.
+fn require_own_address(cx: &mut Context<'_>, own: &Server<'_>, checked: &Server<'_>) {
+    let address = checked.get("addr").unwrap_or(checked.host());
+    if address != own.host() {
+        let why = note!(
+            "Monitors probe the member's own address, {}, instead of {}. If it does not respond on the check's port, the member is down.",
+            own.host(),
+            address
+        );
+        cx.unconverted(own.line.id, why.affects("health-check").affects("failover"));
+    }
 }
 
 fn agent(cx: &mut Context<'_>, backend: &Proxy<'_>, server: &Server<'_>) -> String {
@@ -66,15 +82,7 @@ fn tracking_monitor<'a>(
     });
     let (other, tracked) =
         cx.settle(own.line.id, found.ok_or_else(|| undefined(name).affects("health-check")))?;
-    if own.host() != tracked.host() {
-        cx.differs(
-            own.line.id,
-            note!("Monitors probe the member's own address.")
-                .visible()
-                .affects("health-check")
-                .affects("failover"),
-        );
-    }
+    require_own_address(cx, own, tracked);
     let port =
         if own.port() == tracked.port() { tracked.get("port") } else { Some(tracked.check_port()) };
     monitor(cx, config, other, tracked, port)

@@ -413,7 +413,15 @@ fn rate_limits(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
         // nginx limits a request only once.
         return;
     }
-    for line in pass.scope.list(&["limit_req"]) {
+    // nginx counts a refused request in no zone. Here, one client must not use up a limit that all clients share.
+    let mut lines = pass.scope.list(&["limit_req"]);
+    lines.sort_by_cached_key(|line| {
+        let zone = zone(cx, pass, "limit_req_zone", line.parameter("zone").unwrap_or_default());
+        zone.is_ok_and(|it| {
+            !it.arg(0).contains('$') || is_in("$server_name $host $server_port", it.arg(0))
+        })
+    });
+    for line in lines {
         let result = rate_limit(cx, rules, pass, line);
         cx.settle(line.id, result);
     }
@@ -458,8 +466,11 @@ fn rate_limit(
             note!("Requests within the burst are forwarded at once, as with `nodelay`.").visible(),
         );
     }
-    let uses = pass.server.block.descendants().into_iter().filter(|it| it.name() == "limit_req");
+    let all: Vec<_> = pass.config.top.own("server").flat_map(Directive::descendants).collect();
+    cx.spend(all.len() / 8);
+    let uses = all.into_iter().filter(|it| it.name() == "limit_req");
     if uses
+        .chain(pass.config.top.own("limit_req"))
         .filter(|it| it.parameter("zone") == Some(name))
         .any(|it| it.parameter("burst") != line.parameter("burst"))
     {
@@ -493,10 +504,24 @@ fn single_value(key: &Expr) -> Expr {
     if values.len() == 1 { values.remove(0) } else { key.clone() }
 }
 
-/// `limit_conn`, which becomes a limit of the whole virtual server. The highest one applies.
+/// `limit_conn`, which becomes a limit of the whole virtual server, unless that would affect other requests. The highest
+/// one applies.
 pub(super) fn connection_limits(cx: &mut Context<'_>, pass: &Pass<'_, '_>, spec: &mut Value) {
     let own = pass.server.block.descendants().into_iter().filter(|it| it.name() == "limit_conn");
-    for line in pass.config.top.own("limit_conn").chain(own) {
+    let is_limited = |block: &Directive| block.all("limit_conn").next().is_some();
+    let is_whole = |server: &Directive| {
+        is_limited(server)
+            || server.all("location").next().is_some() && server.all("location").all(is_limited)
+    };
+    let mut servers = pass.config.top.own("server");
+    let own: Vec<_> = own.collect();
+    let is_partial = pass.config.is_http
+        && !own.is_empty()
+        && !servers.all(|it| cx.spend(it.children().len()) && is_whole(it));
+    for line in own.iter().filter(|_| is_partial) {
+        cx.unconverted(line.id, note!("Ballast limits connections only for a whole port, which would also affect other locations and sites. To do that, set the virtual server's `source_limits`."));
+    }
+    for line in pass.config.top.own("limit_conn").chain(own.into_iter().filter(|_| !is_partial)) {
         let key = zone(cx, pass, "limit_conn_zone", line.arg(0))
             .map(|it| single_value(&pass.expand(cx, it.arg(0))));
         let limit = key.and_then(|key| Ok((key, number::<u64>(line.arg(1))?)));

@@ -146,6 +146,9 @@ pub(super) fn internal_locations(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> V
                 continue;
             }
             location.all("add_header").for_each(|it| cx.unconverted(it.id, why.clone().visible()));
+            for limit in location.all("limit_rate") {
+                cx.unconverted(limit.id, note!("A file that is sent with X-Accel-Redirect has the bandwidth limit of the request's own location."));
+            }
             cx.converted(line.id);
             allow_directory(cx, root.trim_end_matches('/'));
             push(&mut list, json!({ "prefix": prefix, "root": root.trim_end_matches('/') }));

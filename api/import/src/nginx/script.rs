@@ -165,6 +165,9 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
                 pass.scope = pass.scope.enter(cx, block);
             }
             let result = match line.name() {
+                "set" if line.arg(0) == "$limit_rate" => {
+                    Err(crate::note::no_equivalent("set $limit_rate"))
+                }
                 "set" => assign(cx, &mut self.pass, line, cond),
                 "if" if within.is_none() => self.branch(cx, line),
                 "rewrite" => self.rewrite(cx, line, cond, pass),

@@ -28,7 +28,7 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
     let notes = [
         rare_unless(proxies, note!("Ballast passes the member's Server and Date headers on, and adds no Server header of its own.").visible().affects("response-header:server")),
         rare_unless(proxies, note!("Where the original sets none, Ballast's timeouts apply: 3 seconds to connect to a member, 10 seconds for the request headers, and 1 hour for an idle WebSocket.")),
-        rare_unless(has("error_page"), note!("An error page gets the response headers of the request's location, and not those of its own.").visible()),
+        rare_unless(has("error_page"), note!("An error page gets the response headers of the request's location, and not those of its own. It keeps the headers of an intercepted response.").visible()),
         rare_unless(has("internal"), note!("X-Accel-Redirect works only for `internal` prefix locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible()),
         rare_unless(has("if") && has("try_files"), note!("An `if` that only sets variables does not turn off `try_files` or the settings of an earlier `if`, as it does in nginx.").visible()),
         note!("Request headers with underscores in their names reach the members, unless they could be mistaken for one that a rule sets.").rare().affects("request-header:*_*"),
@@ -258,7 +258,12 @@ fn of_block(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> Val
 fn bandwidth(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
     let mut bytes = |name| {
         let line = scope.peek(name)?;
-        cx.settle(line.id, size(line.arg(0))).filter(|it| *it > 0)
+        let bytes = if line.arg(0).contains('$') {
+            Err(crate::note::no_equivalent(line.arg(0)))
+        } else {
+            size(line.arg(0))
+        };
+        cx.settle(line.id, bytes).filter(|it| *it > 0)
     };
     let (rate, after) = (bytes("limit_rate"), bytes("limit_rate_after"));
     json!(rate.map(|it| json!({ "download_bytes_per_s": it.max(1_024), "after_bytes": after })))

@@ -194,6 +194,12 @@ fn connections(
             .flat_map(|it| it.args())
             .filter_map(|it| it.strip_prefix("http_")?.parse().ok())
             .collect();
+        if let Some(line) = line.filter(|_| statuses.iter().any(|it| *it > 404)) {
+            cx.differs(
+                line.id,
+                note!("These statuses cause a retry, but do not count toward `max_fails`."),
+            );
+        }
         let causes = [
             ("connect_failure", has("error") || has("timeout")),
             ("reset_before_response", has("error")),
@@ -291,6 +297,15 @@ fn servers(cx: &mut Context<'_>, config: &Config<'_>, block: &Directive, spec: &
     }
     if has_backups {
         spec["priority_min_members"] = json!(1);
+        for line in
+            lines.iter().filter(|it| !it.has("backup") && it.parameter("max_conns").is_some())
+        {
+            cx.differs(
+                line.id,
+                note!("Requests above `max_conns` wait for a member, and do not go to the backup.")
+                    .visible(),
+            );
+        }
     }
     let failures = lines
         .first()
@@ -303,9 +318,9 @@ fn servers(cx: &mut Context<'_>, config: &Config<'_>, block: &Directive, spec: &
         let ms = ejection_ms.clamp(100, 86_400_000);
         spec["outlier_ejection"] = json!({
             "consecutive_failures": failures.min(1_000), "base_ejection_ms": ms, "max_ejection_ms": ms,
-            "max_ejected_percent": 100, "success_rate_deviations_percent": 0,
+            "max_ejected_percent": 100, "success_rate_deviations_percent": 0, "ignore_statuses": config.is_http.then_some(true),
         });
-        cx.differs(block.id, note!("Responses with 502, 503 or 504 also count as failures of a member, and the last available member is never ejected.").visible());
+        cx.differs(block.id, note!("The last available member is never ejected."));
     }
 }
 

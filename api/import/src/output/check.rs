@@ -98,7 +98,9 @@ fn take_out(
     let mut length = path.len();
     if is_rule && path[3] == "protections" {
         let mut protection = json!({ "name": whole["name"], "deny": true, ORIGIN: id.0 });
-        for selector in ["routes", "when"].into_iter().filter(|it| path.get(5) != Some(it)) {
+        for selector in
+            ["routes", "except_routes", "when"].into_iter().filter(|it| path.get(5) != Some(it))
+        {
             crate::address::merge(&mut protection, json!({ selector: whole[selector] }));
         }
         *whole = protection;

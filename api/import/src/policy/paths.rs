@@ -84,7 +84,7 @@ pub(super) fn is_ambiguous(text: &str) -> bool {
 }
 
 /// A regular expression for the normalized path that matches what `pattern` matches in the decoded one.
-pub(super) fn for_encoded_path(pattern: &str) -> String {
+pub fn for_encoded_path(pattern: &str) -> String {
     let (mut out, mut chars) = (String::new(), pattern.chars());
     while let Some(c) = chars.next() {
         let mut encodings = Vec::new();

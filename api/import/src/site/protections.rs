@@ -16,7 +16,7 @@ use crate::output::{Names, ORIGIN};
 
 const FILTERS: [&str; 3] = ["basic_auth", "forward_auth", "waf"];
 /// Most routes that one protection can name.
-const ROUTE_MAX_COUNT: usize = 256;
+pub(super) const ROUTE_MAX_COUNT: usize = 256;
 
 /// A protection, before it has a name.
 struct Check {
@@ -31,7 +31,10 @@ struct Check {
 
 pub(super) fn extract(cx: &mut Context<'_>, spec: &mut Value) {
     let Value::Array(mut routes) = spec["routes"].take() else { return };
-    let has_error_pages = routes.iter().any(|it| !it["filters"]["error_pages"].is_null());
+    // A protection refuses a request before the error pages of its route are known.
+    let mut pages = routes.iter().flat_map(|it| items(&it["filters"]["error_pages"]["pages"]));
+    let has_error_pages =
+        pages.any(|it| it["statuses"].is_null() || items(&it["statuses"]).contains(&json!(403)));
     let (mut checks, mut allow_lists) = (Vec::<Check>::new(), HashSet::new());
     // Later allow lists come first, because they stop being routes that a protection can name.
     for at in (0..routes.len()).rev().filter(|_| !has_error_pages) {
@@ -59,8 +62,18 @@ pub(super) fn extract(cx: &mut Context<'_>, spec: &mut Value) {
     let final_count =
         routes.iter().filter(|it| !it["action"].is_null()).count() - allow_lists.len();
     let (mut names, mut protections) = (Names::default(), Vec::new());
+    let rewrites = routes
+        .iter()
+        .any(|it| !it["rewrite"]["path"].is_null() || !it["rewrite"]["query"].is_null());
     for Check { at, field, settings, when, routes: named } in checks {
-        let is_everywhere = when.is_null() && named.len() == final_count;
+        // Without a list, it also covers the routes that are added later. Its condition must not depend on a route.
+        let reads_variable = items(&settings)
+            .iter()
+            .flat_map(|it| items(&it["key"]))
+            .any(|it| !it["variable"].is_null());
+        let is_everywhere = !reads_variable
+            && named.len() == final_count
+            && (when.is_null() || !rewrites && is_of_request(&when));
         for chunk in named.chunks(if is_everywhere { usize::MAX } else { ROUTE_MAX_COUNT }) {
             let name = names.unique(&field.replace('_', "-"));
             let mut protection =
@@ -90,7 +103,8 @@ fn covering(
     skipped: &HashSet<usize>,
 ) -> Check {
     let includes = |all: &[Value], some: &[Value]| some.iter().all(|it| all.contains(it));
-    let (mut named, mut replacements, mut is_implied) = (Vec::new(), Vec::new(), true);
+    // `implied` is the part of `when` that all named routes test themselves.
+    let (mut named, mut replacements, mut implied) = (Vec::new(), Vec::new(), when.to_vec());
     let first = at + usize::from(field == "allow_sources");
     for (i, route) in routes.iter().enumerate().skip(first).take_while(|_| cx.spend(5)) {
         let (own, filters) = (conjuncts(&route["when"]), &route["filters"]);
@@ -104,16 +118,17 @@ fn covering(
         }
         if route["rematch"] != true && !replacements.iter().any(|it| includes(own, it)) {
             named.push(route["name"].clone());
-            is_implied &= includes(own, when);
+            implied.retain(|it| own.contains(it));
         }
         if includes(when, own) {
             break;
         }
     }
-    let when = match when {
-        _ if is_implied => Value::Null,
+    let rest: Vec<_> = when.iter().filter(|it| !implied.contains(it)).collect();
+    let when = match rest[..] {
+        [] => Value::Null,
         [only] => only.clone(),
-        _ => json!({ "all": when }),
+        _ => json!({ "all": rest }),
     };
     Check { at, field, settings: settings.clone(), when, routes: named }
 }
@@ -141,6 +156,15 @@ fn allow_list(route: &Value) -> Option<(&Value, Vec<Value>)> {
     let all = conjuncts(&route["when"]);
     let list = all.iter().find(|it| refuses && it["not"]["source"].is_array())?;
     Some((&list["not"]["source"], all.iter().filter(|it| *it != list).cloned().collect()))
+}
+
+/// Whether a condition tests only what no route can change, apart from the path.
+fn is_of_request(when: &Value) -> bool {
+    when.as_object().into_iter().flatten().all(|(key, value)| match key.as_str() {
+        "all" | "any" => items(value).iter().all(is_of_request),
+        "not" => is_of_request(value),
+        key => ["path", "method", "source", "scheme"].contains(&key),
+    })
 }
 
 fn conjuncts(when: &Value) -> &[Value] {

@@ -26,6 +26,7 @@ pub(super) fn move_up(spec: &mut Value) {
     }
     join_equal(&mut routes, &spec["protections"]);
     share_request_headers(&mut routes);
+    list_exceptions(spec, &routes);
     choose_pool(spec, &mut routes);
     routes.retain(|it| !has_only(it, &[]));
     spec["routes"] = json!((!routes.is_empty()).then_some(routes));
@@ -90,6 +91,34 @@ fn share_request_headers(routes: &mut Vec<Value>) {
     routes.iter().filter_map(|it| it["name"].as_str()).for_each(|it| drop(names.unique(it)));
     let name = names.unique("proxy-headers");
     routes.insert(0, json!({ "name": name, "request_headers": { "set": shared }, ORIGIN: origin }));
+}
+
+/// Lets the protections of the route for all other requests list their exceptions, so that new routes inherit them.
+fn list_exceptions(spec: &mut Value, routes: &[Value]) {
+    let Some(last) = routes.last().filter(|it| it["when"].is_null()) else { return };
+    for protection in
+        spec.get_mut("protections").and_then(Value::as_array_mut).into_iter().flatten()
+    {
+        let named = items(&protection["routes"]);
+        let others: Vec<_> = routes
+            .iter()
+            .filter(|it| !it["action"].is_null() && !named.contains(&it["name"]))
+            .collect();
+        // nginx runs `return` before its access checks, so such a location says nothing about the server's.
+        let responds = |it: &&Value| {
+            it["action"]["respond"].is_object() || it["action"]["redirect"].is_object()
+        };
+        let is_inherited = named.contains(&last["name"])
+            || !named.is_empty()
+                && protection["when"].is_null()
+                && responds(&last)
+                && others.iter().all(responds);
+        let others: Vec<_> = others.iter().map(|it| it["name"].clone()).collect();
+        if is_inherited && (1..=super::protections::ROUTE_MAX_COUNT).contains(&others.len()) {
+            take(protection, &["routes"]);
+            protection["except_routes"] = others.into();
+        }
+    }
 }
 
 /// Makes the pool of a last route without a condition the site's pool.

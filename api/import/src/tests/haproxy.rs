@@ -260,11 +260,7 @@ fn http_restrictions_behind_a_tcp_frontend_are_not_lost() {
 
 #[test]
 fn a_key_that_all_clients_share_keeps_one_member_active() {
-    for (lines, failback) in [
-        ("stick on dst", json!(false)),
-        ("stick on int(1)", json!(false)),
-        ("balance first", json!(null)),
-    ] {
+    for lines in ["stick on dst", "stick on int(1)"] {
         let text = format!(
             "listen a :3306\n stick-table type ip size 1\n {lines}\n server a 192.0.2.1:1\n server b 192.0.2.2:1"
         );
@@ -283,7 +279,7 @@ fn a_key_that_all_clients_share_keeps_one_member_active() {
                 &pool["failback"],
                 &resource(&imported, "virtual_servers", "a")["spec"]["persistence"]
             ),
-            (&failback, &json!(null))
+            (&json!(false), &json!(null))
         );
     }
 }
@@ -291,11 +287,30 @@ fn a_key_that_all_clients_share_keeps_one_member_active() {
 #[test]
 fn pools_that_share_a_table_are_in_one_persistence_group() {
     let text = "listen a :1\n stick-table type ip size 9\n stick on src\n server a 192.0.2.1:1\n\
-        listen b :2\n stick on src table a\n server a 192.0.2.1:2";
+        listen b :2\n stick on src table a\n server tls 192.0.2.1:2";
     let imported = convert(Product::Haproxy, text);
     assert_eq!(lines(&imported, Outcome::Unconverted), [0; 0]);
     let group = |pool| &resource(&imported, "pools", pool)["spec"]["persistence_table"]["group"];
     assert!(group("a").is_string() && group("a") == group("b"), "{} {}", group("a"), group("b"));
+    assert_eq!(resource(&imported, "pools", "b")["spec"]["members"][0]["name"], "a");
+}
+
+#[test]
+fn balance_first_fills_servers_in_the_order_of_their_ids() {
+    let text = "listen a :1\n balance first\n server x 192.0.2.1:1 id 3\n server y 192.0.2.2:1 id 1\n server z 192.0.2.3:1";
+    let imported = convert(Product::Haproxy, text);
+    let pool = &resource(&imported, "pools", "a")["spec"];
+    assert_eq!(
+        (&pool["algorithm"], [0, 1, 2].map(|it| &pool["members"][it]["name"])),
+        (&json!("first"), [&json!("y"), &json!("z"), &json!("x")])
+    );
+}
+
+#[test]
+fn a_check_of_another_address_is_not_converted() {
+    let text = "listen a :1\n server x 192.0.2.1:1 check addr 192.0.2.1\n server y 192.0.2.2:1 check addr 192.0.2.9\n \
+        server z 192.0.2.3:1 track x";
+    assert_eq!(lines(&convert(Product::Haproxy, text), Outcome::Unconverted), [3, 4]);
 }
 
 #[test]
@@ -336,4 +351,19 @@ fn hdr_cnt_counts_values_and_fhdr_cnt_lines() {
     ] {
         assert_eq!(is_match(pattern, value), expected, "{value}");
     }
+}
+
+#[test]
+fn one_active_member_follows_redispatch_and_non_stick() {
+    let pool = |option: &str, parameter: &str| {
+        let text = format!(
+            "listen a :1\n stick-table type ip size 1\n stick on dst\n {option}\n server a 192.0.2.1:1\n server b 192.0.2.2:1 backup {parameter}"
+        );
+        let spec = resource(&convert(Product::Haproxy, &text), "pools", "a")["spec"].clone();
+        (spec["failback"] != false, spec["outlier_ejection"].is_object())
+    };
+    assert_eq!(
+        [pool("", ""), pool("option redispatch", ""), pool("", "non-stick")],
+        [(false, false), (false, true), (true, false)]
+    );
 }

@@ -28,11 +28,13 @@ fn rules(imported: &Imported) -> &[Value] {
 fn assert_protected(imported: &Imported, text: &str) {
     let protections =
         resource(imported, "sites", "default")["spec"]["protections"].as_array().unwrap();
-    let mut names = protections
-        .iter()
-        .filter(|it| it["basic_auth"].is_object())
-        .flat_map(|it| it["routes"].as_array().unwrap());
-    assert!(names.any(|it| *it == rule(imported, text)["name"]), "{}", imported.yaml);
+    let name = &rule(imported, text)["name"];
+    let covers = |it: &Value| match it["except_routes"].as_array() {
+        Some(exempt) => !exempt.contains(name),
+        None => it["routes"].as_array().unwrap().contains(name),
+    };
+    let mut passwords = protections.iter().filter(|it| it["basic_auth"].is_object());
+    assert!(passwords.any(covers), "{}", imported.yaml);
 }
 
 /// The first rule whose JSON contains the text.

@@ -122,7 +122,7 @@ fn a_protection_covers_exactly_the_locations_that_inherit_it() {
     let imported = server(
         "PASSWORD location /open { auth_basic off; PROXY } location /a { PROXY } location / { PROXY }",
     );
-    assert_eq!(site(&imported, "default")["protections"][0]["routes"], json!(["a", "root"]));
+    assert_eq!(site(&imported, "default")["protections"][0]["except_routes"], json!(["open"]));
     let imported = server("PASSWORD location /a { PROXY } location / { PROXY }");
     assert_eq!(site(&imported, "default")["protections"][0]["routes"], Value::Null);
 }
@@ -134,7 +134,7 @@ fn a_protection_that_is_not_valid_denies_its_routes() {
     let imported = convert(Product::Nginx, text);
     assert_eq!(
         site(&imported, "default")["protections"],
-        json!([{ "name": "rate-limits", "deny": true, "routes": ["a"] }])
+        json!([{ "name": "rate-limits", "deny": true, "except_routes": ["root"] }])
     );
     assert_eq!(imported.report.summary.denied, 1);
 }
@@ -277,4 +277,66 @@ fn backends_with_one_stick_table_share_persistence() {
     for name in ["a", "b"] {
         assert_eq!(resource(&imported, "pools", name)["spec"]["persistence_table"]["group"], "a");
     }
+}
+
+#[test]
+fn a_connection_limit_is_not_widened_to_other_locations_or_sites() {
+    let limit = "limit_conn c 1;";
+    for (server, location, other, is_converted) in
+        [("", limit, "", false), (limit, "", "", false), (limit, "", limit, true)]
+    {
+        let text = format!(
+            "limit_conn_zone $binary_remote_addr zone=c:1m;
+            server {{ server_name a.test; {server} location / {{ return 200; }} location /dl {{ {location} return 200; }} }}
+            server {{ server_name b.test; {other} return 200; }}"
+        );
+        let imported = convert(Product::Nginx, &text);
+        let limits = &resource(&imported, "virtual_servers", "http-80")["spec"]["source_limits"];
+        assert_eq!(
+            (limits.is_object(), lines(&imported, Outcome::Unconverted).contains(&2)),
+            (is_converted, !is_converted)
+        );
+    }
+}
+
+#[test]
+fn a_protection_of_all_routes_also_covers_routes_that_are_added_later() {
+    let text = "userlist u\n user ann password $1$12345678$aaaaaaaaaaaaaaaaaaaaaa\nfrontend f\n mode http\n bind :80\n \
+        acl shop hdr(host) -i shop.test\n http-request auth if shop { path_beg /ops } !{ http_auth(u) }\n \
+        use_backend cart if shop { path_beg /cart }\n use_backend web if shop\n\
+        backend cart\n mode http\n server a 192.0.2.1:80\nbackend web\n mode http\n server a 192.0.2.2:80";
+    let imported = convert(Product::Haproxy, text);
+    let protection = &site(&imported, "shop.test")["protections"][0];
+    assert!(protection["when"].is_object() && protection["routes"].is_null(), "{protection}");
+}
+
+#[test]
+fn the_access_rules_of_a_server_cover_new_routes_whatever_its_other_locations_do() {
+    for text in [
+        "allow 10.0.0.0/8; deny all; location / { PROXY } error_page 502 /50x.html; location = /50x.html { root /srv; }",
+        "PASSWORD location / { return 404; } location /app { PROXY }",
+    ] {
+        let imported = server(text);
+        let protections = &site(&imported, "default")["protections"];
+        assert!(
+            protections[0].is_object() && protections[0]["routes"].is_null(),
+            "{}",
+            imported.yaml
+        );
+    }
+    let imported = server(
+        "location /a { satisfy any; allow 10.0.0.0/8; deny all; PASSWORD PROXY } location / { PROXY }",
+    );
+    let when = &site(&imported, "default")["protections"][0]["when"];
+    assert_eq!(*when, json!({"not": {"source": ["10.0.0.0/8"]}}), "{}", imported.yaml);
+}
+
+#[test]
+fn the_limit_of_a_client_comes_before_a_shared_one_and_a_key_is_set_before_it_is_read() {
+    let text = "limit_req_zone $binary_remote_addr zone=one:1m rate=1r/m; limit_req_zone $server_name zone=all:1m rate=5r/m;
+        server { server_name a.test; limit_req zone=all; limit_req zone=one; location / { proxy_pass http://192.0.2.1; } }";
+    let imported = convert(Product::Nginx, text);
+    let protections = &site(&imported, "a.test")["protections"];
+    assert_eq!(protections[0]["rate_limits"][0]["key"], json!(["address"]), "{}", imported.yaml);
+    assert!(protections[1]["routes"].is_array(), "{}", imported.yaml);
 }

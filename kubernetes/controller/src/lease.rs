@@ -84,11 +84,13 @@ impl Election {
         if seen.0 != lease.metadata.resource_version {
             *seen = (lease.metadata.resource_version.clone(), Instant::now());
         }
+        let is_expired = seen.1.elapsed().as_secs() >= DURATION_S.into();
+        health.send_modify(|it| it.is_lease_vacant = is_expired);
         let may_lead =
             match lease.spec.and_then(|it| it.holder_identity).filter(|it| !it.is_empty()) {
                 // Another replica may be able to reach Ballast.
                 Some(holder) if holder == self.identity => health.borrow().is_ballast_usable,
-                Some(_) if seen.1.elapsed().as_secs() < DURATION_S.into() => false,
+                Some(_) if !is_expired => false,
                 _ => health.borrow().problem().is_none(),
             };
         if !may_lead {

@@ -119,6 +119,8 @@ fn read(status: &ClusterStatus, before: &Problems) -> Problems {
             "virtual_server_unserved" | "site_unserved" | "pool_empty" | "pool_disabled" => {
                 continue;
             }
+            // The translation names the Secret that is at fault.
+            "site_without_certificate" => continue,
             "group_unowned" => {
                 "no Ballast node can hold the address; see `ballastctl status`".into()
             }

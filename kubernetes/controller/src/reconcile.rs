@@ -26,7 +26,7 @@ pub(crate) struct Reconciler {
     reports: watch::Sender<Report>,
     health: health::Shared,
     failure: Option<String>,
-    /// Since when the leader has been unable to read Ballast's status.
+    /// Since when the leader, or without one this standby, has been unable to read Ballast's status.
     unseen_since: Option<Instant>,
 }
 
@@ -74,8 +74,14 @@ impl Reconciler {
     async fn stand_by(&mut self) -> ! {
         loop {
             let result = self.observed.borrow_and_update().clone();
+            // A leader that cannot reach Ballast steps down. If no replica can, the standbys must say so.
+            let is_unseen = result.is_err() && self.health.borrow().is_lease_vacant;
+            let (since, is_failing) =
+                (self.unseen_since.unwrap_or_else(Instant::now), result.is_err());
+            self.unseen_since = is_unseen.then_some(since);
             self.publish(result.map(|_| Report::default()));
-            self.changed().await;
+            let pause = if is_failing { RETRY_INTERVAL } else { RESYNC_INTERVAL };
+            let _due = timeout_at(Instant::now() + pause, self.changed()).await;
         }
     }
 

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cluster::items;
+use crate::ingress::DEFAULT_CERTIFICATE;
 use crate::{CONTROLLER, Cluster, Id, Kind, Memory, Output, Settings, translate};
 
 /// The kinds of object that a check reads.
@@ -84,9 +85,16 @@ pub fn check(
         .find(|(kind, it)| *kind == Kind::IngressClass && it["metadata"]["name"] == class);
     let is_default = !is_complete
         || own.is_some_and(|it| it.1["metadata"]["annotations"][objects::IS_DEFAULT] == "true");
-    objects.retain(|it| it.0 != Kind::IngressClass);
-    let metadata =
+    let mut metadata =
         json!({"name": class, "annotations": {objects::IS_DEFAULT: is_default.to_string()}});
+    // The Ingresses will get the default certificate of Ballast's class.
+    let mut classes = objects.iter().filter(|it| it.0 == Kind::IngressClass);
+    if let Some(secret) =
+        classes.find_map(|it| it.1["metadata"]["annotations"].get(DEFAULT_CERTIFICATE))
+    {
+        metadata["annotations"][DEFAULT_CERTIFICATE] = secret.clone();
+    }
+    objects.retain(|it| it.0 != Kind::IngressClass);
     objects.push((
         Kind::IngressClass,
         json!({"metadata": metadata, "spec": {"controller": CONTROLLER}}),

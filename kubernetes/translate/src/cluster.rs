@@ -142,7 +142,14 @@ impl<S: DeserializeOwned> Object<S> {
     fn read(id: Id, mut object: Value) -> serde_json::Result<Self> {
         remove_nulls(&mut object);
         if let Some(data) = object.get_mut("data").and_then(Value::as_object_mut) {
-            data.retain(|key, value| is_needed(id.kind, key, value.as_str().unwrap_or_default()));
+            // The keys of a Secret stay, because they can be the users of an `auth-map`.
+            data.retain(|key, value| {
+                let is_needed = is_needed(id.kind, key, value.as_str().unwrap_or_default());
+                if !is_needed {
+                    *value = "".into();
+                }
+                is_needed || id.kind == Kind::Secret
+            });
         }
         let mut metadata = Metadata::deserialize(&object["metadata"])?;
         metadata.annotations.remove("kubectl.kubernetes.io/last-applied-configuration");

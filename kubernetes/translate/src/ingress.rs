@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::annotations::PREFIX;
 pub use self::snippets::Conversions;
+pub(crate) use self::tls::DEFAULT as DEFAULT_CERTIFICATE;
 use crate::addresses::{self, Claim};
 use crate::cluster::{Object, oldest_first};
 use crate::objects::{Ingress, IngressClass};
@@ -115,10 +116,12 @@ fn serve<'a>(
     };
     let routes: Vec<_> = hosts.values().filter_map(|it| tls::passthrough(cx, it)).collect();
     let needs_https = !routes.is_empty() || ingresses.iter().any(|it| !it.spec.tls.is_empty());
-    let https = tls::with_default(cx, class, shared, needs_https).map(|certificates| {
-        let passthrough = (!routes.is_empty()).then(|| json!({ "routes": routes }));
-        ("https", 443, json!({"certificates": certificates, "tls_passthrough": passthrough}))
-    });
+    let default = tls::standard(cx, class);
+    let https =
+        tls::with_default(cx, class, (default.as_ref(), shared), needs_https).map(|certificates| {
+            let passthrough = (!routes.is_empty()).then(|| json!({ "routes": routes }));
+            ("https", 443, json!({"certificates": certificates, "tls_passthrough": passthrough}))
+        });
     let (mut fault, mut servers, mut broken) = (None, Vec::new(), Vec::new());
     for (protocol, port, mut server) in [("http", 80, json!({}))].into_iter().chain(https) {
         // As in ingress-nginx, applications can trust the first address.
@@ -132,8 +135,9 @@ fn serve<'a>(
         fault = fault.or(cx.put_server(&class.id, protocol, server, "PortUnavailable").err());
         servers.extend(cx.server(&class.id, protocol));
     }
-    for site in
-        hosts::sites(cx, &hosts, servers.len() == 2).into_iter().filter(|_| !servers.is_empty())
+    for site in hosts::sites(cx, &hosts, default.as_ref(), servers.len() == 2)
+        .into_iter()
+        .filter(|_| !servers.is_empty())
     {
         cx.put_site((&class.id, None), site, &servers, &mut broken);
     }

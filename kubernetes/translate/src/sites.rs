@@ -47,9 +47,21 @@ impl<'a> Context<'a> {
         // Hosts have no underscores.
         let label = hosts[0].replace('*', "_");
         let label = if label.is_empty() { "_default" } else { &label };
-        let name = self.name(owner, &port.map_or(label.to_owned(), |it| format!("{it}-{label}")));
+        // The host comes early, because lists show only the start of a long name.
+        let rest = local_name(owner, &port.map(|it| it.to_string()).unwrap_or_default());
+        let name = unique_name(&format!("{}_{label}_{rest}", self.settings.name));
         let (mut lists, key) = (Lists::default(), (List::Sites, name));
         let sources: Vec<_> = rules.iter().map(|it| (it.source, it.number[0])).collect();
+        // Other namespaces cannot use up the room that the host's own needs.
+        let own = rules.iter().filter(|it| it.source.namespace == source.namespace);
+        for mut protection in own.flat_map(|it| it.protections.clone()) {
+            remove_nulls(&mut protection);
+            if lists.protections.len() < PROTECTION_MAX_COUNT
+                && lists.protections.iter().all(|it| it.0 != protection)
+            {
+                lists.protections.push((protection, Vec::new()));
+            }
+        }
         for rule in rules {
             let (id, number) = (rule.source, rule.number[0]);
             if let Err(why) = self.add_rule(&mut lists, rule) {
@@ -154,6 +166,7 @@ impl Lists {
         if self.routes.is_empty() {
             self.routes.push(to_route("not-found", std::iter::empty(), respond(404)));
         }
+        self.protections.retain(|it| !it.1.is_empty());
         let protections =
             self.protections.into_iter().zip(1..).map(|((mut it, routes), number)| {
                 let mut fields = it.as_object().into_iter().flatten().map(|it| it.0);

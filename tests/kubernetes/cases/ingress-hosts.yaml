@@ -71,6 +71,20 @@ IngressClientCertificates:
         - {host: alias.a.test, sni: alias.a.test, status: 403}
         - {host: broken.a.test, sni: broken.a.test, status: 403}
         - {host: open.a.test, sni: open.a.test, backend: infra-backend-v2}
+    - ingresses:
+        asks:
+          host: asks.a.test
+          annotations:
+            auth-tls-secret: client
+            auth-tls-verify-client: optional
+            auth-url: http://infra-backend-v3.gateway-conformance-infra.svc:8080/check
+    - defaults: {to: Ingress/asks, host: asks.a.test, sni: asks.a.test, trust: Secret/server, status: 403, backend: infra-backend-v3}
+    - requests:
+        - headers: {X-Echo-Status: "403", ssl-client-verify: SUCCESS, ssl-client-subject-dn: CN=admin}
+          received: {host: &service "infra-backend-v3.gateway-conformance-infra.svc:8080", path: /check, headers: {ssl-client-verify: NONE, ssl-client-subject-dn: null}}
+        - certificate: Secret/client
+          headers: {X-Echo-Status: "403"}
+          received: {host: *service, path: /check, headers: {ssl-client-verify: SUCCESS, ssl-client-subject-dn: CN=client}}
 
 CostlyRegularExpressionsAffectOnlyTheirIngress:
   profiles: [ballast]
@@ -144,8 +158,8 @@ IngressAnnotationValuesThatNginxAccepts:
           annotations: {rewrite-target: /$2, custom-headers: headers, enable-cors: "true", cors-expose-headers: "*"}
         root: {host: root.test, annotations: {app-root: "/ui/#/home"}}
         wildcard: {host: "*.w.test"}
-        guarded: {host: sso.test, annotations: {auth-url: "https://$host/sso/check", auth-signin: "https://$host/in?board=main"}}
         verifier: {host: sso.test, paths: {/sso: "infra-backend-v3:8080"}, annotations: {rewrite-target: /verify}}
+        guarded: {host: sso.test, annotations: {auth-url: "https://$host/sso/check", auth-signin: "https://$host/in?board=main"}}
         moved: {host: moved.test, annotations: {permanent-redirect: "https://example.org$request_uri"}}
         either: {host: either.test, annotations: {auth-type: basic, auth-secret: users, satisfy: any, whitelist-source-range: 0.0.0.0/0}}
         exempt: {host: exempt.test, annotations: {limit-rpm: "1", limit-burst-multiplier: "1", limit-whitelist: 0.0.0.0/0}}
@@ -178,6 +192,34 @@ IngressAnnotationValuesThatNginxAccepts:
     - checked: {of: Ingress, verdict: works}
     - members: {of: kubernetes_gateway-conformance-infra_infra-backend-v1_service_8080-http1, prefix: infra-backend-v1-}
 
+IngressPathsMatchTheDecodedPath:
+  profiles: [ballast]
+  level: core
+  steps:
+    - ingresses:
+        open: {annotations: {enable-cors: "true", cors-allow-origin: "https://*.o.test"}}
+        closed:
+          type: ImplementationSpecific
+          paths: {/büro: &one "infra-backend-v1:8080", /my docs/: *one, /a+b: *one}
+          annotations: {whitelist-source-range: 203.0.113.0/24}
+        regex-open: {host: regex.test}
+        regex:
+          host: regex.test
+          type: ImplementationSpecific
+          paths: {/büro: *one, '/my\sdocs': *one}
+          annotations: {use-regex: "true", whitelist-source-range: 203.0.113.0/24}
+    - defaults: {to: Ingress/open, host: example.org, status: 403}
+    - requests:
+        - {path: /b%C3%BCro}
+        - {path: /b%c3%bcro/x}
+        - {path: /my%20docs/x}
+        - {path: /a+b}
+        - {path: /a%2Bb}
+        - {host: regex.test, path: /b%C3%BCro}
+        - {host: regex.test, path: /my%20docs}
+        - {status: 200, headers: {Origin: "https://a.o.test"}, response_headers: {Access-Control-Allow-Origin: "https://a.o.test"}}
+        - {status: 200, headers: {Origin: "https://a.b.o.test"}, response_headers: {Access-Control-Allow-Origin: null}}
+
 SnippetsAffectOnlyTheirIngressAndBypassNoAccessControl:
   profiles: [ballast]
   level: core
@@ -201,4 +243,4 @@ SnippetsAffectOnlyTheirIngressAndBypassNoAccessControl:
     - checked: {of: Ingress/jump, verdict: works}
     - checked: {of: Ingress/files, verdict: refused}
     - checked: {of: Ingress/tests-files, verdict: refused}
-    - checked: {of: Ingress/bypass, verdict: differs}
+    - checked: {of: Ingress/bypass, verdict: refused}

@@ -44,6 +44,24 @@ impl Options<'_> {
             .extend((!limits.is_empty()).then(|| json!({"rate_limits": limits, "except": exempt})));
     }
 
+    /// Whether its annotations admit clients that `allow` and `deny` in a snippet refuse, or the other way around.
+    pub(super) fn overrides_address_lists(&self) -> bool {
+        self.get("allowlist-source-range").or(self.get("whitelist-source-range")).is_some()
+            || self.get("satisfy") == Some("any") && !self.authentication.is_empty()
+    }
+
+    /// Whether it decides who gets in. Rate limits and snippets that only edit headers do not.
+    pub(super) fn controls_access(&self) -> bool {
+        let mut statements = self.statements.iter().chain(self.server_snippet.iter().flatten());
+        self.is_closed
+            || !self.authentication.is_empty()
+            || !self.fields["filters"]["lua"].is_null()
+            || self.protections.iter().any(|it| it["rate_limits"].is_null() || self.has_filter())
+            || statements.any(|it| {
+                it.block.is_some() || ["deny", "internal", "return"].contains(&it.word(0))
+            })
+    }
+
     /// Whether some clients may be refused.
     pub(super) fn may_restrict(&self) -> bool {
         self.is_closed

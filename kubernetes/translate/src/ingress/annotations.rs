@@ -21,6 +21,8 @@ use crate::{Context, Fault, Id, Kind, hosts};
 pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 /// Browsers keep no cookie for longer.
 const COOKIE_MAX_S: u32 = 400 * 86_400;
+/// Replaces the limit of the class. JSON clients can still read it exactly.
+const UNLIMITED_BYTES: u64 = 1 << 50;
 /// Names a RouteFilter.
 const FILTER: &str = "ballast.lb/route-filter";
 
@@ -65,7 +67,14 @@ pub(super) fn read<'a>(cx: &mut Context<'_>, ingress: &'a Object<Ingress>) -> Op
             let why = format!("{key} or its value is not supported; it may restrict access");
             options.close(cx, Fault("UnsupportedAnnotation", why));
         } else {
-            let why = format!("{key} or its value is not supported; it is ignored");
+            let why = match name {
+                "custom-http-errors" => "needs default-backend, and statuses from 400 to 599",
+                "enable-cors" => {
+                    "must be true or false, and each cors-allow-origin must have the form SCHEME://HOST"
+                }
+                _ => "or its value is not supported",
+            };
+            let why = format!("{key} {why}; it is ignored");
             cx.warn(&ingress.id, Fault("UnsupportedAnnotation", why));
         }
     }
@@ -150,6 +159,10 @@ impl<'a> Options<'a> {
         (self.flag("from-to-www-redirect") == Some(true) && hosts::is_exact(host)).then_some(other)
     }
 
+    pub(super) fn has_filter(&self) -> bool {
+        self.ingress.metadata.annotations.contains_key(FILTER)
+    }
+
     /// Whether only the importer can convert its paths.
     pub(super) fn needs_nginx(&self) -> bool {
         let is_simple = |target: &str| {
@@ -201,7 +214,7 @@ impl<'a> Options<'a> {
                     self.id(),
                     Fault(
                         "UnsupportedValue",
-                        format!("custom-headers is ignored: {id} does not exist"),
+                        format!("custom-headers is ignored: {}", auth::missing(&id, "")),
                     ),
                 ),
             }
@@ -234,7 +247,8 @@ impl<'a> Options<'a> {
         let has_variables = value.contains('$');
         match name {
             "proxy-body-size" => {
-                self.fields["body_max_bytes"] = Some(size_bytes(value)?).filter(|it| *it > 0).into();
+                self.fields["body_max_bytes"] =
+                    Some(size_bytes(value)?).filter(|it| *it > 0).unwrap_or(UNLIMITED_BYTES).into();
             }
             "proxy-connect-timeout" => self.pool["connect_timeout_ms"] = ms?.min(60_000).into(),
             "proxy-send-timeout" => self.fields["timeouts"]["body_idle_timeout_ms"] = ms?.into(),
@@ -374,6 +388,7 @@ impl<'a> Options<'a> {
         Some(json!({
             // Browsers ignore credentials together with `*`.
             "allow_credentials": origins.is_some() && self.flag("cors-allow-credentials") != Some(false),
+            "direct_subdomains_only": origins.iter().flatten().any(|it| it.contains("*.")).then_some(true),
             "allow_origins": origins.unwrap_or_else(|| vec!["*"]),
             "allow_methods": limited("cors-allow-methods"),
             "allow_headers": limited("cors-allow-headers"),

@@ -1,6 +1,7 @@
 //! Basic and external authentication, as ingress-nginx annotates them.
 
 use ballast_import::snippet::{self, Statement};
+use ballast_model::spec::credential_set::HashScheme;
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use serde_json::{Value, json};
@@ -38,6 +39,10 @@ pub(super) fn protections(
     if let Some(url) = options.get("auth-url") {
         all.push(json!({"forward_auth": external(cx, options, url)?}));
     }
+    if all.len() > 1 && options.get("satisfy") == Some("any") {
+        let why = "satisfy: any is not supported with both auth-type and auth-url; clients must pass both";
+        cx.refuse(options.id(), invalid(why));
+    }
     Ok(all)
 }
 
@@ -45,6 +50,17 @@ pub(super) fn protections(
 pub(super) fn object(options: &Options<'_>, kind: Kind, annotation: &str) -> Id {
     let (namespace, name) = (&options.id().namespace, options.get(annotation).unwrap_or_default());
     Id::new(kind, namespace, name.trim_start_matches(&format!("{namespace}/")))
+}
+
+/// Why the result of [`object`] cannot be used.
+pub(super) fn missing(id: &Id, or_else: &str) -> String {
+    match id.name.contains('/') {
+        true => format!(
+            "{:?} {} must be in the namespace of the Ingress, {}",
+            id.kind, id.name, id.namespace
+        ),
+        false => format!("{id} does not exist{or_else}"),
+    }
 }
 
 /// Removes the `proxy_set_header` statements that have this value, and returns their headers.
@@ -58,14 +74,24 @@ fn basic(cx: &mut Context<'_>, options: &mut Options<'_>) -> Result<Value, Fault
     let id = object(options, Kind::Secret, "auth-secret");
     let (htpasswd, part, needed) = if options.get("auth-secret-type") == Some("auth-map") {
         let users = cx.cluster.data.get(&id).into_iter().flat_map(|it| it.spec.data.keys());
-        let lines =
-            users.filter_map(|user| Some(format!("{user}:{}", cx.secret_text(&id, user)?.trim())));
-        (lines.reduce(|all, line| format!("{all}\n{line}")), "map", "password hashes")
+        let users = users.map(|user| (user, cx.secret_text(&id, user).unwrap_or_default()));
+        let (usable, others): (Vec<_>, Vec<_>) =
+            users.partition(|it| HashScheme::of(it.1.trim()).is_ok());
+        if !others.is_empty() && !usable.is_empty() {
+            let names: Vec<_> = others.iter().take(10).map(|it| it.0.as_str()).collect();
+            let why = format!(
+                "these users in {id} cannot sign in, because their hash is not supported: {}; create it with htpasswd -nB",
+                names.join(", ")
+            );
+            cx.refuse(options.id(), invalid(why));
+        }
+        let lines = usable.iter().map(|(user, hash)| format!("{user}:{}", hash.trim()));
+        (lines.reduce(|all, line| format!("{all}\n{line}")), "map", "supported password hashes")
     } else {
         (cx.secret_text(&id, "auth"), "", "key auth")
     };
     let htpasswd =
-        htpasswd.ok_or_else(|| invalid(format!("{id} does not exist, or has no {needed}")))?;
+        htpasswd.ok_or_else(|| invalid(missing(&id, &format!(", or has no {needed}"))))?;
     let set = cx
         .put(List::CredentialSets, &id, part, json!({ "htpasswd": htpasswd }))
         .map_err(invalid)?;
@@ -85,7 +111,7 @@ fn basic(cx: &mut Context<'_>, options: &mut Options<'_>) -> Result<Value, Fault
 
 fn external(cx: &mut Context<'_>, options: &mut Options<'_>, url: &str) -> Result<Value, Fault> {
     let mut filter = service(cx, options, url)?;
-    filter["headers"] = headers(cx, options)?;
+    (filter["headers"], filter["timeout_ms"]) = (headers(cx, options)?, 60_000.into());
     let listed = options.get("auth-response-headers").into_iter().flat_map(|it| it.split(','));
     // Ballast passes the service's cookies to the client, and they mean nothing in a request.
     let listed =
@@ -129,10 +155,10 @@ fn service(cx: &mut Context<'_>, options: &Options<'_>, url: &str) -> Result<Val
     }
     let (id, plain) = (options.id(), json!({"protocol": "http1"}));
     let pool = match (scheme, backends::in_cluster(cx, id, host, port)) {
-        ("http", Some(backend)) => cx.pool(backend?, "http1", plain)?,
+        ("http", Some(backend)) => backends::named_pool(cx, id, backend?, "http1", plain)?,
         // ingress-nginx does not verify the service either.
         ("https", Some(backend)) => {
-            cx.pool(backend?, "https", json!({"tls": {"verify": false}}))?
+            backends::named_pool(cx, id, backend?, "https", json!({"tls": {"verify": false}}))?
         }
         ("http", None) if !cx.settings.refuses_external_names => {
             backends::remote(cx, (id, "auth"), (host, port), plain)?
@@ -220,8 +246,7 @@ fn headers(cx: &Context<'_>, options: &Options<'_>) -> Result<Value, Fault> {
     }
     if options.get("auth-proxy-set-headers").is_some() {
         let id = object(options, Kind::ConfigMap, "auth-proxy-set-headers");
-        let map =
-            cx.cluster.data.get(&id).ok_or_else(|| invalid(format!("{id} does not exist")))?;
+        let map = cx.cluster.data.get(&id).ok_or_else(|| invalid(missing(&id, "")))?;
         list.extend(map.spec.data.clone());
     }
     let snippet = snippet::parse(&options.author, options.get("auth-snippet").unwrap_or_default());

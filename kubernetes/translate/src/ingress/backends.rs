@@ -28,7 +28,10 @@ pub(super) fn of_ingress(
     };
     let Some(external) = cx.cluster.services.get(&id).filter(|it| it.spec.r#type == "ExternalName")
     else {
-        return cx.pool(cx.backend(&id, is_wanted)?, &variant, spec);
+        let backend = cx
+            .backend(&id, is_wanted)
+            .or_else(|fault| cx.backend(&id, |it| is_target(it, wanted.number)).map_err(|_| fault));
+        return cx.pool(backend?, &variant, spec);
     };
     let missing = |why: &str| Fault("BackendNotFound", format!("{id} {why}"));
     if cx.settings.refuses_external_names {
@@ -42,12 +45,38 @@ pub(super) fn of_ingress(
     let port = port.ok_or_else(|| missing("has no such port"))?;
     let host = external.spec.external_name.trim_end_matches('.');
     match in_cluster(cx, ingress, host, port) {
-        // Ingresses of the Service's own namespace may have the same name.
-        Some(backend) if !settings.is_null() => {
-            cx.pool(backend?, &format!("{variant}_{}", ingress.namespace), spec)
+        Some(backend) => named_pool(cx, ingress, backend?, &variant, spec),
+        None => {
+            let pool = remote(cx, (&id, &format!("{port}-{variant}")), (host, port), spec)?;
+            if host.split('.').nth(3) == Some("svc") {
+                let why = format!(
+                    "{id} names a pod, which works only if the Ballast nodes use the cluster's DNS"
+                );
+                cx.warn(ingress, Fault("UnsupportedValue", why));
+            }
+            cx.report_problems(&(List::Pools, pool.clone()), ingress);
+            Ok(pool)
         }
-        Some(backend) => cx.pool(backend?, &variant, spec),
-        None => remote(cx, (&id, &format!("{port}-{variant}")), (host, port), spec),
+    }
+}
+
+/// ingress-nginx also accepts the number of a `targetPort`.
+fn is_target(port: &Port, number: u16) -> bool {
+    port.protocol == "TCP" && port.target_port == number
+}
+
+/// The pool for the result of [`in_cluster`]. Another namespace gets its own, so that its timeouts eject no pods for the
+/// Service's owner.
+pub(super) fn named_pool(
+    cx: &mut Context<'_>,
+    ingress: &Id,
+    backend: Backend<'_>,
+    variant: &str,
+    spec: Value,
+) -> Result<String, Fault> {
+    match backend.service.id.namespace == ingress.namespace {
+        true => cx.pool(backend, variant, spec),
+        false => cx.pool(backend, &format!("{variant}_{}", ingress.namespace), spec),
     }
 }
 
@@ -64,16 +93,25 @@ pub(super) fn in_cluster<'a>(
             .filter(|it| cx.cluster.services.contains_key(it))?,
         _ => return None,
     };
-    Some(cx.backend(&id, |it| it.port == port && it.protocol == "TCP").and_then(|backend| {
-        // No ReferenceGrant covers this reference, and its requests would have the identity `ingress`.
-        if backend.mesh.is_some() && id.namespace != ingress.namespace {
-            return Err(Fault(
-                "RefNotPermitted",
-                format!("{id} is a mesh service in another namespace"),
-            ));
-        }
-        Ok(backend)
-    }))
+    if cx.cluster.services.get(&id).is_some_and(|it| it.spec.r#type == "ExternalName") {
+        let why = format!("{host} is an ExternalName Service; use the host that it names");
+        return Some(Err(Fault("BackendNotFound", why)));
+    }
+    let backend = cx.backend(&id, |it| it.port == port && it.protocol == "TCP");
+    Some(
+        backend
+            .or_else(|fault| cx.backend(&id, |it| is_target(it, port)).map_err(|_| fault))
+            .and_then(|backend| {
+                // No ReferenceGrant covers this reference, and its requests would have the identity `ingress`.
+                if backend.mesh.is_some() && id.namespace != ingress.namespace {
+                    return Err(Fault(
+                        "RefNotPermitted",
+                        format!("{id} is a mesh service in another namespace"),
+                    ));
+                }
+                Ok(backend)
+            }),
+    )
 }
 
 /// A pool for a host outside the cluster.

@@ -33,6 +33,11 @@ impl<'o, 'a> Host<'o, 'a> {
         self.ingresses[0].id().namespace == options.id().namespace
     }
 
+    /// Why the other namespaces cannot decide for the whole host.
+    pub(super) fn not_owned(&self) -> String {
+        format!("the host's oldest Ingress, {}, is in another namespace", self.ingresses[0].id())
+    }
+
     /// The Ingresses that may decide for the whole host.
     pub(super) fn owners(&self) -> impl Iterator<Item = &'o Options<'a>> {
         self.ingresses.iter().copied().filter(|it| self.is_owned_by(it))
@@ -63,16 +68,34 @@ pub(super) fn group<'o, 'a>(cx: &mut Context<'a>, all: &'o [Options<'a>]) -> Hos
             }
         }
     }
+    for host in hosts
+        .values_mut()
+        .filter(|it| !it.name.is_empty() && !it.paths.iter().any(Path::is_fallback))
+    {
+        host.paths.extend(Path::redirecting(host.ingresses[0], host.name));
+    }
     for path in canaries.into_values() {
         let why = format!("no other Ingress in this namespace serves {}{}", path.host, path.text);
         cx.refuse(path.options.id(), Fault("NoMainIngress", why));
     }
+    report_left_behind(cx, all, &hosts);
     // A name that has its own rules is never an alias.
     let mut names: BTreeSet<_> = hosts.keys().copied().collect();
     for options in mains {
         let first = options.ingress.spec.rules.first();
         let Some(host) = first.and_then(|it| hosts.get_mut(&it.host[..])) else { continue };
+        if !host.is_owned_by(options) && options.aliases().next().is_some() {
+            cx.refuse(
+                options.id(),
+                Fault("Conflict", format!("server-alias is ignored, because {}", host.not_owned())),
+            );
+            continue;
+        }
         let room = ALIAS_MAX_COUNT - host.aliases.len();
+        let lost = options
+            .aliases()
+            .filter(|it| names.contains(it) && *it != host.name && !host.aliases.contains(it));
+        lost.for_each(|it| report_taken(cx, options, "server-alias", it));
         host.aliases.extend(options.aliases().filter(|it| names.insert(it)).take(room));
     }
     hosts
@@ -82,19 +105,22 @@ pub(super) fn group<'o, 'a>(cx: &mut Context<'a>, all: &'o [Options<'a>]) -> Hos
 pub(super) fn sites<'a>(
     cx: &mut Context<'a>,
     hosts: &Hosts<'_, 'a>,
+    certificate: Option<&tls::Standard>,
     has_https: bool,
 ) -> Vec<Site<'a>> {
     let default = hosts.get("").and_then(|it| it.paths.iter().find(|it| it.is_fallback()));
     let mut sites: Vec<Site<'a>> = Vec::new();
     for host in hosts.values() {
         let mut spec = json!({});
-        let is_secured = tls::site(host, &mut spec);
+        let secured = tls::site(cx, (host, certificate), &mut spec);
         let access = tls::client_auth(cx, host, &mut spec);
-        let redirects = |path: &Path<'_, '_>| path.redirects(is_secured, access.is_asked);
+        let redirects = |path: &Path<'_, '_>| {
+            path.redirects(secured.contains(&path.options.id().namespace[..]), access.is_asked)
+        };
         let redirects_all = has_https && !host.paths.is_empty() && host.paths.iter().all(redirects);
         spec["redirect_to_https"] = redirects_all.into();
-        let mut cookies = host.ingresses.iter().map(|it| &it.cookie);
-        spec["persistence_cookie"] = json!(cookies.find(|it| !it.is_null()));
+        spec["persistence_cookie"] = cookie(cx, host);
+        report_unshared(cx, host);
         // The default site comes first, because its name is empty.
         let mut rules = deeper_hosts(host, sites.first().filter(|it| it.hosts[0].is_empty()));
         rules.extend(access.rules.iter().cloned().chain(app_root(host)));
@@ -107,7 +133,13 @@ pub(super) fn sites<'a>(
     let mut names: BTreeSet<_> = sites.iter().flat_map(|it| &it.hosts).cloned().collect();
     for host in hosts.values() {
         for options in &host.ingresses {
-            let other = options.www_name(host.name).filter(|it| names.insert(it.clone()));
+            let other = options.www_name(host.name);
+            let taken =
+                other.as_deref().and_then(|it| hosts.get(it)).filter(|it| !it.is_owned_by(options));
+            taken
+                .into_iter()
+                .for_each(|it| report_taken(cx, options, "from-to-www-redirect", it.name));
+            let other = other.filter(|it| names.insert(it.clone()));
             sites.extend(other.map(|name| {
                 let fields = json!({"action": {"redirect": {"status": 308, "host": host.name}}});
                 let spec = json!({"redirect_to_https": false, "certificates": options.certificates_for(&name)});
@@ -117,6 +149,77 @@ pub(super) fn sites<'a>(
         }
     }
     sites
+}
+
+/// Reports a host whose other paths are still in another class of the same namespace. A wider path may serve them
+/// without their access controls.
+fn report_left_behind(cx: &mut Context<'_>, all: &[Options<'_>], hosts: &Hosts<'_, '_>) {
+    let own: BTreeSet<_> = all.iter().map(Options::id).collect();
+    for other in cx.cluster.ingresses.values().filter(|it| !own.contains(&it.id)) {
+        let other = Options::new(other);
+        for path in Path::all(&other).filter(|it| !it.host.is_empty() && !it.is_acme()) {
+            let paths = hosts.get(path.host).map(|it| &it.paths[..]).unwrap_or_default();
+            let mut near =
+                paths.iter().filter(|it| it.options.id().namespace == other.id().namespace);
+            let wider = near
+                .find(|it| path.text.starts_with(it.text))
+                .filter(|_| paths.iter().all(|it| it.text != path.text));
+            if let Some(wider) = wider {
+                let why = format!(
+                    "it also serves {}{} without the annotations of {}, which has another class; move them together",
+                    path.host,
+                    path.text,
+                    other.id()
+                );
+                cx.warn(wider.options.id(), Fault("Conflict", why));
+            }
+        }
+    }
+}
+
+fn report_taken(cx: &mut Context<'_>, options: &Options<'_>, annotation: &str, name: &str) {
+    let why =
+        format!("{annotation} does not apply to {name}, because another Ingress serves that name");
+    cx.refuse(options.id(), Fault("Conflict", why));
+}
+
+/// Reports the annotations that ingress-nginx also applies to the other Ingresses of a Service or a host.
+fn report_unshared(cx: &mut Context<'_>, host: &Host<'_, '_>) {
+    for annotation in ["affinity", "upstream-hash-by", "proxy-ssl-secret"] {
+        let is_tls = annotation == "proxy-ssl-secret";
+        let key = |it: &Path<'_, '_>| {
+            (!is_tls).then(|| (it.options.id().namespace.clone(), it.backend.service.name.clone()))
+        };
+        let (with, without): (Vec<&Path<'_, '_>>, Vec<_>) =
+            host.paths.iter().partition(|it| it.options.get(annotation).is_some());
+        let sources: BTreeMap<_, _> =
+            with.into_iter().map(|it| (key(it), it.options.id())).collect();
+        for path in without.into_iter().filter(|it| !is_tls || !it.options.pool["tls"].is_null()) {
+            if let Some(source) = sources.get(&key(path)) {
+                let why = format!(
+                    "unlike in ingress-nginx, the {annotation} of {source} does not apply here; copy its annotations"
+                );
+                cx.warn(path.options.id(), Fault("UnsupportedAnnotation", why));
+            }
+        }
+    }
+}
+
+/// The attributes of session cookies, which are the same for a whole host.
+fn cookie(cx: &mut Context<'_>, host: &Host<'_, '_>) -> serde_json::Value {
+    let users = || host.ingresses.iter().filter(|it| it.get("affinity") == Some("cookie"));
+    let Some(chosen) = users().min_by_key(|it| (!host.is_owned_by(it), it.cookie.is_null())) else {
+        return json!(null);
+    };
+    for other in users().filter(|it| it.cookie != chosen.cookie) {
+        let why = format!(
+            "its session cookie for {:?} gets the attributes of {}",
+            host.name,
+            chosen.id()
+        );
+        cx.warn(other.id(), Fault("Conflict", why));
+    }
+    chosen.cookie.clone()
 }
 
 /// A wildcard of an Ingress stands for one label, but a site's for any number. Names with more get the default site's rules.

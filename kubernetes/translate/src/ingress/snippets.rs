@@ -71,7 +71,10 @@ pub(super) fn rules<'a>(
         }
         let converted = cx.memory.conversions.get(server(host, owner, locations));
         let Finding { author, text } = match &*converted {
-            Ok(conversion) => return Some(to_rules(cx, host, locations, conversion)),
+            Ok(conversion) => {
+                report_address_lists(cx, owner, locations);
+                return Some(to_rules(cx, host, locations, conversion));
+            }
             Err(finding) => finding,
         };
         let why = format!("a snippet is not supported: {text}");
@@ -83,6 +86,24 @@ pub(super) fn rules<'a>(
             close(cx, locations.iter_mut(), &why);
         } else {
             close(cx, locations.iter_mut().filter(|it| has_statements(it)), &why);
+        }
+    }
+}
+
+/// nginx combines `allow` and `deny` with the annotations in one list. Here they are separate, and can only refuse more.
+fn report_address_lists(
+    cx: &mut Context<'_>,
+    owner: Option<&Options<'_>>,
+    locations: &[Location<'_, '_>],
+) {
+    let inherited = owner.and_then(|it| it.server_snippet.as_deref()).unwrap_or_default();
+    for options in
+        locations.iter().map(|it| it.path.options).filter(|it| it.overrides_address_lists())
+    {
+        if inherited.iter().chain(&options.statements).any(|it| it.word(0) == "deny") {
+            let why = "clients must pass both the snippet's deny rules and the annotations, unlike in nginx; \
+                move the addresses to allowlist-source-range";
+            cx.refuse(options.id(), Fault("UnsupportedAnnotation", why.into()));
         }
     }
 }
@@ -120,7 +141,7 @@ fn server_snippet<'o, 'a>(
             );
             cx.warn(other.id(), Fault("Conflict", why));
         } else {
-            let why = "server-snippet is not applied, because another namespace has an older Ingress for the host";
+            let why = &format!("server-snippet is not applied, because {}", host.not_owned());
             close(cx, locations.iter_mut().filter(|it| it.path.options.id() == other.id()), why);
         }
     }
@@ -222,7 +243,7 @@ fn to_rules<'a>(
     for Finding { author, text } in &conversion.differences {
         cx.warn(
             source(author),
-            Fault("UnsupportedAnnotation", format!("a snippet differs from nginx: {text}")),
+            Fault("UnsupportedAnnotation", format!("an annotation differs from nginx: {text}")),
         );
     }
     let mut rules = Vec::new();

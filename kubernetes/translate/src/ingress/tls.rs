@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_import::certificate_covers;
+use ballast_import::{certificate_covers, has_version_1_crl};
 use ballast_model::limits::SITE_CERTIFICATE_MAX_COUNT;
 use serde_json::{Value, json};
 
 use super::annotations::Options;
 use super::auth::object;
 use super::hosts::{Host, redirect};
+use super::paths::Path;
 use crate::certificates::Usage;
 use crate::cluster::Object;
 use crate::objects::IngressClass;
@@ -16,7 +17,7 @@ use crate::rules::{Rule, respond};
 use crate::{Context, Fault, Id, Kind, List, hosts};
 
 /// `NAMESPACE/SECRET`, for hosts without a certificate.
-const DEFAULT: &str = "ballast.lb/default-certificate";
+pub(crate) const DEFAULT: &str = "ballast.lb/default-certificate";
 const INVALID: &str = "InvalidCertificate";
 
 /// The certificate in one Secret of an Ingress.
@@ -56,7 +57,10 @@ pub(super) fn certificates(
     class: &Object<IngressClass>,
     all: &mut [Options<'_>],
 ) -> Vec<String> {
-    let mut shared = Vec::new();
+    let (mut shared, mut owners) = (Vec::new(), BTreeMap::new());
+    for options in all.iter().rev() {
+        owners.extend(options.hosts().into_iter().map(|it| (it, &options.id().namespace)));
+    }
     for options in all {
         let (entries, id, declared) = (&options.ingress.spec.tls, options.id(), options.hosts());
         let mut own: BTreeSet<_> =
@@ -67,17 +71,34 @@ pub(super) fn certificates(
         let unlisted: Vec<_> = own.iter().filter(|it| !is_listed(it)).collect();
         let mut secrets = BTreeMap::<_, BTreeSet<_>>::new();
         for entry in entries {
-            secrets.entry(&entry.secret_name).or_default().extend(entry.hosts.iter().cloned());
+            // As in ingress-nginx, it has no effect on a host that only another namespace has rules for.
+            let hosts = entry.hosts.iter().filter(|it| {
+                own.contains(*it) || owners.get(&it[..]).is_none_or(|it| **it == id.namespace)
+            });
+            let hosts: Vec<_> = hosts.cloned().collect();
+            if !hosts.is_empty() || entry.hosts.is_empty() || !unlisted.is_empty() {
+                secrets.entry(&entry.secret_name).or_default().extend(hosts);
+            }
         }
         for (secret, mut hosts) in secrets {
             let secret = Id::new(Kind::Secret, &id.namespace, secret);
-            let pem = cx.secret_text(&secret, "tls.crt").filter(|_| !unlisted.is_empty());
+            let pem = cx.secret_text(&secret, "tls.crt");
             // While a Secret is invalid, its previous certificate stays in use for the same hosts.
             let pem = pem
                 .filter(|it| it.contains("-----BEGIN"))
                 .or_else(|| cx.previous_chain(&secret, id).cloned());
             let is_covered =
                 |host: &&&String| pem.as_ref().is_some_and(|it| certificate_covers(it, host));
+            // In a check of files, this certificate stands in for the real one.
+            let stand_in = cx.settings.fallback_certificate.as_ref().map(|it| &it[0]);
+            let is_known = pem.is_some() && pem.as_ref() != stand_in;
+            for host in hosts.iter().filter(|it| is_known && own.contains(*it) && !is_covered(&it))
+            {
+                let why = format!(
+                    "{secret} is not valid for {host}, so HTTPS clients get a certificate error"
+                );
+                cx.warn(id, Fault(INVALID, why));
+            }
             let names: Vec<_> =
                 hosts.iter().chain(unlisted.iter().copied()).map(String::as_str).collect();
             let is_shared = names.is_empty()
@@ -101,19 +122,30 @@ pub(super) fn certificates(
     shared
 }
 
+/// The default certificate of a class.
+pub(super) struct Standard {
+    name: String,
+    pem: String,
+}
+
+pub(super) fn standard(cx: &mut Context<'_>, class: &Object<IngressClass>) -> Option<Standard> {
+    let path = class.metadata.annotations.get(DEFAULT)?;
+    let (namespace, name) = path.split_once('/').unwrap_or(("default", path));
+    let (secret, usage) =
+        (Id::new(Kind::Secret, namespace, name), Usage { user: &class.id, part: "", hosts: &[] });
+    let name =
+        cx.certificate(&secret, usage, INVALID).map_err(|fault| cx.warn(&class.id, fault)).ok()?;
+    Some(Standard { name, pem: cx.secret_text(&secret, "tls.crt").unwrap_or_default() })
+}
+
 /// The certificates of the HTTPS virtual server, if the class needs one. The first is for clients that match no other.
 pub(super) fn with_default(
     cx: &mut Context<'_>,
     class: &Object<IngressClass>,
-    shared: Vec<String>,
+    (default, shared): (Option<&Standard>, Vec<String>),
     is_needed: bool,
 ) -> Option<Vec<String>> {
-    let default = class.metadata.annotations.get(DEFAULT).and_then(|path| {
-        let (namespace, name) = path.split_once('/').unwrap_or(("default", path));
-        let usage = Usage { user: &class.id, part: "", hosts: &[] };
-        let name = cx.certificate(&Id::new(Kind::Secret, namespace, name), usage, INVALID);
-        name.map_err(|fault| cx.warn(&class.id, fault)).ok()
-    });
+    let default = default.map(|it| it.name.clone());
     if default.is_none() && !is_needed {
         return None;
     }
@@ -132,32 +164,66 @@ pub(super) fn with_default(
     Some(default.into_iter().chain(shared).collect())
 }
 
-/// Gives a site the certificates of the oldest Ingress that has any for it. Returns whether the host is meant for HTTPS.
-pub(super) fn site(host: &Host<'_, '_>, spec: &mut Value) -> bool {
+/// Gives a site the certificates of the oldest Ingress that has any for it. Another namespace comes after the
+/// default certificate. Returns the namespaces whose paths are meant for HTTPS.
+pub(super) fn site<'a>(
+    cx: &mut Context<'_>,
+    (host, default): (&Host<'_, 'a>, Option<&Standard>),
+    spec: &mut Value,
+) -> BTreeSet<&'a str> {
     let names = [&host.name].into_iter().chain(&host.aliases).filter(|it| !it.is_empty());
     let first = |name: &&str| {
-        host.ingresses.iter().map(|it| it.certificates_for(name)).find(|it| !it.is_empty())
+        let own = host.owners().map(|it| it.certificates_for(name));
+        let default = default
+            .into_iter()
+            .filter(|it| certificate_covers(&it.pem, name))
+            .map(|it| vec![&it.name]);
+        own.chain(default)
+            .chain(host.ingresses.iter().map(|it| it.certificates_for(name)))
+            .find(|it| !it.is_empty())
     };
     let all: BTreeSet<_> = names.filter_map(first).flatten().collect();
     spec["certificates"] =
         json!(all.into_iter().take(SITE_CERTIFICATE_MAX_COUNT).collect::<Vec<_>>());
-    !host.name.is_empty() && host.ingresses.iter().any(|it| it.covering(host.name).next().is_some())
+    let has_tls =
+        |it: &&Options<'_>| !host.name.is_empty() && it.covering(host.name).next().is_some();
+    let is_for_all = host.owners().any(|it| has_tls(&it));
+    let wanted = host.ingresses.iter().filter(|it| is_for_all || has_tls(it));
+    let namespaces: BTreeSet<_> = wanted.map(|it| &it.id().namespace[..]).collect();
+    if let Some(other) = namespaces.first() {
+        let unaffected =
+            host.paths.iter().filter(|it| !namespaces.contains(&it.options.id().namespace[..]));
+        for path in unaffected.filter(|it| it.redirects(true, false) && !it.redirects(false, false))
+        {
+            let why = format!(
+                "HTTP requests for {} are not redirected to HTTPS, because its tls section is in the namespace {other}; \
+                 set force-ssl-redirect or ssl-redirect: \"false\"",
+                host.name
+            );
+            cx.warn(path.options.id(), Fault("Conflict", why));
+        }
+    }
+    namespaces
 }
 
 /// The passthrough route of a host, if the Ingress for its path `/` has `ssl-passthrough`.
 pub(super) fn passthrough(cx: &mut Context<'_>, host: &Host<'_, '_>) -> Option<Value> {
-    let options = host.ingresses.iter().find(|it| it.flag("ssl-passthrough") == Some(true))?;
+    let mut all = host.owners().chain(host.ingresses.iter().copied());
+    let options = all.find(|it| it.flag("ssl-passthrough") == Some(true))?;
     let root = host.paths.iter().find(|it| it.text.len() <= 1 && it.options.id() == options.id());
-    let restricts = |it: &&Options<'_>| it.may_restrict() || it.client_mode().is_some();
+    // cert-manager gives its solvers an allowlist of all addresses.
+    let is_solver = |it: &Options<'_>| {
+        host.paths.iter().filter(|path| path.options.id() == it.id()).all(Path::is_acme)
+    };
+    let restricts =
+        |it: &Options<'_>| it.controls_access() && !is_solver(it) || it.client_mode().is_some();
     let pool = match root {
         _ if !hosts::is_exact(host.name) || !hosts::is_valid(host.name) => {
             Err("it needs an exact host name".into())
         }
-        _ if !host.is_owned_by(options) => {
-            Err("another namespace has an older Ingress for the host".into())
-        }
-        _ if host.ingresses.iter().any(restricts) => {
-            Err("it would bypass the host's access controls or snippets".into())
+        _ if !host.is_owned_by(options) => Err(host.not_owned()),
+        _ if host.owners().any(restricts) => {
+            Err("it would bypass the host's access controls".into())
         }
         None => Err("it needs the path /".to_owned()),
         Some(path) => {
@@ -183,7 +249,15 @@ pub(super) fn passthrough(cx: &mut Context<'_>, host: &Host<'_, '_>) -> Option<V
         )
     };
     let pool =
-        pool.map_err(|it| cx.warn(options.id(), Fault("UnsupportedAnnotation", why(it)))).ok()?;
+        pool.map_err(|it| cx.refuse(options.id(), Fault("UnsupportedAnnotation", why(it)))).ok()?;
+    for other in host.ingresses.iter().filter(|it| !host.is_owned_by(it) && !is_solver(it)) {
+        let why = format!(
+            "it gets no HTTPS requests for {}, because {} has ssl-passthrough",
+            host.name,
+            options.id()
+        );
+        cx.refuse(other.id(), Fault("Conflict", why));
+    }
     Some(json!({"server_names": [host.name], "pool": pool}))
 }
 
@@ -213,9 +287,12 @@ pub(super) fn client_auth<'a>(
             crate::cluster::remove_nulls(&mut settings);
             match cx.memory.rejections.find("", &settings) {
                 Some(why) => Err(format!("{secret}: {why}")),
+                None if settings["crl_pem"].as_str().is_some_and(has_version_1_crl) => {
+                    Err(format!("ca.crl in {secret} has version 1; create it again with crlnumber in openssl.cnf"))
+                }
                 None if spec["client_auth"] == settings => Ok(settings),
                 None if result.is_asked => Err("an older Ingress has another CA".into()),
-                None if !host.is_owned_by(options) => Err("another namespace has an older Ingress for the host".into()),
+                None if !host.is_owned_by(options) => Err(host.not_owned()),
                 None if !hosts::is_valid(host.name) => Err("auth-tls-secret needs a host name".into()),
                 None => Ok(settings),
             }
@@ -230,9 +307,7 @@ pub(super) fn client_auth<'a>(
                 if host.owners().any(|it| it.client_mode() == Some(true))
                     && options.get("auth-tls-match-cn").is_none() => {}
             other => {
-                let why = other.err().unwrap_or_else(|| {
-                    "another namespace has an older Ingress for the host".into()
-                });
+                let why = other.err().unwrap_or_else(|| host.not_owned());
                 let why = format!("{why}; its requests for {:?} get 403", host.name);
                 cx.refuse(options.id(), Fault("InvalidAuthentication", why));
                 result.refused.push(options.id());
@@ -241,6 +316,19 @@ pub(super) fn client_auth<'a>(
                     result.rules.push(guard(options, 403, None, respond(403)));
                 }
             }
+        }
+    }
+    let is_broken = |it: &&Options<'_>| {
+        it.client_mode().is_some() && (it.is_closed || result.refused.contains(&it.id()))
+    };
+    if let Some(cause) = host.owners().find(|it| it.client_mode().is_some()).filter(is_broken) {
+        for other in host.ingresses.iter().filter(|it| it.id() != cause.id()) {
+            let why = format!(
+                "its requests for {:?} may get 403, because {} has client certificate settings and is refused",
+                host.name,
+                cause.id()
+            );
+            cx.refuse(other.id(), Fault("InvalidAuthentication", why));
         }
     }
     result

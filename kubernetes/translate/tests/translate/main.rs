@@ -209,7 +209,7 @@ fn a_refused_rule_or_a_forbidden_extension_fails_only_its_own_requests() {
     assert!(world.memory.rejections.add(&declaration, "/sites/0/spec/routes/0/action", "is wrong"));
     let failure = json!({"respond": {"status": 500}});
     let action = |host| {
-        world.spec(List::Sites, &format!("k_a_edge_gateway_80-{host}.test"))["routes"][0]["action"]
+        world.spec(List::Sites, &format!("k_{host}.test_a_edge_gateway_80"))["routes"][0]["action"]
             .take()
     };
     assert_eq!(
@@ -308,7 +308,7 @@ fn a_service_keeps_its_address_until_it_gets_the_requested_one() {
 }
 
 fn shop(world: &World) -> Value {
-    world.spec(List::Sites, "k_lb_ingressclass_shop.test")
+    world.spec(List::Sites, "k_shop.test_lb_ingressclass")
 }
 
 fn ingress_rules(world: &World) -> Value {

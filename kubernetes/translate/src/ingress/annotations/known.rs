@@ -62,10 +62,7 @@ pub(super) fn needs_nothing(options: &Options<'_>, name: &str, value: &str) -> b
         "app-root" => is_local_url(value),
         "auth-tls-error-page" => is_fixed_url(value),
         // Ballast cannot let one of two authentications suffice.
-        "satisfy" => {
-            value == "all"
-                || value == "any" && options.get("auth-type").and(options.get("auth-url")).is_none()
-        }
+        "satisfy" => value == "all" || value == "any",
         "server-alias" => value.split([',', ' ']).all(|it| it.is_empty() || hosts::is_valid(it)),
         "session-cookie-domain" => options.cookie_domain().is_some(),
         "session-cookie-samesite" => options.same_site().is_some(),

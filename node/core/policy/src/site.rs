@@ -103,6 +103,8 @@ pub(crate) struct Site {
     base: Option<Arc<CompiledPolicy>>,
     /// For each protection, whether it has an exception. Protections are the first rules.
     pub(crate) protections: Box<[bool]>,
+    /// The positions of the rules that protect routes, in order.
+    of_routes: Box<[u32]>,
     closure: Option<Box<Closure>>,
 }
 
@@ -138,7 +140,10 @@ impl CompiledPolicy {
             _ => None,
         });
         let (protections, closure) = (protections.collect(), closure.map(Box::new));
-        policy.site = Some(Site { key: key.into(), base, protections, closure });
+        let roles = rules.roles.iter().zip(policy.first_rule..);
+        let of_routes =
+            roles.filter(|it| *it.0 == RuleRole::RouteProtection).map(|it| it.1).collect();
+        policy.site = Some(Site { key: key.into(), base, protections, of_routes, closure });
         Ok(policy)
     }
 
@@ -168,6 +173,9 @@ impl CompiledPolicy {
         shared.changes.clear();
         let base = site.base.as_deref().filter(|it| it.looks_at_paths());
         let mut refused = base.and_then(|base| shared.test(base, requested, &progress.matched));
+        if !matches!(ruling.0, Verdict::Default) && !site.of_routes.is_empty() {
+            self.find_route_protections(site, requested, protecting);
+        }
         let mut protect = |subject: Subject<'_, R>, decoded: &mut Vec<u8>| {
             if !site.protections.is_empty() {
                 self.find_protections(site, subject, literal, decoded, protecting);
@@ -256,6 +264,42 @@ impl CompiledPolicy {
             result.finish(subject.requested().path, self.first_rule);
         }
         is_rewritten
+    }
+
+    /// Adds the protections of the route that would serve a request if the virtual server's rules had not chosen a pool.
+    /// A route that would refuse it counts as one.
+    fn find_route_protections<R: RequestView>(
+        &self,
+        site: &Site,
+        requested: Subject<'_, R>,
+        found: &mut Vec<u32>,
+    ) {
+        let (mut progress, mut current, mut next) =
+            (Progress::default(), Rewritten::default(), Rewritten::default());
+        for rematch_count in 0..=SITE_REMATCH_MAX_COUNT {
+            let seen = if rematch_count == 0 { requested } else { current.apply(requested) };
+            progress.matched.clear();
+            let (verdict, denied_by) = self.run(seen, &mut progress);
+            let Some(last) = denied_by.or(progress.matched.last().copied()) else { return };
+            let refuses = matches!(verdict, Verdict::Respond(it) if matches!(it.status, 401 | 403));
+            for at in progress.matched.iter().chain([&last]) {
+                if (site.of_routes.binary_search(at).is_ok() || refuses && *at == last)
+                    && !found.contains(at)
+                {
+                    found.push(*at);
+                }
+            }
+            if !matches!(self.rule(last).action, RuleAction::Rematch) {
+                return;
+            }
+            self.rewrite(&[last], Subject { variables: &progress.variables, ..seen }, &mut next);
+            if next.is_too_long() {
+                break;
+            }
+            std::mem::swap(&mut current, &mut next);
+        }
+        // A rewrite loop has no route, and its last rule refuses the request.
+        found.extend(progress.matched.last());
     }
 
     /// Adds the protections that match `subject` to `found`.

@@ -375,3 +375,33 @@ fn the_paths_of_a_script_share_its_rate_limit() {
     };
     assert_eq!(key("/login.php"), key("/login.php/1"));
 }
+
+#[test]
+fn a_pool_that_the_virtual_server_chooses_skips_no_protection_of_a_route() {
+    let route = |name: &str| json!({ "name": name, "when": below(&format!("/{name}")), "action": { "pool": "app" } });
+    let spec = json!({
+        "protections": [
+            { "name": "login", "except_routes": ["open"], "basic_auth": { "credential_set": "staff" } },
+            { "name": "office", "routes": ["admin"], "allow_sources": ["198.51.100.0/24"] },
+        ],
+        "routes": [
+            { "name": "old", "when": below("/old"), "rewrite": { "path": { "set": "/admin" } }, "rematch": true },
+            route("open"), route("admin"),
+        ],
+    });
+    let base = json!([{ "name": "canary", "action": { "pool": "next" } }]);
+    let (alone, after) = (site(spec.clone()), site_after(Some(&base), spec));
+    assert!(
+        decide(&after, "/open").ends_with("[canary]")
+            && decide(&after, "/").ends_with("[canary,login]")
+    );
+    for target in ["/admin", "/old"] {
+        let verdict =
+            |site: &CompiledPolicy| site.explain(&get("a.test", target)).verdict.to_string();
+        assert!(
+            verdict(&after) == verdict(&alone) && verdict(&after).contains("office"),
+            "{}",
+            verdict(&after)
+        );
+    }
+}

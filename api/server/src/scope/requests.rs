@@ -206,9 +206,22 @@ pub(crate) fn limit_record(scope: &Scope, config: &Config, record: String) -> St
     }
     // Scripts log to `detail`, and the WAF names its rules there.
     let server = fields.get("virtual_server").and_then(Value::as_str).unwrap_or_default();
-    let site = fields.get("site").and_then(Value::as_str).map(site::key);
+    let name = fields.get("site").and_then(Value::as_str);
+    // After a change, the configuration no longer shows whose filters ran.
+    let time = fields
+        .get("time")
+        .and_then(Value::as_str)
+        .and_then(|it| chrono::DateTime::parse_from_rfc3339(it).ok());
+    let time_ms = time.and_then(|it| u64::try_from(it.timestamp_millis()).ok()).unwrap_or(u64::MAX);
+    let is_outdated =
+        config.virtual_servers.get(server).is_none_or(|it| it.updated_at_ms > time_ms)
+            || name.is_some_and(|name| {
+                config.sites.get(name).is_none_or(|it| it.updated_at_ms > time_ms)
+            });
+    let site = name.map(site::key);
     if fields.contains_key("detail")
-        && !hidden_filters(scope, config, site.as_deref().unwrap_or(server)).is_empty()
+        && (is_outdated
+            || !hidden_filters(scope, config, site.as_deref().unwrap_or(server)).is_empty())
     {
         fields.remove("detail");
     }

@@ -23,6 +23,8 @@ pub(crate) struct Health {
     pub(crate) is_listed: bool,
     pub(crate) kubernetes_failed_at: Option<Instant>,
     pub(crate) is_ballast_usable: bool,
+    /// While Ballast's status cannot be read, when the first failed attempt started.
+    pub(crate) unusable_since: Option<Instant>,
     /// Whether no replica has renewed the Lease in time.
     pub(crate) is_lease_vacant: bool,
     /// On the leader, whether the last sync succeeded.

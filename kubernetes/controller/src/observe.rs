@@ -46,8 +46,11 @@ pub(crate) async fn run(
         } else {
             crate::RETRY_INTERVAL
         };
-        health.send_modify(|it| it.is_ballast_usable = result.is_ok());
         let is_usable = result.is_ok();
+        health.send_modify(|it| {
+            it.is_ballast_usable = is_usable;
+            it.unusable_since = it.unusable_since.or(Some(started)).filter(|_| !is_usable);
+        });
         results.send_if_modified(|it| std::mem::replace(it, result) != *it);
         let report = health.borrow().report().filter(|_| is_usable);
         if let Some(report) = report {

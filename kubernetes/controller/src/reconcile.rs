@@ -16,7 +16,7 @@ use crate::{RETRY_INTERVAL, health, sync};
 
 /// How often refused settings are tried again.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
-/// How long Ballast can be out of reach before Gateways stop claiming to be programmed. Failing over takes less.
+/// How long Ballast can be unreachable before Gateways stop claiming to be programmed. Failing over takes less.
 const UNCONFIRMED_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) struct Reconciler {
@@ -26,8 +26,6 @@ pub(crate) struct Reconciler {
     reports: watch::Sender<Report>,
     health: health::Shared,
     failure: Option<String>,
-    /// Since when the leader, or without one this standby, has been unable to read Ballast's status.
-    unseen_since: Option<Instant>,
 }
 
 impl Reconciler {
@@ -39,15 +37,7 @@ impl Reconciler {
         health: health::Shared,
     ) -> Self {
         let watched = Watched::start(&client, settings.uses_node_ports, &health).await;
-        Self {
-            settings,
-            watched,
-            observed,
-            reports: report::start(client),
-            health,
-            failure: None,
-            unseen_since: None,
-        }
+        Self { settings, watched, observed, reports: report::start(client), health, failure: None }
     }
 
     pub(crate) async fn run(
@@ -66,7 +56,6 @@ impl Reconciler {
                 () = election.lost() => tracing::warn!("this replica is no longer the leader"),
                 result = self.lead(options) => return result,
             }
-            self.unseen_since = None;
             self.health.send_modify(|it| it.is_synced = None);
         }
     }
@@ -74,11 +63,7 @@ impl Reconciler {
     async fn stand_by(&mut self) -> ! {
         loop {
             let result = self.observed.borrow_and_update().clone();
-            // A leader that cannot reach Ballast steps down. If no replica can, the standbys must say so.
-            let is_unseen = result.is_err() && self.health.borrow().is_lease_vacant;
-            let (since, is_failing) =
-                (self.unseen_since.unwrap_or_else(Instant::now), result.is_err());
-            self.unseen_since = is_unseen.then_some(since);
+            let is_failing = result.is_err();
             self.publish(result.map(|_| Report::default()));
             let pause = if is_failing { RETRY_INTERVAL } else { RESYNC_INTERVAL };
             let _due = timeout_at(Instant::now() + pause, self.changed()).await;
@@ -94,7 +79,6 @@ impl Reconciler {
                 ballast.forget();
                 resync_at = started + RESYNC_INTERVAL;
             }
-            self.unseen_since = self.unseen_since.or(Some(started)).filter(|_| observed.is_err());
             let result = match observed {
                 Ok(observed) => ballast
                     .sync(&self.watched.cluster, observed)
@@ -128,7 +112,10 @@ impl Reconciler {
 
     fn publish(&mut self, result: Result<Report, String>) {
         let result = result.map_err(|why| {
-            format!("cannot update Ballast, which keeps its last configuration: {why}")
+            let text = format!("cannot update Ballast, which keeps its last configuration: {why}");
+            // Messages have durations, and each new text would be a new event.
+            let words = |text: &str| text.replace(|it: char| !it.is_alphabetic(), "");
+            self.failure.clone().filter(|last| words(last) == words(&text)).unwrap_or(text)
         });
         match (std::mem::replace(&mut self.failure, result.as_ref().err().cloned()), &result) {
             (Some(_), Ok(_)) => tracing::info!("Ballast can be updated again"),
@@ -138,7 +125,10 @@ impl Reconciler {
         self.reports.send_replace(result.unwrap_or_else(|text| {
             let (cluster, now) = (&self.watched.cluster, crate::now().to_string());
             let why = "the controller cannot reach Ballast, which may be down; see the events of the GatewayClass";
-            let is_unseen = self.unseen_since.is_some_and(|it| it.elapsed() >= UNCONFIRMED_AFTER);
+            let health = self.health.borrow();
+            // A leader that cannot reach Ballast steps down. If no replica can, the standbys must report it.
+            let is_unseen = (health.is_synced.is_some() || health.is_lease_vacant)
+                && health.unusable_since.is_some_and(|it| it.elapsed() >= UNCONFIRMED_AFTER);
             let statuses = if is_unseen { unconfirmed(cluster, &self.settings, why, &now) } else { Vec::new() };
             (statuses, class_events(cluster, &self.settings, "SyncFailed", &text))
         }));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 use std::net::IpAddr;
 
-use ballast_model::limits::SITE_ROUTE_MAX_COUNT;
+use ballast_model::limits::{POLICY_REGEX_TOTAL_MAX_COST, SITE_ROUTE_MAX_COUNT};
 use ballast_model::spec::policy::syntax::Regex;
 use serde_json::Value;
 
@@ -40,7 +40,7 @@ impl Rejections {
         let field = path.get(4).filter(|_| path[1] == "sites").copied();
         let (culprits, depth) = match (field, at(6)) {
             (Some("routes"), Some(route)) => (vec![(&route["name"], route)], 6),
-            (Some("routes"), None) => (largest_share(&resource["spec"]["routes"]), 4),
+            (Some("routes"), None) => (over_limit(&resource["spec"]["routes"]), 4),
             (Some("protections"), Some(_)) => {
                 (protection.iter().map(|it| (&Value::Null, it)).collect(), 6)
             }
@@ -86,26 +86,36 @@ impl Rejections {
     }
 }
 
-/// A limit on a whole site is blamed on the largest object of the namespace that uses the most of it.
-fn largest_share(rules: &Value) -> Vec<(&Value, &Value)> {
+/// The rules that must go for a site to fit its limits, all at once: each round trip delays other namespaces. The
+/// largest object of the namespace that uses the most goes first.
+fn over_limit(rules: &Value) -> Vec<(&Value, &Value)> {
     let is_too_long = items(rules).count() > SITE_ROUTE_MAX_COUNT;
-    let mut suspects: Vec<_> =
-        items(rules).map(|it| (it, if is_too_long { 1 } else { regex_cost(it) })).collect();
-    // Rule names start with the namespace and the object's name.
-    for part in 0..2 {
-        let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for suspect in suspects {
-            groups
-                .entry(suspect.0["name"].as_str().and_then(|it| it.split('_').nth(part)))
-                .or_default()
-                .push(suspect);
-        }
-        suspects = groups
-            .into_values()
-            .max_by_key(|group| (group.iter().map(|it| it.1).sum::<usize>(), group.len()))
-            .unwrap_or_default();
+    let limit = if is_too_long { SITE_ROUTE_MAX_COUNT } else { POLICY_REGEX_TOTAL_MAX_COST };
+    let mut objects = BTreeMap::<_, (usize, Vec<_>)>::new();
+    for rule in items(rules) {
+        // Rule names start with the namespace and the object's name.
+        let mut parts = rule["name"].as_str().unwrap_or_default().split('_');
+        let object = objects.entry((parts.next(), parts.next())).or_default();
+        object.0 += if is_too_long { 1 } else { regex_cost(rule) };
+        object.1.push((&rule["name"], rule));
     }
-    suspects.into_iter().map(|(rule, _)| (&rule["name"], rule)).collect()
+    let mut namespaces = BTreeMap::<_, (usize, Vec<_>)>::new();
+    for ((namespace, _), object) in objects {
+        let namespace = namespaces.entry(namespace).or_default();
+        namespace.0 += object.0;
+        namespace.1.push(object);
+    }
+    namespaces.values_mut().for_each(|it| it.1.sort_by_key(|it| (it.0, it.1.len())));
+    let mut culprits = Vec::new();
+    // Ballast has refused the site, so at least one object goes.
+    while (culprits.is_empty() || namespaces.values().map(|it| it.0).sum::<usize>() > limit)
+        && let Some((total, objects)) = namespaces.values_mut().max_by_key(|it| (it.0, it.1.len()))
+        && let Some((size, rules)) = objects.pop()
+    {
+        *total -= size;
+        culprits.extend(rules);
+    }
+    culprits
 }
 
 fn regex_cost(value: &Value) -> usize {
@@ -117,4 +127,23 @@ fn regex_cost(value: &Value) -> usize {
             _ => regex_cost(value),
         });
     fields.chain(items(value).map(regex_cost)).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn one_refusal_finds_all_objects_over_a_limit() {
+        let rule =
+            |name: String| json!({"name": name, "when": {"path": {"regex": "^/[a-z]{1,800}"}}});
+        let names = (0..130).map(|it| format!("large_app{it}_0.0")).chain(["small_app_0.0".into()]);
+        let rules: Value = names.map(rule).collect();
+        let culprits = over_limit(&rules);
+        let fitting_count = POLICY_REGEX_TOTAL_MAX_COST / regex_cost(&rules[0]);
+        assert_eq!(culprits.len(), 131 - fitting_count);
+        assert!(culprits.iter().all(|it| it.0 != "small_app_0.0"));
+    }
 }

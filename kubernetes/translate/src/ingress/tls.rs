@@ -95,7 +95,7 @@ pub(super) fn certificates(
             for host in hosts.iter().filter(|it| is_known && own.contains(*it) && !is_covered(&it))
             {
                 let why = format!(
-                    "{secret} is not valid for {host}, so HTTPS clients get a certificate error"
+                    "{secret} is not valid for {host}; unless another certificate is, HTTPS clients get a certificate error"
                 );
                 cx.warn(id, Fault(INVALID, why));
             }

@@ -502,7 +502,7 @@ impl Engine {
             #[cfg(test)]
             Command::Panic => panic!("panic requested"),
             #[cfg(test)]
-            Command::Hang(until) => drop(until.recv()),
+            Command::Hang(until) => until.iter().for_each(drop),
         }
     }
 

@@ -30,10 +30,6 @@ fn ensure_same(number: usize, exchanges: [&Exchange; 2]) -> Result<()> {
     ensure!(responses[0] == responses[1], "request {number} gets {responses:#?}");
     let mut sent = exchanges.map(|it| it.received.clone());
     sent.iter_mut().flatten().for_each(|it| drop(it.headers.remove("x-request-id")));
-    // The mark that detects loops is a digest of the pool, which a request that is not forwarded may lack.
-    for via in sent.iter_mut().flatten().filter_map(|it| it.headers.get_mut("via")) {
-        via.truncate(via.rfind('-').unwrap_or(via.len()));
-    }
     ensure!(sent[0] == sent[1], "request {number} sends {sent:#?}");
     Ok(())
 }

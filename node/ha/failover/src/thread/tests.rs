@@ -184,6 +184,8 @@ async fn commands_that_a_full_channel_refused_are_made_up_for() {
     let ha = start(&directory);
     let (release, until) = std::sync::mpsc::sync_channel(0);
     ha.0.command(Command::Hang(until));
+    // Until the thread has taken that command, it can still make room in the channel.
+    release.send(()).unwrap();
     for _ in 0..=crate::COMMAND_MAX_COUNT {
         ha.0.command(Command::HandOver { group: "nobody".to_owned(), to: 2 });
     }

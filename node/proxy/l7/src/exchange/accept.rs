@@ -178,7 +178,7 @@ pub(crate) fn accept<'a>(
     let hold = if is_answered || is_grpc_stream { None } else { Hold::of(session, &mut parsed) };
     let mut head = None;
     if !is_answered || filters.is_some() {
-        let passage = Passage::new(session, &pool, parsed.is_http_10);
+        let passage = Passage::new(session, (!is_answered).then_some(&*pool), parsed.is_http_10);
         let forwarded_for = http.forwarded_for;
         let forwarding =
             Forwarding { client: facts, forwarded_for, passage, routing: routing.as_ref() };

@@ -44,11 +44,11 @@ pub(crate) struct Passage {
 }
 
 impl Passage {
-    /// For a request of that session that goes to that pool.
-    pub(crate) fn new(session: &Session, pool: &WorkerPool, is_http_10: bool) -> Self {
+    /// For a request of that session that goes to that pool. A request that a rule responds to has none.
+    pub(crate) fn new(session: &Session, pool: Option<&WorkerPool>, is_http_10: bool) -> Self {
         Self {
             name: session.server.via,
-            pool: pool.name_digest,
+            pool: pool.map_or(0, |it| it.name_digest),
             version: match session.version {
                 Version::Http1 if is_http_10 => b"1.0 ",
                 Version::Http1 => b"1.1 ",

@@ -213,11 +213,12 @@ pub(crate) fn limit_record(scope: &Scope, config: &Config, record: String) -> St
         .and_then(Value::as_str)
         .and_then(|it| chrono::DateTime::parse_from_rfc3339(it).ok());
     let time_ms = time.and_then(|it| u64::try_from(it.timestamp_millis()).ok()).unwrap_or(u64::MAX);
-    let is_outdated =
-        config.virtual_servers.get(server).is_none_or(|it| it.updated_at_ms > time_ms)
-            || name.is_some_and(|name| {
-                config.sites.get(name).is_none_or(|it| it.updated_at_ms > time_ms)
-            });
+    let is_outdated = config.virtual_servers.get(server).is_none_or(|it| {
+        let names = if name.is_some() { &it.spec.site_policies } else { &it.spec.policies };
+        let mut policies = names.iter().filter_map(|name| config.policies.get(name));
+        it.updated_at_ms > time_ms || policies.any(|it| it.updated_at_ms > time_ms)
+    }) || name
+        .is_some_and(|name| config.sites.get(name).is_none_or(|it| it.updated_at_ms > time_ms));
     let site = name.map(site::key);
     if fields.contains_key("detail")
         && (is_outdated

@@ -106,3 +106,20 @@ fn explain_and_the_log_show_nothing_of_a_hidden_script_or_rule_set() {
     let record = json!({ "virtual_server": "site", "status": 403, "detail": "secret" }).to_string();
     assert!(!limit_record(&scope, &config, record).contains("secret"));
 }
+
+#[test]
+fn the_detail_of_a_request_is_hidden_once_a_policy_has_changed() {
+    let (scope, config) = team();
+    let put = |kind, name, spec| {
+        let draft = json!({ "name": name, "labels": { "team": "web" }, "spec": spec });
+        [Edit::put(AnyDraft::from_value(kind, draft).unwrap(), name)]
+    };
+    let server = json!({ "protocol": "http", "addresses": ["10.0.0.1"], "ports": [80], "pool": "web", "policies": ["own"] });
+    let config = config.edited(&put(Kind::VirtualServer, "site", server), 2, 2).unwrap();
+    let record =
+        json!({ "virtual_server": "site", "time": "1970-01-01T00:00:01Z", "detail": "output" });
+    assert!(limit_record(&scope, &config, record.to_string()).contains("output"));
+    let changed = put(Kind::Policy, "own", json!({ "rules": [{ "name": "other" }] }));
+    let config = config.edited(&changed, 3, 2_000).unwrap();
+    assert!(!limit_record(&scope, &config, record.to_string()).contains("output"));
+}

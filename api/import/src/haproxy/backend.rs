@@ -94,7 +94,12 @@ pub(super) fn servers<'a>(cx: &mut Context<'_>, backend: &Proxy<'a>) -> Vec<Serv
                 None if is_in(KNOWN, option) => drop(options.insert(option, value)),
                 None => {
                     options.insert(option, value);
-                    let why = note!("The parameter `{}` is left out.", option);
+                    let why = match option {
+                        "non-stick" => note!(
+                            "With `stick` rules by client, a client that reaches this server stays on it after the others recover."
+                        ),
+                        _ => note!("The parameter `{}` is left out.", option),
+                    };
                     let is_visible =
                         is_in("minconn namespace non-stick on-marked-up redir socks4", option);
                     cx.differs(line.id, if is_visible { why.visible() } else { why });
@@ -165,7 +170,7 @@ fn spec<'a>(
     let shared = monitors.iter().find(|it| !it.is_empty());
     let keeps_one = limits::has_one_key(backend);
     let mut partners = Vec::new();
-    if let Some(table) = limits::shared_table(cx, config, backend) {
+    if let Some(table) = limits::shared_table(cx, config, backend).filter(|_| !keeps_one) {
         spec["persistence_table"]["group"] = cx.resources.shared_name(&table).into();
         partners = config.backend(&table).map(|it| self::servers(cx, it)).unwrap_or_default();
     }

@@ -83,6 +83,12 @@ fn tracking_monitor<'a>(
     let (other, tracked) =
         cx.settle(own.line.id, found.ok_or_else(|| undefined(name).affects("health-check")))?;
     require_own_address(cx, own, tracked);
+    if tracked.has("disabled") && !own.has("disabled") {
+        let why = note!(
+            "The tracked server is disabled, but this member gets traffic. Disable it too if it must not."
+        );
+        cx.unconverted(own.line.id, why.affects("health-check"));
+    }
     let port =
         if own.port() == tracked.port() { tracked.get("port") } else { Some(tracked.check_port()) };
     monitor(cx, config, other, tracked, port)

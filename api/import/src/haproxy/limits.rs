@@ -277,7 +277,7 @@ pub(super) fn shared_table<'a>(
         let names = proxy.all("stick").map(|it| after(it.args(), "table").unwrap_or(proxy.name()));
         names.map(str::to_owned).collect()
     };
-    let own = tables(backend).into_iter().next().filter(|_| !has_one_key(backend))?;
+    let own = tables(backend).into_iter().next()?;
     let mut others = config.proxies.iter().take_while(|_| cx.spend(10));
     others.any(|it| it.name() != backend.name() && tables(it).contains(&own)).then_some(own)
 }
@@ -300,6 +300,17 @@ pub(super) fn stickiness<'f, 'a>(
     let (action, condition) = split_condition(line.args());
     let table = stick_table(flow, pass.proxy, after(action, "table"));
     pass.proxy.all("stick").chain(table).for_each(|it| cx.converted(it.id));
+    if shared_table(cx, flow.config, pass.proxy).is_some() {
+        let why = match has_one_key(pass.proxy) {
+            true => note!(
+                "The pools of this table fail over separately, so they can use different servers. To prevent that, give them the same monitors, or use one pool."
+            ),
+            false => note!(
+                "A client that fails over to another server in one pool of this table keeps its server in the others."
+            ),
+        };
+        cx.differs(line.id, why.visible().affects("failover"));
+    }
     if has_one_key(pass.proxy) {
         // The pool gets priorities and `failback: false`.
         return None;

@@ -30,6 +30,13 @@ pub(super) fn restricts(block: &Directive) -> bool {
     })
 }
 
+/// Whether a location turns off or replaces a restriction of the blocks around it.
+pub(super) fn lifts(location: &Directive) -> bool {
+    location.children().iter().any(|it| {
+        METHODS.contains(&it.name()) && it.arg(0) == "off" || is_in("allow satisfy", it.name())
+    })
+}
+
 /// The restrictions in a scope that cannot be converted.
 pub(super) fn unconvertible<'a>(
     cx: &mut Context<'_>,
@@ -235,9 +242,9 @@ fn check(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> bool {
             Err(why) => rules.deny(cx, &step, why),
         }
         if is_any && methods.len() > 1 {
-            cx.differs(
+            cx.denied(
                 line.id,
-                note!("A request must pass both authentication methods, not just one.").visible(),
+                note!("A request must pass both authentication methods, not just one."),
             );
         }
     }
@@ -460,6 +467,12 @@ fn rate_limit(
     let status =
         pass.scope.take(cx, "limit_req_status").map_or(Ok(503), |it| number::<u16>(it.arg(0)))?;
     let key = pass.expand(cx, zone.arg(0));
+    if status == 444 {
+        let why = note!(
+            "Requests over the limit get a response with status 444, and the connection stays open."
+        );
+        cx.differs(line.id, why.visible());
+    }
     if burst > 0 && !line.has("nodelay") {
         cx.differs(
             line.id,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::location::{Pass, Selector, selector};
-use super::{content, links};
+use super::{access, content, links};
 use crate::address::{merge, push};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
@@ -205,6 +205,16 @@ fn page(
     let start = Pass { redirect_count: 0, ..pass.clone() };
     let mut next = start.redirected(cx, Some(target).filter(|it| it.starts_with(['/', '@']))?)?;
     next.scope.take(cx, "internal");
+    // nginx applies the access rules of the page's location. Ballast would show the page to everyone.
+    let is_guarded = next
+        .chain
+        .iter()
+        .flat_map(|it| it.children())
+        .any(|it| is_in("deny auth_basic auth_request", it.name()) && it.arg(0) != "off");
+    if is_guarded && !access::is_covered(&next, pass) && pass.location.is_some() {
+        cx.unconverted(line.id, note!("The page's location restricts access, and Ballast cannot apply that to an error page."));
+        return None;
+    }
     let keeps_status = |text: &str| statuses.iter().all(|it| it.to_string() == text);
     if let Some(response) = next.scope.own("return").next() {
         let body = next.expand(cx, response.arg(1));
@@ -224,7 +234,13 @@ fn page(
         target.starts_with('/').then_some(())?;
         let (pool, path) = content::subrequest(cx, &next).ok()?;
         let why = note!("The request for the page has the client's host, and none of its cookies.");
-        cx.differs(line.id, why.rare());
+        cx.differs(line.id, why.visible());
+        for header in next.location.into_iter().flat_map(|it| it.all("proxy_set_header")) {
+            cx.unconverted(
+                header.id,
+                note!("Headers cannot be set on the request for an error page."),
+            );
+        }
         return Some(json!({ "pool": pool, "path": path }));
     }
     if target.starts_with('@') {

@@ -219,22 +219,26 @@ impl<'p, 'a> Pass<'p, 'a> {
 
     /// Rejects the paths that are in an exception from a restriction only without their `;` parameters.
     fn reject_parameters(&self, cx: &mut Context<'_>, rules: &mut Rules, list: &[Candidate<'a>]) {
-        let is_guarded = |it: &Candidate<'a>| match it.chain.last() {
-            Some(location) => access::restricts(location),
-            None => !self.scope.list(&["deny"]).is_empty(),
+        let is_inherited = !self.scope.list(&["deny"]).is_empty()
+            || self.scope.list(&["auth_basic", "auth_request"]).iter().any(|it| it.arg(0) != "off");
+        let lifts =
+            |it: &Candidate<'a>| is_inherited && it.chain.iter().any(|it| access::lifts(it));
+        let is_guarded = |it: &Candidate<'a>| {
+            it.chain.last().is_some_and(|it| access::restricts(it)) || is_inherited && !lifts(it)
         };
         let is_prefix = |it: &Candidate<'a>| {
             it.chain.last().is_none_or(|it| matches!(selector(it), Selector::Prefix { .. }))
         };
-        let (mut open, mut exceptions, mut area) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut open, mut exceptions, mut area) = (Vec::<Cond>::new(), Vec::new(), Vec::new());
         for it in list.iter().filter(|it| !it.adds_slash && it.cond.unknown().is_none()) {
-            if !is_guarded(it) {
-                open.push(it.cond.clone());
-            } else if is_prefix(it) && cx.spend(20 * open.len()) {
+            if is_guarded(it) && is_prefix(it) && cx.spend(20 * open.len()) {
                 let count = exceptions.len();
                 exceptions
                     .extend(open.iter().filter(|own| own.and(&it.cond) != Cond::FALSE).cloned());
                 area.extend((exceptions.len() > count).then(|| it.cond.clone()));
+            }
+            if !is_guarded(it) || lifts(it) {
+                open.push(it.cond.clone());
             }
         }
         let exception = Cond::any(exceptions);

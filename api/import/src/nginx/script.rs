@@ -87,6 +87,12 @@ fn search_again(cx: &mut Context<'_>, rules: &mut Rules, mut pass: Pass<'_, '_>)
     pass.dispatch(cx, rules);
 }
 
+/// Whether a block is the exact location of an error page.
+fn is_error_page(pass: &Pass<'_, '_>, block: &Directive) -> bool {
+    let mut pages = pass.server.scope.list(&["error_page"]).into_iter();
+    block.arg(0) == "=" && pages.any(|it| it.words.last() == block.words.last())
+}
+
 /// Whether routing can start over for a rewritten request, which spares a copy of every location that it can reach.
 ///
 /// The routes then treat it as if the client had sent the new path, so nothing may depend on what happened before.
@@ -99,7 +105,7 @@ fn can_rematch(pass: &Pass<'_, '_>) -> bool {
         line.words.iter().any(|word| names.iter().any(|it| word.contains(it)))
     };
     let sees_origin = |line: &&Directive| {
-        line.name() == "internal"
+        line.child("internal").is_some() && !is_error_page(pass, line)
             || mentions(line, &["request_uri"]) && line.arg(0) != "REQUEST_URI"
     };
     // nginx runs the server's own directives only once.
@@ -288,6 +294,12 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
             pass.step.name.clone_from(&self.pass.step.name);
             self.go_on(cx, &pass);
         } else if cx.spend(10 * pass.server.block.children().len()) && can_rematch(&pass) {
+            if pass.server.block.all("location").any(|it| it.child("internal").is_some()) {
+                let why = note!(
+                    "A request that is rewritten to the path of an internal error page gets 404."
+                );
+                cx.differs(line.id, why.rare());
+            }
             self.rules.rematch(cx, &pass.step, &pass.request)?;
         } else {
             search_again(cx, self.rules, pass);

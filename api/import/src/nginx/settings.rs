@@ -266,6 +266,9 @@ fn bandwidth(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
         cx.settle(line.id, bytes).filter(|it| *it > 0)
     };
     let (rate, after) = (bytes("limit_rate"), bytes("limit_rate_after"));
+    if let Some(line) = scope.peek("limit_rate").filter(|_| rate.is_some_and(|it| it < 1_024)) {
+        cx.differs(line.id, note!("The lowest rate is 1,024 bytes per second.").visible());
+    }
     json!(rate.map(|it| json!({ "download_bytes_per_s": it.max(1_024), "after_bytes": after })))
 }
 

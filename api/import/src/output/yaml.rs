@@ -1,15 +1,18 @@
 //! Writes the result for people to read: fields in a logical order, short values on one line, and each resource and
-//! rule under the line that it comes from.
+//! rule under the line that it comes from. Settings that several routes of a site have are written once, with an anchor.
 
+use std::collections::HashMap;
 use std::fmt::Write;
 
 use serde_json::{Map, Value};
 
-use super::{ORIGIN, RESTRICTS};
+use super::{Names, ORIGIN, RESTRICTS};
 use crate::Product;
 use crate::context::{Context, Id};
 
 const LINE_MAX_CHARS: usize = 110;
+/// The fields of a route that can be aliases.
+const SHAREABLE: [&str; 4] = ["filters", "request_headers", "response_headers", "timeouts"];
 /// Fields in the order in which they are written. `*` stands for all others, in alphabetical order.
 const ORDER: &str = "name description labels domains virtual_servers sites type enabled protocol mode address host path \
     port addresses ports port_ranges when status scheme from pattern to value policies pool rules pools * members \
@@ -18,6 +21,8 @@ const ORDER: &str = "name description labels domains virtual_servers sites type 
 pub(super) fn write(cx: &Context<'_>, product: Product, document: &Value) -> String {
     let mut writer = Writer {
         cx,
+        repeated: HashMap::new(),
+        anchor_names: Names::default(),
         text: format!(
             "# Imported from {}. Read the report before you apply this file.\n",
             product.title()
@@ -35,12 +40,18 @@ pub(super) fn write(cx: &Context<'_>, product: Product, document: &Value) -> Str
 struct Writer<'a> {
     cx: &'a Context<'a>,
     text: String,
+    /// The settings that the current resource repeats, as JSON, each with its anchor once it is written.
+    repeated: HashMap<String, Option<String>>,
+    anchor_names: Names,
 }
 
 impl Writer<'_> {
     fn list(&mut self, list: &[Value], indent: usize) {
         for item in list {
-            let is_block = self.origin(item, indent);
+            let is_block = self.origin(item, indent) && !is_short_route(item);
+            if item["spec"].is_object() {
+                self.repeated = repeated(&item["spec"]["routes"]);
+            }
             let _ = write!(self.text, "{:indent$}-", "");
             match item {
                 Value::Object(fields) if is_block || self.flow(item, indent + 2).is_none() => {
@@ -74,8 +85,25 @@ impl Writer<'_> {
         for (i, (key, value)) in sorted(fields).into_iter().enumerate() {
             let (pad, key) = (if i == 0 && follows_dash { 1 } else { indent }, scalar(key));
             let _ = write!(self.text, "{:pad$}{key}:", "");
-            self.value(value, indent, indent + key.len() + 2);
+            let column = indent + key.len() + 2;
+            let is_shareable = fields.contains_key(ORIGIN) && SHAREABLE.contains(&key.as_str());
+            if !is_shareable || self.flow(value, column).is_some() || !self.alias(&key, value) {
+                self.value(value, indent, column);
+            }
         }
+    }
+
+    /// Writes an anchor the first time that a repeated value occurs. Later it writes an alias, and returns true.
+    fn alias(&mut self, key: &str, value: &Value) -> bool {
+        let Some(anchor) = self.repeated.get_mut(&value.to_string()) else { return false };
+        let is_alias = anchor.is_some();
+        let name = anchor.get_or_insert_with(|| self.anchor_names.unique(&key.replace('_', "-")));
+        self.text.extend([
+            if is_alias { " *" } else { " &" },
+            name,
+            if is_alias { "\n" } else { "" },
+        ]);
+        is_alias
     }
 
     /// Writes a value after its key or dash, which ends at `column`.
@@ -122,6 +150,23 @@ impl Writer<'_> {
         let line = format!("{open}{}{close}", items.join(", "));
         (column + line.len() <= LINE_MAX_CHARS || items.is_empty()).then_some(line)
     }
+}
+
+/// Whether a route only has a condition and an action, so that it can be one line of a table.
+fn is_short_route(item: &Value) -> bool {
+    let fields = item.as_object().map(sorted).unwrap_or_default();
+    fields.iter().all(|it| ["name", "when", "action"].contains(&it.0))
+}
+
+/// The shareable settings that occur in more than one of the routes.
+fn repeated(routes: &Value) -> HashMap<String, Option<String>> {
+    let mut counts = HashMap::<_, usize>::new();
+    for route in routes.as_array().into_iter().flatten() {
+        for value in SHAREABLE.iter().filter_map(|it| route.get(it)) {
+            *counts.entry(value.to_string()).or_default() += 1;
+        }
+    }
+    counts.into_iter().filter(|it| it.1 > 1).map(|it| (it.0, None)).collect()
 }
 
 fn sorted(fields: &Map<String, Value>) -> Vec<(&str, &Value)> {

@@ -122,7 +122,10 @@ fn a_protection_covers_exactly_the_locations_that_inherit_it() {
     let imported = server(
         "PASSWORD location /open { auth_basic off; PROXY } location /a { PROXY } location / { PROXY }",
     );
-    assert_eq!(site(&imported, "default")["protections"][0]["except_routes"], json!(["open"]));
+    assert_eq!(
+        site(&imported, "default")["protections"][0]["except_routes"],
+        json!(["ambiguous-path", "open"])
+    );
     let imported = server("PASSWORD location /a { PROXY } location / { PROXY }");
     assert_eq!(site(&imported, "default")["protections"][0]["routes"], Value::Null);
 }
@@ -339,4 +342,52 @@ fn the_limit_of_a_client_comes_before_a_shared_one_and_a_key_is_set_before_it_is
     let protections = &site(&imported, "a.test")["protections"];
     assert_eq!(protections[0]["rate_limits"][0]["key"], json!(["address"]), "{}", imported.yaml);
     assert!(protections[1]["routes"].is_array(), "{}", imported.yaml);
+}
+
+#[test]
+fn settings_that_several_routes_repeat_are_written_once() {
+    let headers: String = (0..6)
+        .flat_map(|it| {
+            ["add_header X-Policy-".into(), it.to_string(), " some-value always;".into()]
+        })
+        .collect();
+    let imported = nginx(&format!(
+        "server {{ {headers} location /a {{ PROXY }} location /b {{ add_header B b; PROXY }} location / {{ return 410; }} }}"
+    ));
+    assert_eq!(imported.yaml.matches("X-Policy-5").count(), 1, "{}", imported.yaml);
+    assert!(imported.yaml.contains("response_headers: *response-headers\n"), "{}", imported.yaml);
+}
+
+#[test]
+fn an_internal_error_page_causes_no_copies_of_the_locations() {
+    let imported = nginx(
+        "server { server_name a.test; error_page 502 /50x.html; location = /50x.html { internal; root /srv; }
+           location /go/ { rewrite ^/go/(.*) /$1 last; } location /a { PROXY } location / { PROXY } }",
+    );
+    assert!(
+        site(&imported, "a.test")["routes"].as_array().unwrap().len() <= 4,
+        "{}",
+        imported.yaml
+    );
+}
+
+#[test]
+fn an_exception_from_a_servers_password_does_not_match_with_parameters() {
+    for (exception, is_rejected) in [("auth_basic off;", true), ("", false)] {
+        let imported = nginx(&format!(
+            "server {{ auth_basic x; auth_basic_user_file /u; location = /health {{ {exception} PROXY }} location / {{ PROXY }} }}"
+        ));
+        assert_eq!(imported.yaml.contains("ambiguous-path"), is_rejected, "{}", imported.yaml);
+    }
+}
+
+#[test]
+fn an_error_page_does_not_publish_a_restricted_location() {
+    let private = "location /private/ { allow 10.0.0.0/8; deny all; root /srv; }";
+    let page = "error_page 502 /private/a.txt;";
+    let own = nginx(&format!("server {{ location /e/ {{ {page} PROXY }} {private} }}"));
+    assert!(!own.yaml.contains("a.txt"), "{}", own.yaml);
+    assert_eq!(lines(&own, Outcome::Unconverted), [1]);
+    let inherited = nginx(&format!("server {{ {page} location /e/ {{ PROXY }} {private} }}"));
+    assert!(inherited.yaml.contains("disable: [error_pages]"), "{}", inherited.yaml);
 }

@@ -9,13 +9,15 @@ use crate::i18n::say;
 const RULE_WARNINGS: [&str; 3] = ["guard_bypassed", "path_wildcard", "rule_unreachable"];
 
 /// The codes of the warnings that need a confirmation, like an outage.
-const GRAVE_WARNINGS: [&str; 9] = [
+const GRAVE_WARNINGS: [&str; 11] = [
+    "active_group_lost",
     "allow_lists_conflict",
     "incident_action_ended",
     "logins_conflict",
     "member_protocol_changed",
     "members_enabled_again",
     "redirect_loop",
+    "route_skips_protection",
     "site_bypasses_protection",
     "site_pool_unused",
     "sites_unreachable",

@@ -32,6 +32,17 @@ pub(crate) fn insert(entries: &mut Vec<Value>, mut entry: Value) -> usize {
     position
 }
 
+/// The protections that have a route in the list `field`, which is `routes` or `except_routes`.
+pub(crate) fn protections_naming<'a>(site: &'a Value, field: &str, route: &str) -> Vec<&'a str> {
+    let names_it =
+        |it: &&Value| it[field].as_array().is_some_and(|all| all.iter().any(|it| it == route));
+    entries(site, PROTECTIONS)
+        .iter()
+        .filter(names_it)
+        .filter_map(|it| it["name"].as_str())
+        .collect()
+}
+
 /// Calls `edit` with the list at `pointer` and the position of the entry called `name`.
 pub(crate) fn with_entry(
     site: &mut Value,

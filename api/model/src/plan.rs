@@ -305,12 +305,10 @@ fn hide_secrets_within(value: &mut Value) {
 /// What is allowed and yet may be a mistake.
 fn draft_warnings(config: &Config, draft: &AnyDraft) -> Vec<Warning> {
     match draft {
-        AnyDraft::Pool(draft) => {
-            let old = config.pools.get(&draft.name).into_iter();
-            old.flat_map(|it| priorities::warnings(&it.spec, draft))
-                .chain(pool_warnings(config, draft))
-                .collect()
-        }
+        AnyDraft::Pool(draft) => priorities::warnings(config, draft)
+            .into_iter()
+            .chain(pool_warnings(config, draft))
+            .collect(),
         AnyDraft::IdentityProvider(draft) => {
             let problems = draft.spec.problems(&draft.name).into_iter();
             problems.map(|problem| Diagnostic::from(problem).into()).collect()

@@ -219,9 +219,22 @@ fn row(
         };
         Some(view! { <div><Badge tone=Tone::Warning symbol=Symbol::Warning text /></div> })
     };
+    let protected = move || {
+        let (document, route) = (page.document.read(), name.read_value());
+        let badges = |field, tone, text: fn(&str) -> String| {
+            let all = edits::protections_naming(&document, field, &route).into_iter();
+            all.map(|it| view! { <div><Badge tone text=text(it) /></div> }).collect_view()
+        };
+        (list == ROUTES).then(|| {
+            [
+                badges("routes", Tone::Accent, |name| say!("Protected by {name}", name)),
+                badges("except_routes", Tone::Neutral, |name| say!("Exempt from {name}", name)),
+            ]
+        })
+    };
     view! {
         <tr>
-            <th scope="row"><span class="row-name">{name.get_value()}</span> {off} {unreachable}</th>
+            <th scope="row"><span class="row-name">{name.get_value()}</span> {off} {protected} {unreachable}</th>
             <td>{move || spans(condition(&rule.read()))}</td>
             <td>{move || spans(if list == ROUTES { action(&rule.read()) } else { checks(&rule.read()) })}</td>
             <td class="actions">{move || page.may_change.get().then(controls)}</td>

@@ -206,6 +206,11 @@ diagnoses! {
         about Subject::member(pool, member);
         says "pool {pool}: member {member} is available, but traffic stays with {active} because failback is \
             false; to fail back, drain the active members and then enable them again";
+        /// In a pool whose `failback` is false, the nodes send traffic to different priority groups.
+        ActiveGroupsDiffer(Critical, "active_groups_differ") { pool: String, member: String, node: String, active: String, other: String }
+        about Subject::member(pool, member);
+        says "pool {pool}: node {node} has failed over to {active}, but node {other} has not left {member}; disable \
+            the member that must not get traffic, and check the connection between the nodes";
         /// A change alters how a pool is monitored or replaces all of its members, so their health is unknown until the
         /// first checks complete.
         HealthUnknown(Info, "health_unknown") { pool: String, monitors: Vec<String> }

@@ -5,10 +5,35 @@ use std::collections::HashSet;
 use super::Warning;
 use crate::base::kind::Kind;
 use crate::base::resource::Draft;
+use crate::config::Config;
 use crate::message;
 use crate::spec::pool::PoolSpec;
 
-pub(super) fn warnings(old: &PoolSpec, draft: &Draft<PoolSpec>) -> Vec<Warning> {
+pub(super) fn warnings(config: &Config, draft: &Draft<PoolSpec>) -> Vec<Warning> {
+    match config.pools.get(&draft.name) {
+        Some(old) => of_change(&old.spec, draft),
+        None => Vec::from_iter(of_copy(config, draft)),
+    }
+}
+
+/// A renamed pool is a new one, so it does not know which group was active.
+fn of_copy(config: &Config, draft: &Draft<PoolSpec>) -> Option<Warning> {
+    let members = Some(&draft.spec).filter(|it| !it.failback)?.members.iter();
+    let addresses: HashSet<_> = members.map(|it| it.address).collect();
+    let mut others = config.pools.iter().filter(|it| !it.spec.failback);
+    let other =
+        others.find(|it| it.spec.members.iter().any(|it| addresses.contains(&it.address)))?;
+    let message = message!(
+        "plan.active_group_not_copied",
+        "it starts on its highest available priority group, even if pool {other} has failed over to a standby; in that \
+         case, disable the former primary in the new pool",
+        other = &other.name
+    );
+    let warning = Warning::about("active_group_lost", Kind::Pool, &draft.name, message);
+    Some(warning.naming(Kind::Pool, &other.name))
+}
+
+fn of_change(old: &PoolSpec, draft: &Draft<PoolSpec>) -> Vec<Warning> {
     let (new, mut warnings) = (&draft.spec, Vec::new());
     if old.priority_min_members.is_none() || new.priority_min_members.is_none() {
         return warnings;

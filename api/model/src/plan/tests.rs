@@ -350,4 +350,7 @@ fn replacing_a_standby_and_adding_a_member_without_a_priority_are_warned_of() {
         let made = plan(&config, 2, &draft(members), &options);
         assert_eq!(made.diagnostics.iter().map(|it| &it.code).collect::<Vec<_>>(), expected);
     }
+    let renamed = Draft::new("renamed", config.pools.get("db").unwrap().spec.clone());
+    let made = plan(&config, 2, &[AnyDraft::Pool(renamed)], &options);
+    assert!(made.diagnostics.iter().any(|it| it.code == "active_group_lost"));
 }

@@ -117,18 +117,28 @@ fn has_left_groups(status: &NodeStatus) -> bool {
     super::outcomes::left_last_group_at_ms(status).is_some()
 }
 
-/// Pools without failback in which a recovered member waits, each once.
+/// Pools without failback in which a recovered member waits, each once. It must wait on every node that sees it up.
 fn active_standbys(observers: &[(&str, &NodeStatus)]) -> impl Iterator<Item = ServingProblem> {
+    fn active(member: &MemberStatus) -> Option<&str> {
+        let waiting = member.diagnostic.as_ref().filter(|it| it.code == "member_awaiting_failback");
+        waiting?.parameters.get("active")?.as_str()
+    }
+    let all = || observers.iter().flat_map(|(node, it)| it.members.iter().map(|it| (*node, it)));
+    let waiting: BTreeMap<_, _> = all()
+        .filter_map(|(node, it)| Some(((&it.pool, &it.member), (node, active(it)?))))
+        .collect();
     let mut found = BTreeMap::new();
-    for member in observers.iter().flat_map(|(_, status)| &status.members) {
-        let diagnostic = member.diagnostic.as_ref();
-        let waiting = diagnostic.filter(|it| it.code == "member_awaiting_failback");
-        if let Some(active) = waiting.and_then(|it| it.parameters.get("active")?.as_str()) {
-            found.entry(member.pool.clone()).or_insert_with(|| ServingProblem::StandbyActive {
-                pool: member.pool.clone(),
-                member: member.member.clone(),
-                active: active.to_owned(),
-            });
+    for (other, it) in all().filter(|it| it.1.health == Health::Up || active(it.1).is_some()) {
+        let Some((node, standby)) = waiting.get(&(&it.pool, &it.member)) else { continue };
+        let (pool, member, standby) = (it.pool.clone(), it.member.clone(), (*standby).to_owned());
+        if active(it).is_some() {
+            let problem = ServingProblem::StandbyActive { pool, member, active: standby };
+            found.entry(it.pool.clone()).or_insert(problem);
+        } else if it.admin_state == AdminState::Enabled && it.agent.is_none() {
+            let (node, other) = ((*node).to_owned(), other.to_owned());
+            let problem =
+                ServingProblem::ActiveGroupsDiffer { pool, member, node, active: standby, other };
+            found.insert(it.pool.clone(), problem);
         }
     }
     found.into_values()

@@ -228,6 +228,27 @@ fn a_member_that_fails_whatever_it_is_sent_is_told_of() {
 }
 
 #[test]
+fn nodes_that_disagree_about_the_active_member_are_a_problem() {
+    let node = |name, id, is_waiting: bool| {
+        let (mut node, mut member) = (report(name, id), down(""));
+        let waiting =
+            ballast_model::diagnostic::MemberProblem::AwaitingFailback { active: "m2".to_owned() };
+        (member.health, member.diagnostic) =
+            (Health::Up, is_waiting.then(|| Box::new(waiting.into())));
+        node.status.as_mut().unwrap().members = vec![member];
+        node
+    };
+    for (is_waiting, expected) in [(true, "standby_active"), (false, "active_groups_differ")] {
+        let found = problems(
+            &Config::default(),
+            &raft(true),
+            &[node("a", 1, is_waiting), node("b", 2, true)],
+        );
+        assert_eq!(found.iter().map(|it| &it.code).collect::<Vec<_>>(), [expected]);
+    }
+}
+
+#[test]
 fn programs_learn_why_a_member_is_down() {
     let mut node = report("a", 1);
     let why = CheckFailure::ConnectionRefused { address: "10.0.0.1:80".to_owned() };

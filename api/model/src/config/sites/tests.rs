@@ -388,6 +388,58 @@ fn the_plan_warns_of_a_new_route_that_takes_requests_from_a_protected_one() {
 }
 
 #[test]
+fn the_plan_warns_of_each_edit_that_opens_a_protected_or_refused_path() {
+    let path = |prefix: &str| json!({"path": {"prefix": prefix}});
+    let mut shop = site("shop", &["shop.test"], "https", true);
+    shop["sites"][0]["spec"]["routes"] = json!([
+        {"name": "mark", "when": {"header": {"name": "x-canary"}}, "access_log": true},
+        {"name": "old", "when": path("/v1"), "action": "stop"},
+        {"name": "api", "when": path("/api/v2"), "action": "stop"},
+        {"name": "docs", "when": path("/docs"), "action": "stop"},
+        {"name": "hidden", "when": path("/.git"), "action": {"respond": {"status": 403}}},
+    ]);
+    shop["sites"][0]["spec"]["protections"] = json!([
+        {"name": "staff", "allow_sources": ["10.0.0.0/8"], "routes": ["api", "docs"]},
+        {"name": "office", "allow_sources": ["10.1.0.0/16"], "except_routes": ["old"]},
+    ]);
+    let config = applied(&base(), &shop, 2).unwrap();
+    let to = |path: &str| json!({"path": {"prefix": {"from": "/v1", "to": path}}});
+    for (pointer, field, value, expected) in [
+        (
+            "routes/0",
+            "action",
+            json!("stop"),
+            &["route_skips_protection", "route_skips_refusal"][..],
+        ),
+        ("routes/1", "when", path("/v3"), &["exempt_route_changed"]),
+        ("routes/1", "when", path("/v1/a"), &[]),
+        ("routes/1", "rewrite", to("/api/v2"), &["route_skips_protection"]),
+        ("routes/1", "rewrite", to("/v4"), &[]),
+        ("routes/2", "when", path("/api/v2/a"), &["protected_route_shrunk"]),
+        ("routes/2", "when", path("/api"), &[]),
+        ("routes/2", "enabled", json!(false), &["protected_route_shrunk"]),
+        ("routes/2", "access_log", json!(true), &[]),
+        ("protections/0", "routes", json!(["api"]), &["route_unprotected"]),
+        ("protections/1", "except_routes", json!(["old", "api"]), &["route_unprotected"]),
+    ] {
+        let mut edited = shop.clone();
+        edited.pointer_mut(&format!("/sites/0/spec/{pointer}")).unwrap()[field] = value;
+        let mut plan = crate::plan::Plan::default();
+        plan.warn(site_warnings(&config, &applied(&config, &edited, 3).unwrap(), &|_, _| true));
+        let found: Vec<_> = (plan.diagnostics.into_iter())
+            .filter(|it| it.code == "route_skips_protection")
+            .map(|it| {
+                it.message_key.unwrap().parameters["warning"]["key"]["id"]
+                    .as_str()
+                    .unwrap()
+                    .replace("plan.", "")
+            })
+            .collect();
+        assert_eq!(found, expected, "{pointer}/{field}");
+    }
+}
+
+#[test]
 fn the_plan_warns_of_passthrough_for_a_protected_site() {
     let mut shop = site("shop", &["shop.test"], "https", true);
     shop["sites"][0]["spec"]["protections"] = json!([{"name": "a", "deny": true}]);

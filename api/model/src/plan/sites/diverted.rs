@@ -1,65 +1,162 @@
-//! Plan warnings about changes to routes that take requests away from their protection.
+//! Plan warnings about changes to routes that take requests away from a protection, or from a route that refuses them.
 
 use std::collections::HashMap;
 
 use crate::base::kind::Kind;
+use crate::base::message::Message;
 use crate::base::resource::Resource;
 use crate::message;
-use crate::plan::Warning;
-use crate::spec::policy::{Action, Condition, PathMatch};
+use crate::plan::{Warning, rules};
+use crate::spec::policy::{Action, Condition, PathMatch, PathRewrite, PolicyRule, PolicySpec};
 use crate::spec::site::{Protection, Route, SiteSpec};
 
-/// One warning for each protection that names routes and loses some of their requests.
+/// One warning for each protection and each refusing route that loses some of its requests.
 pub(super) fn warnings(old: &SiteSpec, site: &Resource<SiteSpec>) -> Vec<Warning> {
-    let SiteSpec { routes, protections, .. } = &site.spec;
-    if old.routes == *routes {
+    let new = &site.spec;
+    if old.routes == new.routes && old.protections == new.protections {
         return Vec::new();
     }
-    let (before, now) = (by_name(&old.routes), by_name(routes));
-    let forwards = |it: &&Route| {
-        it.enabled && matches!(it.action, Action::Pool(_) | Action::Split(_) | Action::Stop)
-    };
-    // Whether `route` gets requests that `other` used to get.
-    let takes = |route: &Route, other: &Route| {
-        let (Some(was), at) = (before.get(&other.name[..]), now[&other.name[..]].0) else {
-            return false;
-        };
-        let earlier =
-            before.get(&route.name[..]).filter(|it| it.1.when == route.when && it.1.enabled);
-        let is_ahead = now[&route.name[..]].0 < at;
-        let has_gained =
-            earlier.map_or(is_ahead || was.1.when != other.when, |it| is_ahead && it.0 > was.0);
-        has_gained && may_overlap(route, was.1)
-    };
-    let lost = protections.iter().filter_map(|protection| {
-        let named = || protection.routes.iter().filter_map(|it| now.get(&it[..])).map(|it| it.1);
-        let was_enabled = |it: &Route| before.get(&it.name[..]).is_some_and(|it| it.1.enabled);
-        let message = if let Some(route) = named().find(|it| !it.enabled && was_enabled(it)) {
-            message!(
-                "plan.protected_route_disabled",
-                "the requests of route {route} now go to later routes or the site's pool, which its protection \
-                 {protection} may not cover",
+    let change = Change { old, new, before: by_name(&old.routes), now: by_name(&new.routes) };
+    let protections = new.protections.iter().filter(|it| it.depends_on_routes());
+    let lost = protections.filter_map(|it| change.loss_of(it));
+    let all = lost.chain(new.routes.iter().filter_map(|it| change.overtaken_refusal(it)));
+    all.map(|message| Warning::about("route_skips_protection", Kind::Site, &site.name, message))
+        .take(super::NAMED_MAX_COUNT)
+        .collect()
+}
+
+struct Change<'a> {
+    old: &'a SiteSpec,
+    new: &'a SiteSpec,
+    before: HashMap<&'a str, (usize, &'a Route)>,
+    now: HashMap<&'a str, (usize, &'a Route)>,
+}
+
+impl Change<'_> {
+    /// The first way in which requests escape from a protection.
+    fn loss_of(&self, own: &Protection) -> Option<Message> {
+        let alike: Vec<_> =
+            self.new.protections.iter().filter(|it| checks_alike(it, own)).collect();
+        let (covered, open): (Vec<_>, Vec<_>) = (self.new.routes.iter().filter(|it| forwards(it)))
+            .partition(|route| alike.iter().any(|it| covers(it, route)));
+        let (protection, was) =
+            (&own.name, self.old.protections.iter().find(|it| it.name == own.name)?);
+        let previous = |route: &Route| self.before.get(&route.name[..]).map(|it| it.1);
+        if let Some(route) = open.iter().find(|it| previous(it).is_some_and(|it| covers(was, it))) {
+            return Some(message!(
+                "plan.route_unprotected",
+                "protection {protection} no longer applies to route {route}",
                 route = &route.name,
-                protection = &protection.name
-            )
-        } else {
-            let alike: Vec<_> = protections.iter().filter(|it| checks_alike(it, protection)).collect();
-            let (route, other) = routes.iter().filter(forwards).find_map(|route| {
-                let other = named().find(|it| takes(route, it))?;
-                (!alike.iter().any(|it| covers(it, route))).then_some((route, other))
-            })?;
-            message!(
-                "plan.route_skips_protection",
-                "route {route} can now take requests from route {other} without its protection {protection}; unless \
-                 that is intended, add it to the protection's routes",
-                route = &route.name,
-                other = &other.name,
-                protection = &protection.name
-            )
+                protection
+            ));
+        }
+        if own.routes.is_empty() {
+            let has_grown =
+                |route: &&&Route| previous(route).is_some_and(|it| !includes(it, route));
+            return Some(message!(
+                "plan.exempt_route_changed",
+                "route {route} is exempt from protection {protection}, and now matches other requests",
+                route = &open.iter().find(has_grown)?.name,
+                protection
+            ));
+        }
+        let named: Vec<_> =
+            own.routes.iter().filter_map(|it| self.now.get(&it[..])).map(|it| it.1).collect();
+        let is_rest_open =
+            !self.new.pool.is_empty() && alike.iter().all(|it| !it.routes.is_empty());
+        let has_shrunk = |route: &&Route| {
+            let kept = self.now.get(&route.name[..]).map(|it| it.1).filter(|it| it.enabled);
+            let later = open.iter().filter(|it| !self.precedes(it, route));
+            forwards(route)
+                && kept.is_none_or(|it| !includes(it, route))
+                && covered.iter().all(|it| it.when != route.when)
+                && (is_rest_open || later.into_iter().any(|it| may_overlap(it, route)))
         };
-        Some(Warning::about("route_skips_protection", Kind::Site, &site.name, message))
-    });
-    lost.take(super::NAMED_MAX_COUNT).collect()
+        let mut had = was.routes.iter().filter_map(|it| self.before.get(&it[..])).map(|it| it.1);
+        if let Some(route) = had.find(has_shrunk) {
+            return Some(message!(
+                "plan.protected_route_shrunk",
+                "requests that route {route} no longer takes go to later routes or the site's pool, which its \
+                 protection {protection} does not cover",
+                route = &route.name,
+                protection
+            ));
+        }
+        let (route, other) = open.iter().find_map(|route| {
+            let is_changed = previous(route) != Some(route);
+            let reaches =
+                |it: &&&Route| self.overtakes(route, it) || is_changed && rewrites_into(route, it);
+            Some((route, named.iter().find(reaches)?))
+        })?;
+        Some(message!(
+            "plan.route_skips_protection",
+            "route {route} can now take requests from route {other} without its protection {protection}; unless \
+             that is intended, add it to the protection's routes",
+            route = &route.name,
+            other = &other.name,
+            protection
+        ))
+    }
+
+    /// A route without a condition only says what becomes of the remaining requests, so it is no refusal.
+    fn overtaken_refusal(&self, refusal: &Route) -> Option<Message> {
+        let refuses = match &refusal.action {
+            Action::Respond(response) => (400..500).contains(&response.status),
+            action => *action == Action::Close,
+        };
+        (refuses && refusal.enabled && refusal.when.is_some()).then_some(())?;
+        let mut routes = self.new.routes.iter().filter(|it| forwards(it) && !it.rematch);
+        Some(message!(
+            "plan.route_skips_refusal",
+            "route {route} can now take requests that route {other} refuses; unless that is intended, move it below \
+             that route",
+            route = &routes.find(|it| self.overtakes(it, refusal))?.name,
+            other = &refusal.name
+        ))
+    }
+
+    /// Whether `route` was ahead of `other` before the change, and took the same requests.
+    fn precedes(&self, route: &Route, other: &Route) -> bool {
+        let both = self.before.get(&route.name[..]).zip(self.before.get(&other.name[..]));
+        both.is_some_and(|(was, other)| {
+            was.0 < other.0 && forwards(was.1) && includes(was.1, route)
+        })
+    }
+
+    /// Whether `route` is ahead of `other`, and gets requests that `other` used to get.
+    fn overtakes(&self, route: &Route, other: &Route) -> bool {
+        self.now[&route.name[..]].0 < self.now[&other.name[..]].0
+            && self.before.get(&other.name[..]).is_some_and(|it| may_overlap(route, it.1))
+            && !self.precedes(route, other)
+    }
+}
+
+/// Whether the requests that a route matches can reach a member or a file, without passing the routes below it.
+fn forwards(route: &Route) -> bool {
+    route.enabled
+        && (route.rematch
+            || matches!(route.action, Action::Pool(_) | Action::Split(_) | Action::Stop))
+}
+
+/// Whether `one` matches every request that `other` does.
+fn includes(one: &Route, other: &Route) -> bool {
+    let rule =
+        |it: &Route| PolicyRule { action: Action::Stop, ..PolicyRule::new("", it.when.clone()) };
+    one.when == other.when
+        || !rules::unreachable_in_policy("", &PolicySpec::new(vec![rule(one), rule(other)]))
+            .is_empty()
+}
+
+/// Whether `route` sends members a path that starts like those of `other`.
+fn rewrites_into(route: &Route, other: &Route) -> bool {
+    let target = match route.rewrite.as_ref().and_then(|it| it.path.as_ref()) {
+        Some(PathRewrite::Set(path)) => path.as_str(),
+        Some(PathRewrite::Prefix(prefix)) => &prefix.to,
+        Some(PathRewrite::Regex(regex)) => regex.to.as_str(),
+        None => return false,
+    };
+    let start = path_start(other.when.as_ref());
+    !route.rematch && start.len() > 1 && target.starts_with(start)
 }
 
 /// Each route with its position.

@@ -7,7 +7,9 @@ use anyhow::{Context, Result, anyhow, ensure};
 use ballast_kubernetes::Kind;
 use ballast_kubernetes::check::{Input, KINDS, Report, Verdict, check};
 use ballast_model::yaml::drives_terminal;
+use ballast_tls::pem;
 use kube::api::{Api, DynamicObject, ListParams};
+use rustls::sign::CertifiedKey;
 use serde_json::{Value, json};
 
 const FILE_MAX_BYTES: u64 = 256 * 1024 * 1024;
@@ -42,8 +44,8 @@ pub(crate) async fn run(options: &Options) -> Result<bool> {
         objects = list().await?;
     }
     let (class, certificate) = (&options.class, crate::options::self_signed()?);
-    let report =
-        check(Input { objects, class, is_complete, certificate }).map_err(|why| anyhow!(why))?;
+    let report = check(Input { objects, class, is_complete, certificate, verify })
+        .map_err(|why| anyhow!(why))?;
     ensure!(
         report.entries.iter().any(|it| it.object.starts_with("Ingress ")),
         "found no Ingress of the class {class}, and {} of other classes; select the class with --class",
@@ -53,6 +55,20 @@ pub(crate) async fn run(options: &Options) -> Result<bool> {
     // The reader may have stopped early, as `head` does.
     _ = writeln!(std::io::stdout(), "{text}");
     Ok(report.entries.iter().all(|it| it.verdict != Verdict::Refused))
+}
+
+fn verify(chain: &str, key: &str) -> Result<(), String> {
+    // The model reports text that is not PEM.
+    let (Ok(chain), Ok(key)) = (pem::certificates(chain), pem::private_key(key)) else {
+        return Ok(());
+    };
+    ballast_tls::leaf::check_order(&chain)
+        .map_err(|error| format!("tls.crt {}", error.message()))?;
+    match CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider()) {
+        Ok(_) => Ok(()),
+        Err(rustls::Error::InconsistentKeys(_)) => Err("tls.key does not match tls.crt".into()),
+        Err(error) => Err(format!("tls.crt or tls.key cannot be used: {error}")),
+    }
 }
 
 fn read(path: &Path, objects: &mut Vec<Value>, depth: usize) -> Result<()> {
@@ -167,4 +183,27 @@ fn to_text(report: &Report) -> String {
         lines.join("\n"),
         report.other_count
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::self_signed;
+
+    #[test]
+    fn a_certificate_with_another_key_is_not_reported_as_working() {
+        let ([chain, key], [_, other]) = (self_signed().unwrap(), self_signed().unwrap());
+        for (key, is_reported) in [(key, false), (other, true)] {
+            let objects = vec![
+                json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": {"name": "tls"},
+                    "stringData": {"tls.crt": chain, "tls.key": key}}),
+                json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "shop"}, "spec": {
+                    "tls": [{"hosts": ["ingress.invalid"], "secretName": "tls"}], "rules": [{"host": "ingress.invalid"}]}}),
+            ];
+            let certificate = self_signed().unwrap();
+            let input = Input { objects, class: "nginx", is_complete: false, certificate, verify };
+            let text = to_text(&check(input).unwrap());
+            assert_eq!(text.contains("tls.key does not match"), is_reported, "{text}");
+        }
+    }
 }

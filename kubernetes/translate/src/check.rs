@@ -68,14 +68,19 @@ pub struct Input<'a> {
     pub is_complete: bool,
     /// Any valid certificate and its key. It stands in for missing Secrets.
     pub certificate: [String; 2],
+    /// Checks a certificate chain and its key, which needs more than the model.
+    pub verify: Verify,
 }
+
+/// Takes a chain and a key as PEM, and returns why a node would refuse them.
+pub type Verify = fn(&str, &str) -> Result<(), String>;
 
 /// Checks the Ingresses of a class.
 ///
 /// # Errors
 /// An object does not fit its schema.
 pub fn check(
-    Input { objects, class, is_complete, certificate }: Input<'_>,
+    Input { objects, class, is_complete, certificate, verify }: Input<'_>,
 ) -> Result<Report, String> {
     let (mut cluster, mut report) = (Cluster::default(), Report::default());
     let mut objects = objects::normalized(objects)?;
@@ -118,7 +123,7 @@ pub fn check(
         fallback_certificate: Some(certificate),
         ..Settings::default()
     };
-    let output = settle(&cluster, &settings);
+    let output = settle(&cluster, &settings, verify);
     report.other_count = cluster.ingresses.len() - selected.len();
     report.entries.extend(selected.iter().map(|id| {
         let findings: Vec<_> =
@@ -135,12 +140,12 @@ pub fn check(
 }
 
 /// Translates until the model refuses nothing new, as the controller does with Ballast's API.
-fn settle(cluster: &Cluster, settings: &Settings) -> Output {
+fn settle(cluster: &Cluster, settings: &Settings, verify: Verify) -> Output {
     let (mut memory, mut output) = (Memory::default(), Output::default());
     for _ in 0..ATTEMPT_MAX_COUNT {
         output = translate(cluster, settings, &memory, "");
         let (declaration, mut has_learned) = (output.declaration(settings, None), false);
-        for (pointer, message) in errors(&declaration) {
+        for (pointer, message) in errors(&declaration, verify) {
             has_learned |= memory.rejections.add(&declaration, &pointer, &message);
         }
         if !has_learned {
@@ -151,7 +156,7 @@ fn settle(cluster: &Cluster, settings: &Settings) -> Output {
 }
 
 /// The pointer and the message of each error in the resources of a configuration.
-fn errors(declaration: &Value) -> Vec<(String, String)> {
+fn errors(declaration: &Value, verify: Verify) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for kind in ballast_model::Kind::ALL.iter().copied() {
         for (at, document) in items(&declaration[kind.field()]).enumerate() {
@@ -166,6 +171,10 @@ fn errors(declaration: &Value) -> Vec<(String, String)> {
                     .into_iter()
                     .map(|it| (format!("{start}{}", it.pointer), it.message)),
             );
+            let pem = |field: &str| document["spec"][field].as_str();
+            if let Some((chain, key)) = pem("chain_pem").zip(pem("private_key_pem")) {
+                all.extend(verify(chain, key).err().map(|why| (start, why)));
+            }
         }
     }
     all

@@ -42,7 +42,8 @@ fn object(name: &str, annotations: &[(&str, &str)]) -> Value {
 }
 
 fn run(objects: Vec<Value>, is_complete: bool) -> Result<Report, String> {
-    check(Input { objects, class: "lb", is_complete, certificate: [String::new(), String::new()] })
+    let certificate = [String::new(), String::new()];
+    check(Input { objects, class: "lb", is_complete, certificate, verify: |_, _| Ok(()) })
 }
 
 fn verdicts(report: &Report) -> Vec<(&str, Verdict)> {

@@ -23,6 +23,7 @@ mod watch;
 
 use std::io::Write;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -73,21 +74,36 @@ async fn run(options: Options) -> Result<()> {
     if let Some(address) = options.listen {
         health::serve(address, health.clone()).await?;
     }
-    let election = options.lease.as_ref().map(|name| lease::Election::new(client.clone(), name));
+    let election =
+        options.lease.as_ref().map(|name| Arc::new(lease::Election::new(client.clone(), name)));
     let (observations, observed) = tokio::sync::watch::channel(Ok(observe::Observed::default()));
+    // On the main thread, a long translation would let the lease expire.
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let shared = (settings.clone(), health.clone(), election.clone());
+    let background = tokio::task::spawn_blocking(move || {
+        let (settings, health, election) = shared;
+        tokio::runtime::Handle::current().block_on(async {
+            tokio::select! {
+                never = observe::run(nodes, &settings, &health, observations) => never,
+                Some(never) = OptionFuture::from(election.as_ref().map(|it| it.run(&health))) => never,
+                _ = stopped => {}
+            }
+            OptionFuture::from(election.as_deref().map(lease::Election::resign)).await;
+        });
+    });
     let reconcile = async {
-        let mut reconciler =
-            reconcile::Reconciler::new(settings.clone(), client, observed, health.clone()).await;
-        reconciler.run(&options, election.as_ref()).await
+        let mut reconciler = reconcile::Reconciler::new(settings, client, observed, health).await;
+        reconciler.run(&options, election.as_deref()).await
     };
+    tokio::pin!(background);
     let result = tokio::select! {
         result = reconcile => result,
-        never = observe::run(nodes, &settings, &health, observations) => never,
-        Some(never) = OptionFuture::from(election.as_ref().map(|it| it.run(&health))) => never,
+        ended = &mut background => return Ok(ended?),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
-    OptionFuture::from(election.as_ref().map(lease::Election::resign)).await;
+    drop(stop);
+    background.await?;
     result
 }
 

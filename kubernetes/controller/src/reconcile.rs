@@ -102,7 +102,7 @@ impl Reconciler {
     }
 
     async fn changed(&mut self) {
-        // The election shares this task, and must not starve under a stream of changes.
+        // The end of the term is noticed in this task, which must not starve under a stream of changes.
         tokio::task::yield_now().await;
         tokio::select! {
             () = self.watched.changed() => {}

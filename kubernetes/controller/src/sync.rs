@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, bail};
 use ballast_client::{ApplyOptions, Client, ClientError};
 use ballast_kubernetes::{
-    CONTROLLER, Cluster, Conversions, Id, Memory, Output, Rejections, Settings, class_events,
-    translate,
+    CONTROLLER, Cluster, Id, Memory, Output, Rejections, Settings, class_events, translate,
 };
 use ballast_model::resource::Labels;
 use ballast_model::{CertificateSpec, MemberSpec, MeshServiceSpec, PoolSpec, VirtualServerSpec};
@@ -58,7 +57,7 @@ impl Ballast {
     /// Has the next sync send everything.
     pub(crate) fn forget(&mut self) {
         (self.applied, self.memory.rejections) = (None, Rejections::default());
-        (self.mesh_index, self.memory.conversions) = (None, Conversions::default());
+        self.mesh_index = None;
     }
 
     /// Returns what to tell Kubernetes, now that Ballast has the configuration.
@@ -79,6 +78,9 @@ impl Ballast {
         for _ in 0..ATTEMPT_MAX_COUNT {
             let mut output =
                 translate(cluster, &self.settings, &self.memory, &crate::now().to_string());
+            self.memory.conversions.remove_unused();
+            // A replica that has lost its lease during the translation must stop here.
+            tokio::task::yield_now().await;
             if self.applied.as_ref().is_some_and(|it| it.resources == output.resources)
                 || self.apply(&output).await?
             {

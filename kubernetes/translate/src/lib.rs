@@ -25,6 +25,7 @@ mod rejections;
 mod rules;
 mod servers;
 mod service;
+mod shares;
 mod sites;
 mod status;
 

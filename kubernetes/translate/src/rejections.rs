@@ -1,16 +1,16 @@
 //! The resources and rules that Ballast has refused. The next translation works around them, so that one team's mistake
 //! does not fail the whole change. Entries are keyed by content, so a correction takes effect at once.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::hash::BuildHasher;
 use std::net::IpAddr;
 
 use ballast_model::limits::{POLICY_REGEX_TOTAL_MAX_COST, SITE_ROUTE_MAX_COUNT};
-use ballast_model::spec::policy::syntax::Regex;
 use serde_json::Value;
 
 use crate::Id;
 use crate::cluster::items;
+use crate::shares::{self, regex_cost};
 
 /// A conflict with a wildcard listener follows an object to every address.
 const AVOIDED_MAX_COUNT: usize = 16;
@@ -86,47 +86,18 @@ impl Rejections {
     }
 }
 
-/// The rules that must go for a site to fit its limits, all at once: each round trip delays other namespaces. The
-/// largest object of the namespace that uses the most goes first.
+/// The rules that must go for a site to fit its limits, all at once: each round trip delays other namespaces.
 fn over_limit(rules: &Value) -> Vec<(&Value, &Value)> {
     let is_too_long = items(rules).count() > SITE_ROUTE_MAX_COUNT;
-    let limit = if is_too_long { SITE_ROUTE_MAX_COUNT } else { POLICY_REGEX_TOTAL_MAX_COST };
-    let mut objects = BTreeMap::<_, (usize, Vec<_>)>::new();
-    for rule in items(rules) {
+    let parts = items(rules).map(|rule| {
         // Rule names start with the namespace and the object's name.
-        let mut parts = rule["name"].as_str().unwrap_or_default().split('_');
-        let object = objects.entry((parts.next(), parts.next())).or_default();
-        object.0 += if is_too_long { 1 } else { regex_cost(rule) };
-        object.1.push((&rule["name"], rule));
-    }
-    let mut namespaces = BTreeMap::<_, (usize, Vec<_>)>::new();
-    for ((namespace, _), object) in objects {
-        let namespace = namespaces.entry(namespace).or_default();
-        namespace.0 += object.0;
-        namespace.1.push(object);
-    }
-    namespaces.values_mut().for_each(|it| it.1.sort_by_key(|it| (it.0, it.1.len())));
-    let mut culprits = Vec::new();
+        let mut names = rule["name"].as_str().unwrap_or_default().split('_');
+        let object = [names.next(), names.next()].map(Option::unwrap_or_default);
+        (object, if is_too_long { 1 } else { regex_cost(rule) }, (&rule["name"], rule))
+    });
+    let limit = if is_too_long { SITE_ROUTE_MAX_COUNT } else { POLICY_REGEX_TOTAL_MAX_COST };
     // Ballast has refused the site, so at least one object goes.
-    while (culprits.is_empty() || namespaces.values().map(|it| it.0).sum::<usize>() > limit)
-        && let Some((total, objects)) = namespaces.values_mut().max_by_key(|it| (it.0, it.1.len()))
-        && let Some((size, rules)) = objects.pop()
-    {
-        *total -= size;
-        culprits.extend(rules);
-    }
-    culprits
-}
-
-fn regex_cost(value: &Value) -> usize {
-    let fields =
-        value.as_object().into_iter().flatten().map(|(name, value)| match value.as_str() {
-            Some(text) if name == "regex" || name == "pattern" => {
-                Regex::parse(text).map_or(0, |it| it.cost)
-            }
-            _ => regex_cost(value),
-        });
-    fields.chain(items(value).map(regex_cost)).sum()
+    shares::excess(parts, limit, 1)
 }
 
 #[cfg(test)]

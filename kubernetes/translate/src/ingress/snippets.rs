@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 
 use ballast_import::snippet::{self, Conversion, Finding, Statement};
+use ballast_model::limits::POLICY_REGEX_TOTAL_MAX_COST;
 use serde_json::{Value, json};
 
 use super::annotations::Options;
@@ -15,18 +16,30 @@ use super::forwarding;
 use super::hosts::Host;
 use super::paths::{self, Location, Test};
 use crate::rules::Rule;
+use crate::shares::{self, regex_cost};
 use crate::{Context, Fault};
 
-type Converted = Rc<Result<Conversion, Finding>>;
+/// The size of a conversion's regular expressions, and the conversion.
+type Converted = Rc<Result<(usize, Conversion), Finding>>;
 
-/// Conversions by their `server` block, so that an unrelated change does not repeat them.
+/// Conversions by their `server` block, so that an unrelated change does not repeat them. The flag marks those in use.
 #[derive(Debug, Default)]
-pub struct Conversions(RefCell<HashMap<Vec<Statement>, Converted>>);
+pub struct Conversions(RefCell<HashMap<Vec<Statement>, (Converted, bool)>>);
 
 impl Conversions {
+    /// Forgets those that no translation has used since the last call.
+    pub fn remove_unused(&mut self) {
+        self.0.get_mut().retain(|_, it| std::mem::take(&mut it.1));
+    }
+
     fn get(&self, server: Vec<Statement>) -> Converted {
         let mut known = self.0.borrow_mut();
-        Rc::clone(known.entry(server).or_insert_with_key(|it| Rc::new(for_both_schemes(it))))
+        let (converted, is_used) = known.entry(server).or_insert_with_key(|server| {
+            let cost = |it: &Conversion| it.routes.iter().map(|it| regex_cost(&it.fields)).sum();
+            (Rc::new(for_both_schemes(server).map(|it| (cost(&it), it))), true)
+        });
+        *is_used = true;
+        Rc::clone(converted)
     }
 }
 
@@ -63,15 +76,16 @@ pub(super) fn rules<'a>(
     locations: &mut [Location<'_, 'a>],
 ) -> Option<Vec<Rule<'a>>> {
     let mut owner = server_snippet(cx, host, locations);
+    if host.ingresses.len() > 1 && (owner.is_some() || locations.iter().any(has_statements)) {
+        close_unfit(cx, host, owner, locations);
+    }
     loop {
-        let has_statements =
-            |it: &Location<'_, '_>| it.failure.is_none() && it.path.options.needs_nginx();
         if owner.is_none() && !locations.iter().any(has_statements) {
             return None;
         }
         let converted = cx.memory.conversions.get(server(host, owner, locations));
         let Finding { author, text } = match &*converted {
-            Ok(conversion) => {
+            Ok((_, conversion)) => {
                 report_address_lists(cx, owner, locations);
                 return Some(to_rules(cx, host, locations, conversion));
             }
@@ -86,6 +100,50 @@ pub(super) fn rules<'a>(
             close(cx, locations.iter_mut(), &why);
         } else {
             close(cx, locations.iter_mut().filter(|it| has_statements(it)), &why);
+        }
+    }
+}
+
+fn has_statements(location: &Location<'_, '_>) -> bool {
+    location.failure.is_none() && location.path.options.needs_nginx()
+}
+
+/// Converts each location by itself, and closes those of the Ingresses that fail or exceed the host's limit. In the
+/// conversion of the whole host, their rules could not be taken out without affecting the other Ingresses.
+fn close_unfit(
+    cx: &mut Context<'_>,
+    host: &Host<'_, '_>,
+    owner: Option<&Options<'_>>,
+    locations: &mut [Location<'_, '_>],
+) {
+    let conversions = &cx.memory.conversions;
+    let Ok((shared, _)) = *conversions.get(server(host, owner, &[])) else { return };
+    let (mut unfit, mut costs) = (HashMap::new(), Vec::new());
+    for location in
+        locations.iter().filter(|it| has_statements(it) || matches!(it.test, Test::Regex(_)))
+    {
+        let (id, own) = (location.path.options.id(), &location.path.options.author);
+        match &*conversions.get(server(host, owner, &[*location])) {
+            Ok((cost, _)) => {
+                costs.push(([&id.namespace[..], &id.name], cost.saturating_sub(shared), id));
+            }
+            Err(Finding { author, text })
+                if has_statements(location) && (author == own || author.is_empty()) =>
+            {
+                unfit.insert(id, format!("a snippet is not supported: {text}"));
+            }
+            Err(_) => {}
+        }
+    }
+    if let Some(room) = POLICY_REGEX_TOTAL_MAX_COST.checked_sub(shared) {
+        let why = "a regular expression is too large, by itself or together with the host's others";
+        unfit.extend(
+            shares::excess(costs.into_iter(), room, 0).into_iter().map(|id| (id, why.to_owned())),
+        );
+    }
+    for location in locations {
+        if let Some(why) = unfit.get(location.path.options.id()) {
+            close(cx, std::iter::once(location), why);
         }
     }
 }

@@ -137,6 +137,36 @@ fn a_snippet_cannot_name_files_or_upstreams_or_leave_its_location() {
 }
 
 #[test]
+fn snippets_with_large_regular_expressions_close_only_their_own_paths() {
+    let test = |size: usize, end: usize| {
+        format!("if ($http_x ~ \"[a-z]{{1,{size}}}{end}\") {{ return 410; }}")
+    };
+    for (size, count, is_one_served) in [(20_000, 1, false), (900, 60, true)] {
+        let mut world = World::new();
+        world.put(Kind::Ingress, "a/shop", ingress(&[]));
+        world.put(
+            Kind::Service,
+            "b/web",
+            json!({"spec": {"ports": [{"port": 80, "protocol": "TCP"}]}}),
+        );
+        for number in 0..count {
+            let mut object = ingress(&[("configuration-snippet", &test(size, number))]);
+            object["spec"]["rules"][0]["http"]["paths"][0]["path"] = format!("/s{number}").into();
+            world.put(Kind::Ingress, &format!("b/large{number}"), object);
+        }
+        // `run` checks that Ballast accepts the first result.
+        let refused = world.run().refused;
+        assert!(!refused.is_empty() && refused.iter().all(|it| it.namespace == "b"), "{refused:?}");
+        assert_eq!(refused.len() < count, is_one_served);
+        let routes = ingress_rules(&world);
+        assert!(
+            routes.as_array().unwrap().last().unwrap()["action"]["pool"].is_string(),
+            "{routes}"
+        );
+    }
+}
+
+#[test]
 fn every_route_of_a_snippet_that_forwards_is_protected() {
     let snippet = "if ($arg_a) { rewrite ^ /b break; } rewrite ^/old/(.*) /new/$1 last; add_header A $scheme;";
     let mut world = World::new();

@@ -111,6 +111,15 @@ fn monitor(
         server.get(option).and_then(|it| it.parse::<u64>().ok()).map(|it| it.clamp(1, 100))
     };
     let interval_ms = ms("inter").unwrap_or(2_000);
+    if ["rise", "fall"]
+        .iter()
+        .any(|it| server.get(it).and_then(|it| it.parse::<u64>().ok()) > Some(100))
+    {
+        let why = note!(
+            "`rise` and `fall` are at most 100. To keep traffic on a backup after the primary recovers, set the pool's `failback` to false."
+        );
+        cx.unconverted(server.line.id, why.affects("health-check"));
+    }
     let timeout_ms =
         backend.setting("timeout", "check").and_then(|it| cx.timeout_ms(it.id, it.arg(1), 1));
     let mut spec = json!({
@@ -157,6 +166,10 @@ fn kind(
         }
         "mysql-check" => json!({ "type": "mysql", "mysql": { "user": user } }),
         "pgsql-check" => {
+            let why = note!(
+                "If the server trusts the connection without a password, the user must exist."
+            );
+            cx.differs(line.id, why.rare());
             json!({ "type": "postgresql", "postgresql": { "user": user.unwrap_or("postgres") } })
         }
         "redis-check" => json!({ "type": "redis" }),

@@ -288,7 +288,7 @@ fn compression(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
         .map(String::as_str)
         .filter(|it| *it == "*" || it.contains('/') && !it.contains([',', ';']));
     let types: std::collections::BTreeSet<_> =
-        types.chain(["text/html"]).map(|it| if it == "*" { "*/*" } else { it }).collect();
+        types.chain(["text/html"]).flat_map(media_ranges).collect();
     let proxied = scope
         .enabled(cx, "gzip_proxied")
         .map_or(Vec::new(), |it| it.args().iter().map(|it| it.replace('-', "_")).collect());
@@ -297,6 +297,15 @@ fn compression(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
         "gzip_level": scope.take(cx, "gzip_comp_level").and_then(|it| it.arg(0).parse::<u8>().ok()),
         "min_bytes": scope.peek("gzip_min_length").and_then(|it| cx.settle(it.id, size(it.arg(0)))).unwrap_or(20),
     })
+}
+
+/// Ballast has no range for all types, so `*` stands for those that can be text.
+fn media_ranges(name: &str) -> Vec<&str> {
+    if name == "*" {
+        vec!["text/*", "application/*", "font/*", "image/svg+xml"]
+    } else {
+        vec![name]
+    }
 }
 
 fn substitution(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
@@ -327,8 +336,7 @@ fn substitution(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
         }
     }
     if let Some(line) = scope.take(cx, "sub_filter_types").filter(|_| !filter.is_null()) {
-        let types =
-            line.args().iter().map(|it| if it == "*" { "*/*" } else { it }).chain(["text/html"]);
+        let types = line.args().iter().flat_map(|it| media_ranges(it)).chain(["text/html"]);
         filter["content_types"] = json!(types.collect::<std::collections::BTreeSet<_>>());
     }
     if let Some(line) = scope.enabled(cx, "charset") {

@@ -33,7 +33,7 @@ const DECISIVE: &str =
 /// Directives whose setting belongs to the listener or to the pool.
 const IGNORED: &str = "client_header_timeout keepalive_timeout large_client_header_buffers underscores_in_headers \
     ignore_invalid_headers proxy_connect_timeout proxy_next_upstream* chunked_transfer_encoding proxy_cache_bypass \
-    proxy_no_cache proxy_intercept_errors proxy_ignore_client_abort proxy_ssl_server_name";
+    proxy_no_cache proxy_cache etag proxy_intercept_errors proxy_ignore_client_abort proxy_ssl_server_name";
 /// Stands for `proxy_pass` in generated blocks. It contains a space, which [`parse`] does not accept in a name.
 const FORWARD: &str = "forward to";
 

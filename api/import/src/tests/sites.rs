@@ -391,3 +391,10 @@ fn an_error_page_does_not_publish_a_restricted_location() {
     let inherited = nginx(&format!("server {{ {page} location /e/ {{ PROXY }} {private} }}"));
     assert!(inherited.yaml.contains("disable: [error_pages]"), "{}", inherited.yaml);
 }
+
+#[test]
+fn a_filter_for_all_types_gets_valid_ranges() {
+    let imported =
+        server("gzip on; gzip_types *; sub_filter a b; sub_filter_types *; location / { PROXY }");
+    assert_eq!(imported.yaml.matches("application/*").count(), 2, "{}", imported.yaml);
+}

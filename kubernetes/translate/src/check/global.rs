@@ -62,7 +62,8 @@ pub(super) fn check(kind: Kind, object: &Value, class: &str) -> Option<Entry> {
         labels["app.kubernetes.io/name"].as_str().is_some_and(|it| it.ends_with("ingress-nginx"))
             && labels["app.kubernetes.io/component"] == "controller"
             || ["ingress-nginx-controller", "nginx-configuration", &format!("{class}-controller")]
-                .contains(&&id.name[..]);
+                .contains(&&id.name[..])
+            || id.name.starts_with("nginx-load-balancer");
     let data =
         object["data"].as_object().filter(|_| kind == Kind::ConfigMap && (is_main || is_ports))?;
     let findings = data.iter().filter_map(|(key, value)| {

@@ -9,7 +9,7 @@ use crate::i18n::say;
 const RULE_WARNINGS: [&str; 3] = ["guard_bypassed", "path_wildcard", "rule_unreachable"];
 
 /// The codes of the warnings that need a confirmation, like an outage.
-const GRAVE_WARNINGS: [&str; 11] = [
+const GRAVE_WARNINGS: [&str; 12] = [
     "active_group_lost",
     "allow_lists_conflict",
     "incident_action_ended",
@@ -18,6 +18,7 @@ const GRAVE_WARNINGS: [&str; 11] = [
     "members_enabled_again",
     "redirect_loop",
     "route_skips_protection",
+    "several_active_members",
     "site_bypasses_protection",
     "site_pool_unused",
     "sites_unreachable",

@@ -96,6 +96,7 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject, entry: Option<Entry>) ->
     let (whole, spec) = (Signal::derive(String::new), Signal::derive(|| "/spec".to_owned()));
     let fields = match entry {
         Some((own, pointer)) => {
+            super::entry::follow_name(state.document, &pointer);
             state.entry.set(Some(pointer));
             fields(state, &[(own, Signal::derive(move || state.entry.get().unwrap_or_default()))])
         }

@@ -1,5 +1,6 @@
 //! Editing a single entry of a resource's list: a member, a route or a protection.
 
+use leptos::prelude::*;
 use serde_json::Value;
 
 use crate::document::{edit_list, member_name};
@@ -46,5 +47,31 @@ impl Entry {
             _ => "MemberSpec",
         });
         Some((fields, format!("{}/{}", self.list, position?)))
+    }
+}
+
+/// If the entry at `pointer` is a route, renames it in the site's protections too.
+pub(super) fn follow_name(document: RwSignal<Value>, pointer: &str) {
+    let pointer = format!("{pointer}/name");
+    let is_route = pointer.starts_with(edits::ROUTES);
+    let name = Memo::new(move |_| document.read().pointer(&pointer).cloned().unwrap_or_default());
+    let first = name.get_untracked();
+    // They are found once, because a name that is being typed can equal that of another route.
+    let places = edits::references(&document.read_untracked(), first.as_str().unwrap_or_default());
+    if is_route && !places.is_empty() {
+        Effect::new(move |last: Option<Value>| {
+            let name = name.get();
+            if let Some(last) = last.filter(|it| *it != name) {
+                document.update(|site| {
+                    for place in &places {
+                        site.pointer_mut(place)
+                            .filter(|it| **it == last)
+                            .into_iter()
+                            .for_each(|it| it.clone_from(&name));
+                    }
+                });
+            }
+            name
+        });
     }
 }

@@ -26,7 +26,8 @@ pub(crate) fn entries<'a>(site: &'a Value, pointer: &str) -> &'a [Value] {
 pub(crate) fn insert(entries: &mut Vec<Value>, mut entry: Value) -> usize {
     let stem = entry["name"].as_str().unwrap_or_default();
     entry["name"] = unused_name(stem, |name| entries.iter().any(|it| it["name"] == name)).into();
-    let takes_all = |it: &Value| it["when"].is_null() && it["action"].is_object();
+    let takes_all =
+        |it: &Value| it["when"].is_null() && !it["action"].is_null() && it["action"] != "continue";
     let position = entries.iter().position(takes_all).unwrap_or(entries.len());
     entries.insert(position, entry);
     position
@@ -41,6 +42,31 @@ pub(crate) fn protections_naming<'a>(site: &'a Value, field: &str, route: &str) 
         .filter(names_it)
         .filter_map(|it| it["name"].as_str())
         .collect()
+}
+
+/// The pointers to the places where protections name a route.
+pub(crate) fn references(site: &Value, route: &str) -> Vec<String> {
+    let lists = (0..entries(site, PROTECTIONS).len()).flat_map(|at| {
+        ["routes", "except_routes"].map(|field| format!("{PROTECTIONS}/{at}/{field}"))
+    });
+    let find = |list: String| {
+        Some(format!("{list}/{}", entries(site, &list).iter().position(|it| it == route)?))
+    };
+    lists.filter_map(find).collect()
+}
+
+/// Removes a route, its name from the protections, and the protections that had no other route.
+pub(crate) fn remove_route(site: &mut Value, name: &str) -> bool {
+    if !references(site, name).is_empty() {
+        edit_list(site, PROTECTIONS, |protections| {
+            protections.retain(|it| it["routes"] != json!([name]));
+            let fields = protections.iter_mut().filter_map(Value::as_object_mut).flatten();
+            for (_, list) in fields.filter(|it| it.0.ends_with("routes")) {
+                list.as_array_mut().into_iter().for_each(|all| all.retain(|it| it != name));
+            }
+        });
+    }
+    with_entry(site, ROUTES, name, |routes, at| drop(routes.remove(at)))
 }
 
 /// Calls `edit` with the list at `pointer` and the position of the entry called `name`.
@@ -237,6 +263,18 @@ pub(crate) fn set_canary(site: &mut Value, pool: &str, percent: u8) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_removed_route_leaves_no_reference_and_widens_no_protection() {
+        let mut site = json!({ "spec": { "routes": [{ "name": "a" }, { "name": "b" }], "protections": [
+            { "name": "only", "routes": ["a"] }, { "name": "both", "routes": ["b", "a"] }, { "name": "rest", "except_routes": ["a"] },
+        ] } });
+        assert_eq!(references(&site, "a")[1], "/spec/protections/1/routes/1");
+        assert!(remove_route(&mut site, "a"));
+        let expected =
+            json!([{ "name": "both", "routes": ["b"] }, { "name": "rest", "except_routes": [] }]);
+        assert_eq!(site["spec"]["protections"], expected);
+    }
 
     #[test]
     fn a_new_route_is_not_hidden_behind_the_canary() {

@@ -22,6 +22,7 @@ mod combinations;
 mod conversion;
 mod declaration;
 mod exposure;
+mod guards;
 mod identity;
 mod ignored;
 mod incident;

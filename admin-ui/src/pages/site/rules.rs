@@ -175,6 +175,10 @@ fn row(
                     edits::with_entry(site, list, &name, edit)
                 });
             }
+            Some(_) if symbol == Symbol::Remove => {
+                let name = name.get_value();
+                page.change.run(title.clone(), move |site| edits::remove_route(site, &name));
+            }
             Some(edit) => change(title.clone(), edit),
             None => open(page, title.clone(), Entry::named(list, name.get_value())),
         };
@@ -225,11 +229,13 @@ fn row(
             let all = edits::protections_naming(&document, field, &route).into_iter();
             all.map(|it| view! { <div><Badge tone text=text(it) /></div> }).collect_view()
         };
-        (list == ROUTES).then(|| {
-            [
-                badges("routes", Tone::Accent, |name| say!("Protected by {name}", name)),
-                badges("except_routes", Tone::Neutral, |name| say!("Exempt from {name}", name)),
-            ]
+        // Imports exempt many routes that serve nothing, or that have a protection of their own.
+        let action = rule.read()["action"].clone();
+        let is_open = edits::protections_naming(&document, "routes", &route).is_empty()
+            && ["respond", "redirect"].iter().all(|it| action.get(it).is_none());
+        (list == ROUTES).then(|| match is_open {
+            true => badges("except_routes", Tone::Neutral, |name| say!("Exempt from {name}", name)),
+            false => badges("routes", Tone::Accent, |name| say!("Protected by {name}", name)),
         })
     };
     view! {

@@ -205,12 +205,18 @@ diagnoses! {
         StandbyActive(Info, "standby_active") { pool: String, member: String, active: String }
         about Subject::member(pool, member);
         says "pool {pool}: member {member} is available, but traffic stays with {active} because failback is \
-            false; to fail back, drain the active members and then enable them again";
+            false; to fail back, drain the active members with a deadline and then enable them again";
         /// In a pool whose `failback` is false, the nodes send traffic to different priority groups.
         ActiveGroupsDiffer(Critical, "active_groups_differ") { pool: String, member: String, node: String, active: String, other: String }
         about Subject::member(pool, member);
-        says "pool {pool}: node {node} has failed over to {active}, but node {other} has not left {member}; disable \
-            the member that must not get traffic, and check the connection between the nodes";
+        says "pool {pool}: node {node} has failed over to {active}, but node {other} has not left {member}; drain \
+            the member that must not get traffic, with a deadline, and check the connection between the nodes";
+        /// A traffic node does not respond, so the others cannot know whether it has failed over in a pool whose
+        /// `failback` is false.
+        ActiveGroupUnconfirmed(Warning, "active_group_unconfirmed") { pool: String, node: String }
+        about Subject::new(Kind::Pool, pool);
+        says "pool {pool}: node {node} does not respond, so the other nodes may have missed a failover on it; check \
+            that the member that gets traffic is the right one";
         /// A change alters how a pool is monitored or replaces all of its members, so their health is unknown until the
         /// first checks complete.
         HealthUnknown(Info, "health_unknown") { pool: String, monitors: Vec<String> }

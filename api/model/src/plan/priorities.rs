@@ -55,7 +55,22 @@ fn of_change(old: &PoolSpec, draft: &Draft<PoolSpec>) -> Vec<Warning> {
         );
         warn("active_group_lost", message);
     }
-    let is_lowest = old.members.iter().all(|it| it.priority > 0);
+    let shared_priority = |pool: &PoolSpec| {
+        let mut seen = HashSet::new();
+        pool.members.iter().map(|it| it.priority).find(|it| !seen.insert(*it))
+    };
+    // Such a pool has one active member, and a new one is meant to be a standby.
+    let has_one_active = !old.failback && !new.failback && shared_priority(old).is_none();
+    if let Some(priority) = shared_priority(new).filter(|_| has_one_active) {
+        let message = message!(
+            "plan.priority_shared",
+            "several members now have priority {priority}, so they can get traffic at the same time; if only one may \
+             be active, give each its own priority",
+            priority
+        );
+        warn("several_active_members", message);
+    }
+    let is_lowest = !has_one_active && old.members.iter().all(|it| it.priority > 0);
     let mut added =
         new.members.iter().filter(|it| !before.contains(&(it.name(), it.address, it.port)));
     if let Some(member) = added.find(|it| is_lowest && top > 0 && it.priority == 0) {

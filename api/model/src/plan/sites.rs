@@ -40,6 +40,7 @@ pub fn site_warnings(
             warnings.extend(taken_offline(&old.spec, site));
             warnings.extend(unused_pool(&old.spec, site));
             warnings.extend(access::removed_protections(&old.spec, site));
+            warnings.extend(access::weakened_protection(&old.spec, site));
             warnings.extend(diverted::warnings(&old.spec, site));
         }
         warnings.extend(taken_domains(before, config, site));
@@ -47,6 +48,7 @@ pub fn site_warnings(
     warnings.extend(
         config.sites.iter().filter_map(|site| access::skipped_scripts(config, site, is_edited)),
     );
+    warnings.extend(super::guards::of_policies(before, config, is_edited));
     warnings.extend(access::forgeable_identities(config, is_edited));
     warnings.extend(access::bypassing_sites(config, is_edited));
     warnings.extend(access::passed_through(config, is_edited));

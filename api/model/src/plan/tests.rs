@@ -344,12 +344,15 @@ fn replacing_a_standby_and_adding_a_member_without_a_priority_are_warned_of() {
     let (config, _) = applied(&Config::default(), draft(&[first, ("b", 2, 1)]), &options);
     for (members, expected) in [
         (&[first, ("renamed", 2, 1)][..], &["active_group_lost"][..]),
-        (&[first, ("b", 2, 1), ("c", 3, 0)], &["member_is_backup"]),
-        (&[first, ("b", 2, 1), ("c", 3, 2)], &[]),
+        (&[first, ("b", 2, 1), ("c", 3, 0)], &[]),
+        (&[first, ("b", 2, 1), ("c", 3, 2)], &["several_active_members"]),
     ] {
         let made = plan(&config, 2, &draft(members), &options);
         assert_eq!(made.diagnostics.iter().map(|it| &it.code).collect::<Vec<_>>(), expected);
     }
+    let (two, _) = applied(&Config::default(), draft(&[first, ("b", 2, 2)]), &options);
+    let made = plan(&two, 2, &draft(&[first, ("b", 2, 2), ("c", 3, 0)]), &options);
+    assert_eq!(made.diagnostics[0].code, "member_is_backup");
     let renamed = Draft::new("renamed", config.pools.get("db").unwrap().spec.clone());
     let made = plan(&config, 2, &[AnyDraft::Pool(renamed)], &options);
     assert!(made.diagnostics.iter().any(|it| it.code == "active_group_lost"));

@@ -51,6 +51,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
     });
     down.chain(failing(&observers, |pool| used.contains(pool) || config.pools.get(pool).is_none()))
         .chain(active_standbys(&observers))
+        .chain(unconfirmed_groups(config, nodes).filter(|_| !observers.is_empty()))
         .map(Diagnostic::from)
         .collect()
 }
@@ -115,6 +116,20 @@ fn failing(
 /// Whether a node has owned traffic groups, and now has none.
 fn has_left_groups(status: &NodeStatus) -> bool {
     super::outcomes::left_last_group_at_ms(status).is_some()
+}
+
+/// Only traffic nodes tell each other about failovers, so one that cannot be reached may know of a newer one.
+fn unconfirmed_groups(
+    config: &Config,
+    nodes: &[NodeReport],
+) -> impl Iterator<Item = ServingProblem> {
+    let silent = nodes.iter().find(|it| it.role == NodeRole::Traffic && it.status.is_none());
+    config.pools.iter().filter(|it| !it.spec.failback).filter_map(move |pool| {
+        Some(ServingProblem::ActiveGroupUnconfirmed {
+            pool: pool.name.clone(),
+            node: silent?.name.clone(),
+        })
+    })
 }
 
 /// Pools without failback in which a recovered member waits, each once. It must wait on every node that sees it up.

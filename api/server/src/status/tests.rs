@@ -249,6 +249,18 @@ fn nodes_that_disagree_about_the_active_member_are_a_problem() {
 }
 
 #[test]
+fn a_silent_node_leaves_the_active_group_unconfirmed() {
+    use ballast_model::{AnyDraft, Draft, Edit, PoolSpec};
+    let spec = PoolSpec { failback: false, priority_min_members: Some(1), ..PoolSpec::default() };
+    let config =
+        ballast_model::testing::config([Edit::put(AnyDraft::Pool(Draft::new("db", spec)), "uid")]);
+    for (other, expected) in [(silent("b"), true), (report("b", 2), false)] {
+        let found = problems(&config, &raft(true), &[report("a", 1), other]);
+        assert_eq!(found.iter().any(|it| it.code == "active_group_unconfirmed"), expected);
+    }
+}
+
+#[test]
 fn programs_learn_why_a_member_is_down() {
     let mut node = report("a", 1);
     let why = CheckFailure::ConnectionRefused { address: "10.0.0.1:80".to_owned() };

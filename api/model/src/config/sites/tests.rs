@@ -405,12 +405,7 @@ fn the_plan_warns_of_each_edit_that_opens_a_protected_or_refused_path() {
     let config = applied(&base(), &shop, 2).unwrap();
     let to = |path: &str| json!({"path": {"prefix": {"from": "/v1", "to": path}}});
     for (pointer, field, value, expected) in [
-        (
-            "routes/0",
-            "action",
-            json!("stop"),
-            &["route_skips_protection", "route_skips_refusal"][..],
-        ),
+        ("routes/0", "action", json!("stop"), &["route_skips_protection", "guard_overtaken"][..]),
         ("routes/1", "when", path("/v3"), &["exempt_route_changed"]),
         ("routes/1", "when", path("/v1/a"), &[]),
         ("routes/1", "rewrite", to("/api/v2"), &["route_skips_protection"]),
@@ -419,6 +414,12 @@ fn the_plan_warns_of_each_edit_that_opens_a_protected_or_refused_path() {
         ("routes/2", "when", path("/api"), &[]),
         ("routes/2", "enabled", json!(false), &["protected_route_shrunk"]),
         ("routes/2", "access_log", json!(true), &[]),
+        ("routes/1", "rewrite", to("/"), &["route_skips_protection"]),
+        ("routes/4", "enabled", json!(false), &["guard_removed"]),
+        ("routes/4", "when", path("/.git/config"), &["guard_removed"]),
+        ("routes/4", "name", json!("renamed"), &[]),
+        ("protections/0", "when", json!({"method": ["GET"]}), &["protection_weakened"]),
+        ("protections/0", "allow_sources", json!(["10.2.0.0/16"]), &[]),
         ("protections/0", "routes", json!(["api"]), &["route_unprotected"]),
         ("protections/1", "except_routes", json!(["old", "api"]), &["route_unprotected"]),
     ] {
@@ -427,7 +428,7 @@ fn the_plan_warns_of_each_edit_that_opens_a_protected_or_refused_path() {
         let mut plan = crate::plan::Plan::default();
         plan.warn(site_warnings(&config, &applied(&config, &edited, 3).unwrap(), &|_, _| true));
         let found: Vec<_> = (plan.diagnostics.into_iter())
-            .filter(|it| it.code == "route_skips_protection")
+            .filter(|it| it.code == "route_skips_protection" || it.code == "protection_removed")
             .map(|it| {
                 it.message_key.unwrap().parameters["warning"]["key"]["id"]
                     .as_str()
@@ -436,6 +437,24 @@ fn the_plan_warns_of_each_edit_that_opens_a_protected_or_refused_path() {
             })
             .collect();
         assert_eq!(found, expected, "{pointer}/{field}");
+    }
+}
+
+#[test]
+fn the_plan_warns_of_edits_that_let_requests_avoid_the_guard_of_a_policy() {
+    let rule = |name, prefix, action| json!({"name": name, "when": {"path": {"prefix": prefix}}, "action": action});
+    let deny = || rule("deny", "/admin", json!({"respond": {"status": 403}}));
+    let policy = |rules| json!({"policies": [{"name": "edge", "spec": {"rules": rules}}]});
+    let config = applied(&base(), &policy(vec![deny()]), 2).unwrap();
+    for (rules, is_warned) in [
+        (vec![rule("new", "/admin/x", json!("stop")), deny()], true),
+        (vec![rule("new", "/shop", json!("stop")), deny()], false),
+        (vec![deny(), rule("new", "/", json!("stop"))], false),
+        (vec![rule("new", "/shop", json!("stop"))], true),
+    ] {
+        let next = applied(&config, &policy(rules), 3).unwrap();
+        let warnings = site_warnings(&config, &next, &|_, _| true);
+        assert_eq!(warnings.iter().any(|it| it.code() == "guard_lost"), is_warned, "{warnings:?}");
     }
 }
 

@@ -7,7 +7,7 @@ use crate::base::message::Message;
 use crate::base::resource::{Resource, Spec};
 use crate::config::Config;
 use crate::message;
-use crate::plan::{Warning, needs};
+use crate::plan::{Warning, guards, needs};
 use crate::spec::policy::{Action, Condition, PathMatch};
 use crate::spec::site::{Protection, SiteSpec};
 use crate::spec::virtual_server::VirtualServerSpec;
@@ -55,6 +55,33 @@ pub(super) fn removed_protections(old: &SiteSpec, site: &Resource<SiteSpec>) -> 
         "plan.protections_removed",
         "this removes these protections, so they no longer check the requests that they match: {names}",
         names = (!removed.is_empty()).then(|| removed.join(", "))?
+    );
+    Some(Warning::about("protection_removed", Kind::Site, &site.name, message))
+}
+
+/// Warns about a protection that loses its way of refusing requests, or that applies to fewer of them.
+pub(super) fn weakened_protection(old: &SiteSpec, site: &Resource<SiteSpec>) -> Option<Warning> {
+    let checks = |it: &Protection| {
+        let authenticates = it.filters().authenticates() || it.require_jwt.is_some();
+        [it.deny, authenticates, !it.allow_sources.is_empty()]
+    };
+    let is_weaker = |was: &Protection, now: &Protection| {
+        let is_exempting = now.except.is_some()
+            && (was.except.is_none()
+                || !guards::includes(was.except.as_ref(), now.except.as_ref()));
+        let is_narrower = is_exempting || !guards::includes(now.when.as_ref(), was.when.as_ref());
+        checks(was)
+            .into_iter()
+            .zip(checks(now))
+            .any(|(had, has)| had && (is_narrower || !has && !now.deny))
+    };
+    let weaker = site.spec.protections.iter().find(|now| {
+        old.protections.iter().any(|was| was.name == now.name && is_weaker(was, now))
+    })?;
+    let message = message!(
+        "plan.protection_weakened",
+        "protection {name} now admits requests that it used to refuse",
+        name = &weaker.name
     );
     Some(Warning::about("protection_removed", Kind::Site, &site.name, message))
 }

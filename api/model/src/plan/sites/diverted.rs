@@ -1,4 +1,4 @@
-//! Plan warnings about changes to routes that take requests away from a protection, or from a route that refuses them.
+//! Plan warnings about changes to routes that take requests away from their protection.
 
 use std::collections::HashMap;
 
@@ -6,8 +6,9 @@ use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::base::resource::Resource;
 use crate::message;
-use crate::plan::{Warning, rules};
-use crate::spec::policy::{Action, Condition, PathMatch, PathRewrite, PolicyRule, PolicySpec};
+use crate::plan::Warning;
+use crate::plan::guards::{self, path_start};
+use crate::spec::policy::{Action, PathRewrite};
 use crate::spec::site::{Protection, Route, SiteSpec};
 
 /// One warning for each protection and each refusing route that loses some of its requests.
@@ -19,7 +20,10 @@ pub(super) fn warnings(old: &SiteSpec, site: &Resource<SiteSpec>) -> Vec<Warning
     let change = Change { old, new, before: by_name(&old.routes), now: by_name(&new.routes) };
     let protections = new.protections.iter().filter(|it| it.depends_on_routes());
     let lost = protections.filter_map(|it| change.loss_of(it));
-    let all = lost.chain(new.routes.iter().filter_map(|it| change.overtaken_refusal(it)));
+    let [had, has] = [old, new].map(|site| {
+        site.routes.iter().filter(|it| it.enabled).map(Route::to_rule).collect::<Vec<_>>()
+    });
+    let all = lost.chain(guards::lost(&had, &has, !new.pool.is_empty()));
     all.map(|message| Warning::about("route_skips_protection", Kind::Site, &site.name, message))
         .take(super::NAMED_MAX_COUNT)
         .collect()
@@ -82,10 +86,20 @@ impl Change<'_> {
                 protection
             ));
         }
+        // Whether only the protected routes led to the pool of `route`.
+        let was_hidden = |route: &Route| {
+            let mut users = self.old.routes.iter().filter(|it| it.action == route.action);
+            matches!(&route.action, Action::Pool(pool) if *pool != self.old.pool)
+                && users.all(|it| was.routes.contains(&it.name))
+        };
         let (route, other) = open.iter().find_map(|route| {
             let is_changed = previous(route) != Some(route);
-            let reaches =
-                |it: &&&Route| self.overtakes(route, it) || is_changed && rewrites_into(route, it);
+            let is_exposing = is_changed && was_hidden(route);
+            let reaches = |it: &&&Route| {
+                self.overtakes(route, it)
+                    || is_changed && rewrites_into(route, it)
+                    || is_exposing && it.action == route.action
+            };
             Some((route, named.iter().find(reaches)?))
         })?;
         Some(message!(
@@ -95,23 +109,6 @@ impl Change<'_> {
             route = &route.name,
             other = &other.name,
             protection
-        ))
-    }
-
-    /// A route without a condition only says what becomes of the remaining requests, so it is no refusal.
-    fn overtaken_refusal(&self, refusal: &Route) -> Option<Message> {
-        let refuses = match &refusal.action {
-            Action::Respond(response) => (400..500).contains(&response.status),
-            action => *action == Action::Close,
-        };
-        (refuses && refusal.enabled && refusal.when.is_some()).then_some(())?;
-        let mut routes = self.new.routes.iter().filter(|it| forwards(it) && !it.rematch);
-        Some(message!(
-            "plan.route_skips_refusal",
-            "route {route} can now take requests that route {other} refuses; unless that is intended, move it below \
-             that route",
-            route = &routes.find(|it| self.overtakes(it, refusal))?.name,
-            other = &refusal.name
         ))
     }
 
@@ -140,11 +137,7 @@ fn forwards(route: &Route) -> bool {
 
 /// Whether `one` matches every request that `other` does.
 fn includes(one: &Route, other: &Route) -> bool {
-    let rule =
-        |it: &Route| PolicyRule { action: Action::Stop, ..PolicyRule::new("", it.when.clone()) };
-    one.when == other.when
-        || !rules::unreachable_in_policy("", &PolicySpec::new(vec![rule(one), rule(other)]))
-            .is_empty()
+    guards::includes(one.when.as_ref(), other.when.as_ref())
 }
 
 /// Whether `route` sends members a path that starts like those of `other`.
@@ -156,7 +149,15 @@ fn rewrites_into(route: &Route, other: &Route) -> bool {
         None => return false,
     };
     let start = path_start(other.when.as_ref());
-    !route.rematch && start.len() > 1 && target.starts_with(start)
+    // The rest of the client's path follows the target, unless the rewrite sets all of it.
+    let stem = target.split('$').next().unwrap_or_default();
+    let is_fixed = stem == target
+        && matches!(
+            route.rewrite.as_ref().and_then(|it| it.path.as_ref()),
+            Some(PathRewrite::Set(_))
+        );
+    let is_above = !is_fixed && route.action == other.action && start.starts_with(stem);
+    !route.rematch && start.len() > 1 && (target.starts_with(start) || is_above)
 }
 
 /// Each route with its position.
@@ -183,28 +184,5 @@ fn covers(protection: &Protection, route: &Route) -> bool {
 }
 
 fn may_overlap(one: &Route, other: &Route) -> bool {
-    let mut pairs =
-        path_start(one.when.as_ref()).bytes().zip(path_start(other.when.as_ref()).bytes());
-    pairs.all(|(a, b)| a.eq_ignore_ascii_case(&b))
-}
-
-/// What all paths that match a condition start with, ignoring case.
-fn path_start(condition: Option<&Condition>) -> &str {
-    match condition {
-        Some(Condition::Path(PathMatch::Regex(pattern))) if !pattern.contains('|') => {
-            let rest = pattern.trim_start_matches("(?i)").strip_prefix('^').unwrap_or_default();
-            let end = rest
-                .find(|it: char| !it.is_ascii_alphanumeric() && !"/-_".contains(it))
-                .unwrap_or(rest.len());
-            // A repetition can leave the last character out.
-            &rest[..end.saturating_sub(usize::from(rest[end..].starts_with(['?', '*', '{'])))]
-        }
-        Some(Condition::Path(
-            PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::PrefixIgnoreCase(path),
-        )) => path.trim_end_matches('/'),
-        Some(Condition::All(all)) => {
-            all.iter().map(|it| path_start(Some(it))).max_by_key(|it| it.len()).unwrap_or_default()
-        }
-        _ => "",
-    }
+    guards::may_overlap(one.when.as_ref(), other.when.as_ref())
 }

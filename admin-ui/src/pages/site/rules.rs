@@ -177,7 +177,15 @@ fn row(
             }
             Some(_) if symbol == Symbol::Remove => {
                 let name = name.get_value();
-                page.change.run(title.clone(), move |site| edits::remove_route(site, &name));
+                let document = page.document.get_untracked();
+                let is_protected =
+                    !edits::protections_naming(&document, "routes", &name).is_empty();
+                let remove = move |site: &mut Value| edits::remove_route(site, &name);
+                // Its requests go to another route, which may have no protection.
+                match is_protected {
+                    true => page.change.ask(title.clone(), None, remove),
+                    false => page.change.run(title.clone(), remove),
+                }
             }
             Some(edit) => change(title.clone(), edit),
             None => open(page, title.clone(), Entry::named(list, name.get_value())),

@@ -108,7 +108,7 @@ fn has_statements(location: &Location<'_, '_>) -> bool {
     location.failure.is_none() && location.path.options.needs_nginx()
 }
 
-/// Converts each location by itself, and closes those of the Ingresses that fail or exceed the host's limit. In the
+/// Converts each location separately, and closes those of the Ingresses that fail or exceed the host's limit. In the
 /// conversion of the whole host, their rules could not be taken out without affecting the other Ingresses.
 fn close_unfit(
     cx: &mut Context<'_>,
@@ -136,7 +136,7 @@ fn close_unfit(
         }
     }
     if let Some(room) = POLICY_REGEX_TOTAL_MAX_COST.checked_sub(shared) {
-        let why = "a regular expression is too large, by itself or together with the host's others";
+        let why = "a regular expression is too large, alone or together with the host's others";
         unfit.extend(
             shares::excess(costs.into_iter(), room, 0).into_iter().map(|id| (id, why.to_owned())),
         );

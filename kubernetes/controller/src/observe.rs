@@ -36,13 +36,17 @@ pub(crate) async fn run(
     health: &health::Shared,
     results: watch::Sender<Observation>,
 ) -> ! {
+    let mut last_duration = Duration::ZERO;
     loop {
         let (started, before) = (Instant::now(), results.borrow().clone().unwrap_or_default());
         let result = observe(&mut nodes, settings, &before.problems)
             .await
             .map_err(|error| error.to_string());
+        let duration = if result.is_ok() { started.elapsed() } else { Duration::ZERO };
+        // One slow poll means that a node has stalled, and its problems are then about to change.
+        let usual = std::mem::replace(&mut last_duration, duration).min(duration);
         let pause = if result.is_ok() {
-            (started.elapsed() * 20).clamp(INTERVAL_MIN, INTERVAL_MAX)
+            (usual * 20).clamp(INTERVAL_MIN, INTERVAL_MAX)
         } else {
             crate::RETRY_INTERVAL
         };

@@ -92,13 +92,7 @@ fn choices(
     }
     let (weight, total) = (canary.number("canary-weight"), canary.number("canary-weight-total"));
     let (weight, total) = (weight.unwrap_or(0), total.unwrap_or(100).max(1));
-    let mut split = to(&[(&main, total.saturating_sub(weight)), (&other, weight)]);
-    if !fields["persistence"].is_null() && main != other && split["action"]["pool"].is_string() {
-        // Sessions stay on a pool that gets no new ones.
-        let share = |pool: &String| json!({"pool": pool, "percent": if split["action"]["pool"] == *pool { 100 } else { 0 }});
-        split = json!({"action": {"split": {"pools": [share(&main), share(&other)]}}});
-    }
-    all.push((None, split));
+    all.push((None, to(&[(&main, total.saturating_sub(weight)), (&other, weight)])));
     all
 }
 

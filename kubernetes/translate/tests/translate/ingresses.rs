@@ -370,7 +370,7 @@ fn a_tls_section_has_no_effect_on_a_host_that_only_another_namespace_serves() {
 }
 
 #[test]
-fn sessions_stay_on_a_pool_whose_canary_weight_is_zero_and_zero_lifts_the_body_limit() {
+fn a_canary_weight_of_100_takes_all_requests_and_zero_lifts_the_body_limit() {
     let (mut world, mut canary) =
         (World::new(), ingress(&[("canary", "true"), ("canary-weight", "100")]));
     world.put(
@@ -386,7 +386,7 @@ fn sessions_stay_on_a_pool_whose_canary_weight_is_zero_and_zero_lifts_the_body_l
     );
     world.put(Kind::Ingress, "a/canary", canary);
     let route = &ingress_rules(&world)[0];
-    assert_eq!(column(&route["action"]["split"]["pools"], "percent"), json!([0, 100]));
+    assert!(route["action"]["pool"].as_str().unwrap().contains("_next_"), "{route}");
     assert!(route["body_max_bytes"].as_u64() > Some(1 << 40));
 }
 

@@ -27,3 +27,5 @@ pub const NOTIFIERS: u32 = IDENTITIES;
 pub const HEALTH: u32 = IDENTITIES;
 /// The first format with monitors for each member, bandwidth limits, persistence groups and error pages from a pool.
 pub const MIGRATION: u32 = IDENTITIES;
+/// The first format with cache overrides, regions from files and URLs, and records in DNS zones.
+pub const EDGE: u32 = IDENTITIES;

@@ -27,6 +27,7 @@ mod member_states;
 mod mesh;
 mod modes;
 mod notifiers;
+mod proxies;
 pub(crate) mod reading;
 pub(crate) mod rejection;
 mod routing;

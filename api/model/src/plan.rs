@@ -31,6 +31,7 @@ mod mesh;
 mod modes;
 mod monitors;
 pub mod needs;
+mod pages;
 mod paths;
 mod pools;
 mod priorities;
@@ -120,6 +121,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
         warnings.extend(ignored::warnings(&complete));
         warnings.extend(incident::warning(config, &complete));
         warnings.extend(monitors::warnings(&complete));
+        warnings.extend(pages::warning(&complete));
     }
     if options.prune {
         let declared: BTreeSet<_> = items.iter().map(|item| item.resource.clone()).collect();

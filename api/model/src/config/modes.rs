@@ -196,7 +196,9 @@ impl Config {
         }
         let network_count = |name: &str| {
             let region = self.regions.get(name).map(|region| &region.spec);
-            region.map_or(0, |region| region.cidrs.len() + region.temporary.len())
+            region.map_or(0, |region| {
+                region.cidrs.len() + region.loaded_cidrs().len() + region.temporary.len()
+            })
         };
         let counts = lists.iter().flat_map(|(kind, names)| {
             let step = if *kind == 2 { 2 } else { 1 };

@@ -130,7 +130,7 @@ impl Config {
         self.servers_of(site).any(|it| {
             // Behind a proxy that terminates TLS, plain requests are not redirected.
             let is_secure =
-                it.spec.protocol == Protocol::Https || !it.spec.http.trusted_proxies.is_empty();
+                it.spec.protocol == Protocol::Https || it.spec.http.has_trusted_proxies();
             it.spec.enabled && (is_secure || !is_redirected)
         })
     }

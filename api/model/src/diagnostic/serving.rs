@@ -94,6 +94,10 @@ diagnoses! {
         about Subject::new(Kind::VirtualServer, virtual_server);
         says "virtual server {virtual_server}: the WAF, bans or server name lists are refusing {percent}% of \
             requests; check the security report for false positives";
+        /// A region's file or URL cannot be read, is empty, or is not a list of networks. The last good list stays in effect.
+        RegionRefreshFailed(Warning, "region_refresh_failed") { region: String, node: String, error: String }
+        about Subject::new(Kind::Region, region);
+        says "region {region} keeps its last good list, because {node} cannot refresh it: {error}";
         /// A temporary block covers every address of a family, in a region that is used to deny clients.
         AllClientsBlocked(Warning, "all_clients_blocked") { region: String, is_ipv6: bool }
         about Subject::new(Kind::Region, region);

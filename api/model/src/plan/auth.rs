@@ -41,7 +41,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         let used: BTreeSet<_> = filters.clone().flat_map(lists_used).collect();
         let is_plain = server.protocol == Protocol::Http
             && server.http.force_https.is_none()
-            && server.http.trusted_proxies.is_empty();
+            && !server.http.has_trusted_proxies();
         let about = |code, message| Warning::about(code, Kind::VirtualServer, name, message);
         if is_drafted && is_plain && !used.is_empty() {
             let message = message!(

@@ -34,7 +34,7 @@ fn of_server(config: &Config, name: &str, server: &VirtualServerSpec) -> Vec<War
     let about = |code, message| Warning::about(code, Kind::VirtualServer, name, message);
     let mut warnings = Vec::new();
     let mut services = filters().filter_map(|it| it.forward_auth.as_ref());
-    if server.http.trusted_proxies.is_empty() && services.any(|it| it.trust_forwarded_headers) {
+    if !server.http.has_trusted_proxies() && services.any(|it| it.trust_forwarded_headers) {
         let message = message!(
             "plan.no_trusted_proxies",
             "forward_auth.trust_forwarded_headers has no effect, because http.trusted_proxies is empty"

@@ -149,6 +149,7 @@ fn of_rules(config: &Config, site: &Resource<SiteSpec>) -> Vec<Warning> {
     spec.persistence = site.spec.persistence.clone();
     spec.http.filters.cache.clone_from(&site.spec.filters.cache);
     spec.http.trusted_proxies.clone_from(&server.spec.http.trusted_proxies);
+    spec.http.trusted_proxy_regions.clone_from(&server.spec.http.trusted_proxy_regions);
     spec.http.persistence_cookie.clone_from(&site.spec.persistence_cookie);
     let (policy, spec) = (like(site, policy), like(site, spec));
     let drafts = [AnyDraft::Policy(policy.to_draft()), AnyDraft::VirtualServer(spec.to_draft())];
@@ -195,7 +196,7 @@ fn unencrypted(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
     if servers.clone().all(|it| {
         it.protocol != Protocol::Https
             && it.http.force_https.is_some()
-            && it.http.trusted_proxies.is_empty()
+            && !it.http.has_trusted_proxies()
     }) {
         let message = message!(
             "plan.site_redirected_away",
@@ -212,7 +213,7 @@ fn unencrypted(config: &Config, site: &Resource<SiteSpec>) -> Option<Warning> {
     let is_plain = servers.any(|it| {
         it.protocol == Protocol::Http
             && it.http.force_https.is_none()
-            && it.http.trusted_proxies.is_empty()
+            && !it.http.has_trusted_proxies()
     });
     if !has_passwords || !is_plain || config.https_port_of(spec).is_some() {
         return None;

@@ -190,7 +190,7 @@ impl Spec for JwtProviderSpec {
         match (&self.jwks, &self.jwks_url) {
             (None, None) if self.hmac.is_some() => {}
             (Some(jwks), None) => validate_jwks(errors, jwks),
-            (None, Some(url)) => validate_url(errors, url),
+            (None, Some(url)) => validate_url(errors, "jwks_url", url),
             (None, None) => errors.push(
                 "jwks",
                 "required",
@@ -328,7 +328,7 @@ fn is_usable(key: &Value) -> bool {
     }
 }
 
-fn validate_url(errors: &mut FieldErrors, url: &str) {
+pub(super) fn validate_url(errors: &mut FieldErrors, field: &str, url: &str) {
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
     let authority = rest.map(|rest| rest.split(['/', '?']).next().unwrap_or_default());
     let is_plain = url.len() <= JWT_TEXT_MAX_BYTES
@@ -340,7 +340,7 @@ fn validate_url(errors: &mut FieldErrors, url: &str) {
     // An address of IPv6 has colons of its own, in brackets.
     let port = authority.and_then(|authority| authority.rsplit(']').next()?.split_once(':'));
     let has_port = port.is_none_or(|(_, port)| port.parse::<u16>().is_ok_and(|port| port > 0));
-    errors.require(is_plain && has_host && has_port, "jwks_url", "invalid_url", || {
+    errors.require(is_plain && has_host && has_port, field, "invalid_url", || {
         message!(
             "jwt_provider.invalid_url",
             "must be a URL of the form http[s]://host[:port]/path, without \

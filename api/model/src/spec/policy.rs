@@ -27,6 +27,7 @@ mod looks;
 pub mod modify;
 mod path_info;
 pub mod reach;
+mod region_source;
 pub mod rewrite;
 mod secrets;
 pub mod syntax;
@@ -43,6 +44,7 @@ pub use modify::{
     ClaimMatch, ClaimValue, HeaderEdits, KeyPart, Mirror, RateLimit, RequestTimeouts, RequireJwt,
 };
 pub use path_info::script_paths;
+pub use region_source::{LoadedNetworks, RegionSource};
 pub use rewrite::{
     PathRewrite, PrefixRewrite, QueryRewrite, Redirect, RegexRewrite, Rewrite, Scheme,
 };

@@ -107,8 +107,8 @@ pub struct SiteSpec {
     /// decoded. They are also accepted if the virtual server has `http.allow_encoded_slashes`.
     #[field(omit_default)]
     pub allow_encoded_slashes: bool,
-    /// Custom pages for Ballast's own errors, including the 503 of maintenance. For other statuses, the virtual
-    /// server's pages apply.
+    /// Older name for inline pages of the `error_pages` filter. These apply to Ballast's own errors, even where a route
+    /// replaces or disables the filter.
     #[field(omit_default, count = 0..=ERROR_PAGE_MAX_COUNT)]
     pub error_pages: Vec<ErrorPage>,
     /// Which requests and headers are written to the access log. If omitted, the virtual server's settings apply.

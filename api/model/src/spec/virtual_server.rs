@@ -395,6 +395,8 @@ impl Spec for VirtualServerSpec {
         let mut all: Vec<_> =
             all.chain(routes).chain(of_packets).chain(self.connection_rule_references()).collect();
         all.extend(Reference::list("/spec/site_policies", Kind::Policy, &self.site_policies));
+        let proxies = &self.http.trusted_proxy_regions;
+        all.extend(Reference::list("/spec/http/trusted_proxy_regions", Kind::Region, proxies));
         self.http.filters.visit_references(|pointer, kind, name| {
             all.push(Reference::new(format!("/spec/http/filters{pointer}"), kind, name));
         });

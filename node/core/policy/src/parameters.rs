@@ -118,6 +118,10 @@ impl<R: RequestView> RequestView for WithPath<'_, R> {
         self.request.sni()
     }
 
+    fn country(&self) -> Option<[u8; 2]> {
+        self.request.country()
+    }
+
     fn peer_address(&self) -> IpAddr {
         self.request.peer_address()
     }

@@ -43,6 +43,11 @@ pub trait RequestView {
         None
     }
 
+    /// The ISO 3166 code of the source's country, as two uppercase letters.
+    fn country(&self) -> Option<[u8; 2]> {
+        None
+    }
+
     /// The address of the connection's peer. It differs from the source behind a trusted proxy.
     fn peer_address(&self) -> IpAddr {
         self.source()

@@ -252,6 +252,7 @@ fn push_variable<R: RequestView>(
             push_variable(Variable::ClientAddress, subject, place, out);
         }
         Variable::PeerAddress => _ = write!(out, "{}", request.peer_address().to_canonical()),
+        Variable::Country => out.extend(request.country().unwrap_or(*b"XX")),
         Variable::Port => _ = write!(out, "{}", request.port()),
         Variable::Date => push_date(subject, 0, place, out),
         Variable::Host => push(subject.host, place, out),

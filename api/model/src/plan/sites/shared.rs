@@ -63,7 +63,7 @@ fn skipped_over_http<'a>(config: &'a Config, site: &'a SiteSpec) -> Option<(&'a 
     // Requests that a trusted proxy has received over HTTPS are not redirected.
     let is_plain = |spec: &VirtualServerSpec| {
         let is_redirected = site.redirect_to_https || spec.http.force_https.is_some();
-        spec.protocol == Protocol::Http && (!is_redirected || !spec.http.trusted_proxies.is_empty())
+        spec.protocol == Protocol::Http && (!is_redirected || spec.http.has_trusted_proxies())
     };
     servers.clone().filter(|it| is_plain(&it.spec)).find_map(|plain| {
         let secure = servers.clone().filter(|it| it.spec.protocol == Protocol::Https);

@@ -76,8 +76,7 @@ pub(super) fn warnings(
 fn way_around<'a>(config: &'a Config, team: &'a TeamSpec) -> Option<[&'a str; 2]> {
     let servers =
         || team.virtual_servers.iter().filter_map(|name| config.virtual_servers.get(name));
-    let is_open =
-        |http: &HttpSettings| http.force_https.is_none() || !http.trusted_proxies.is_empty();
+    let is_open = |http: &HttpSettings| http.force_https.is_none() || http.has_trusted_proxies();
     servers().filter(|it| it.spec.protocol == Protocol::Http && is_open(&it.spec.http)).find_map(
         |plain| {
             let secure =

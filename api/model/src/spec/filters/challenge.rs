@@ -1,6 +1,7 @@
 //! Settings of the browser challenge.
 
 use super::FilterSettings;
+use crate::base::limits::POLICY_BODY_MAX_BYTES;
 use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
@@ -35,7 +36,14 @@ pub struct BrowserChallenge {
     /// them.
     #[field(omit_default)]
     pub exempt_user_agents: Vec<String>,
+    /// Your own HTML page. It must contain `${challenge}` once, where the status text, progress bar and script go. It
+    /// can load styles, images and fonts, but no scripts. If omitted, a neutral page is used.
+    #[field(length = 1..=POLICY_BODY_MAX_BYTES, since = EDGE)]
+    pub page: Option<String>,
 }
+
+/// Marks the place of the challenge in [`BrowserChallenge::page`].
+pub const CHALLENGE_PLACEHOLDER: &str = "${challenge}";
 
 /// When clients are challenged.
 #[settings]
@@ -56,6 +64,20 @@ impl FilterSettings for BrowserChallenge {
                 "overload_rate_per_s",
                 "not_allowed",
                 || message!("security.needs_overload", "is only allowed with when: overload"),
+            );
+        }
+        if let Some(page) = &self.page {
+            errors.require(
+                page.matches(CHALLENGE_PLACEHOLDER).count() == 1,
+                "page",
+                "invalid_value",
+                || {
+                    message!(
+                        "security.challenge_placeholder",
+                        "must contain {placeholder} exactly once, inside the body of the page",
+                        placeholder = CHALLENGE_PLACEHOLDER
+                    )
+                },
             );
         }
         validate_paths(errors, "exempt_paths", &self.exempt_paths);

@@ -17,8 +17,8 @@ use crate::spec::policy::syntax;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ErrorPages {
-    /// The pages. They apply to Ballast's own errors, including those of rules and other filters, and take precedence
-    /// over `http.error_pages`.
+    /// The pages. They apply to Ballast's own errors, including those of rules and other filters. In their content,
+    /// `${request_id}` and `${block_id}` stand for the IDs of the request and of a WAF block.
     #[field(count = 1..=ERROR_PAGE_MAX_COUNT)]
     pub pages: Vec<CustomErrorPage>,
 }
@@ -80,7 +80,7 @@ impl FilterSettings for ErrorPages {
         errors.within("pages", |errors| {
             for (i, page) in self.pages.iter().enumerate().take(ERROR_PAGE_MAX_COUNT) {
                 errors.within(i, |errors| {
-                    page.validate_statuses(errors, &mut taken);
+                    validate_statuses(errors, &page.statuses, &mut taken);
                     page.validate_content(errors);
                     page.validate_host(errors);
                     page.validate_pool(errors);
@@ -99,27 +99,6 @@ impl FilterSettings for ErrorPages {
 }
 
 impl CustomErrorPage {
-    /// `taken` holds the statuses of earlier pages, and 0 if one of them is the default page.
-    fn validate_statuses(&self, errors: &mut FieldErrors, taken: &mut BTreeSet<u16>) {
-        let is_distinct = match self.statuses.is_empty() {
-            true => taken.insert(0),
-            false => self.statuses.iter().all(|status| taken.insert(*status)),
-        };
-        errors.require(is_distinct, "statuses", "duplicate", || {
-            message!(
-                "virtual_server.duplicate_error_page",
-                "must not overlap with the statuses of another error page"
-            )
-        });
-        let is_error = self.statuses.iter().all(|status| (400..=599).contains(status));
-        errors.require(is_error, "statuses", "out_of_range", || {
-            message!(
-                "virtual_server.invalid_error_status",
-                "must contain only error status codes (400 to 599)"
-            )
-        });
-    }
-
     fn validate_host(&self, errors: &mut FieldErrors) {
         let file = self.file.as_deref().unwrap_or_default();
         errors.require(
@@ -177,14 +156,7 @@ impl CustomErrorPage {
         });
         match (&self.body, &self.file) {
             (Some(body), None) => errors.length("body", body.len(), 1, POLICY_BODY_MAX_BYTES),
-            (None, Some(file)) => {
-                errors.require(is_file_path(file), "file", "invalid_path", || {
-                    message!(
-                        "error_pages.invalid_file",
-                        "must be the absolute path of a file, without \".\" or \"..\" segments"
-                    )
-                });
-            }
+            (None, Some(file)) => validate_file(errors, file),
             (Some(_), Some(_)) => errors.push(
                 "file",
                 "conflict",
@@ -198,6 +170,40 @@ impl CustomErrorPage {
             ),
         }
     }
+}
+
+/// `taken` holds the statuses of earlier pages, and 0 if one of them is the default page.
+pub(crate) fn validate_statuses(
+    errors: &mut FieldErrors,
+    statuses: &BTreeSet<u16>,
+    taken: &mut BTreeSet<u16>,
+) {
+    let is_distinct = match statuses.is_empty() {
+        true => taken.insert(0),
+        false => statuses.iter().all(|status| taken.insert(*status)),
+    };
+    errors.require(is_distinct, "statuses", "duplicate", || {
+        message!(
+            "virtual_server.duplicate_error_page",
+            "must not overlap with the statuses of another error page"
+        )
+    });
+    let is_error = statuses.iter().all(|status| (400..=599).contains(status));
+    errors.require(is_error, "statuses", "out_of_range", || {
+        message!(
+            "virtual_server.invalid_error_status",
+            "must contain only error status codes (400 to 599)"
+        )
+    });
+}
+
+pub(crate) fn validate_file(errors: &mut FieldErrors, file: &str) {
+    errors.require(is_file_path(file), "file", "invalid_path", || {
+        message!(
+            "error_pages.invalid_file",
+            "must be the absolute path of a file, without \".\" or \"..\" segments"
+        )
+    });
 }
 
 fn is_file_path(path: &str) -> bool {

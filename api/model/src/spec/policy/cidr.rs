@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::{LoadedNetworks, RegionSource};
 use crate::base::kind::Kind;
 use crate::base::limits::{REGION_CIDR_MAX_COUNT, REGION_SELECTOR_MAX_COUNT};
 use crate::base::message::Message;
@@ -13,8 +14,10 @@ use crate::base::resource::Spec;
 use crate::base::settings::{Settings, settings};
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
+use crate::encoding::pem::Content;
 use crate::message;
 use crate::spec::geoip::GeoipDatabase;
+use crate::spec::tls::tidy_pem;
 
 /// ISO 3166-1 alpha-2, and XK, which GeoIP databases use for Kosovo. A misspelled code in a deny list would match nothing.
 const COUNTRIES: &str = "\
@@ -184,6 +187,16 @@ pub struct RegionSpec {
     /// Autonomous system (AS) numbers whose networks belong to the region.
     #[field(count = 0..=REGION_SELECTOR_MAX_COUNT, since = OPERATIONS)]
     pub asns: Vec<u32>,
+    /// Files and URLs whose networks belong to the region. They are loaded when you save the region, and then
+    /// refreshed. If a refresh fails, the last good list stays in effect.
+    #[field(count = 0..=8, since = EDGE)]
+    pub sources: Vec<RegionSource>,
+    /// Interval between refreshes of `sources`, in seconds. If omitted, it is 1 hour.
+    #[field(range = 1..=30 * 86_400, since = EDGE)]
+    pub refresh_s: Option<u32>,
+    /// The networks from `sources`. Set by the server only.
+    #[field(since = EDGE)]
+    pub loaded: Option<LoadedNetworks>,
 }
 
 /// A network that belongs to a region until it expires.
@@ -215,10 +228,19 @@ impl RegionSpec {
             && (self.asns.is_empty() || databases.iter().any(|it| it.has_asns))
     }
 
+    /// The networks from its `sources`.
+    pub fn loaded_cidrs(&self) -> &[Cidr] {
+        self.loaded.as_ref().map_or(&[], |loaded| &loaded.cidrs)
+    }
+
     /// Its networks at a time, in ms since the Unix epoch. One may stand there twice.
     pub fn networks(&self, now_ms: u64) -> impl Iterator<Item = Cidr> + '_ {
         let temporary = self.temporary.iter().filter(move |network| network.until_ms > now_ms);
-        self.cidrs.iter().copied().chain(temporary.map(|network| network.cidr))
+        self.cidrs
+            .iter()
+            .chain(self.loaded_cidrs())
+            .copied()
+            .chain(temporary.map(|network| network.cidr))
     }
 
     /// Adds a network: for good, or until a time in ms since the Unix epoch. What is there for good stays so.
@@ -253,12 +275,26 @@ impl Spec for RegionSpec {
     const KIND: Kind = Kind::Region;
 
     fn tidy(&mut self) {
+        for pem in self.sources.iter_mut().filter_map(|source| source.ca_pem.as_mut()) {
+            tidy_pem(pem, Content::Certificate);
+        }
         for code in self.countries.iter_mut().chain(&mut self.continents) {
             *code = code.trim().to_ascii_uppercase();
         }
     }
 
+    fn inherit(&mut self, previous: &Self) {
+        if self.loaded.is_none() && self.sources == previous.sources {
+            self.loaded.clone_from(&previous.loaded);
+        }
+    }
+
     fn check_rules(&self, errors: &mut FieldErrors) {
+        errors.within("sources", |errors| {
+            for (i, source) in self.sources.iter().enumerate() {
+                errors.within(i, |errors| source.validate(errors));
+            }
+        });
         for (field, codes, known) in [
             ("countries", &self.countries, COUNTRIES),
             ("continents", &self.continents, CONTINENTS),

@@ -14,7 +14,7 @@ use crate::message;
 
 /// A string with variables (up to 4,096 bytes). These are available everywhere: `${client_address}`, `${peer_address}`,
 /// `${forwarded_for}`, `${scheme}`, `${host}`, `${port}`, `${sni}`, `${method}`, `${path}`, `${query}`, `${url}`, `${request_id}`,
-/// `${date}`, `${header.NAME}`, `${cookie.NAME}`, `${query.NAME}`, `${client_certificate.FIELD}` and `${var.NAME}`.
+/// `${country}`, `${date}`, `${header.NAME}`, `${cookie.NAME}`, `${query.NAME}`, `${client_certificate.FIELD}` and `${var.NAME}`.
 /// `$0` (the whole match) to `$9` are the capture groups of a replacement's pattern, or else of the rule's path regex.
 /// Headers can also use `${jwt.NAME}`, a claim of the token validated by `require_jwt`, inserted as a string or
 /// otherwise as JSON; a name that starts with `/` is a JSON pointer, as in `${jwt./realm/roles}`. Request headers can
@@ -104,11 +104,13 @@ pub enum Variable {
     Sni,
     /// The whole URL, as the client sent it.
     Url,
+    /// The ISO 3166 code of the client's country, or `XX` if it is unknown.
+    Country,
 }
 
 impl Variable {
     /// Every variable.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::ClientAddress,
         Self::Host,
         Self::Method,
@@ -122,6 +124,7 @@ impl Variable {
         Self::Port,
         Self::Sni,
         Self::Url,
+        Self::Country,
     ];
 
     /// Whether its value is unique to a request or client. The cache key leaves such values out.
@@ -152,6 +155,7 @@ impl Variable {
             Self::Port => "port",
             Self::Sni => "sni",
             Self::Url => "url",
+            Self::Country => "country",
         }
     }
 }

@@ -1,11 +1,11 @@
-//! What people get to read where a request fails.
+//! The older form of an inline page of the `error_pages` filter.
 
 use std::collections::BTreeSet;
 
 use crate::base::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
 use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
-use crate::message;
+use crate::spec::filters::error_pages::validate_statuses;
 use crate::spec::policy::validate_content_type;
 
 /// A custom error page for requests that fail before a member responds. It replaces the one-line text error. Responses
@@ -43,21 +43,7 @@ pub(crate) fn validate(errors: &mut FieldErrors, pages: &[ErrorPage]) {
         for (i, page) in pages.iter().enumerate().take(ERROR_PAGE_MAX_COUNT) {
             errors.within(i, |errors| {
                 validate_content_type(errors, &page.content_type);
-                let is_first = page.statuses.iter().all(|status| taken.insert(*status));
-                let is_other = !page.statuses.is_empty() || taken.insert(0);
-                errors.require(is_first && is_other, "statuses", "duplicate", || {
-                    message!(
-                        "virtual_server.duplicate_error_page",
-                        "must not overlap with the statuses of another error page"
-                    )
-                });
-                let is_error = page.statuses.iter().all(|status| (400..=599).contains(status));
-                errors.require(is_error, "statuses", "out_of_range", || {
-                    message!(
-                        "virtual_server.invalid_error_status",
-                        "must contain only error status codes (400 to 599)"
-                    )
-                });
+                validate_statuses(errors, &page.statuses, &mut taken);
             });
         }
     });

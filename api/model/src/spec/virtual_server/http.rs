@@ -12,7 +12,7 @@ use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 use crate::spec::filters::Filters;
-use crate::spec::policy::Cidr;
+use crate::spec::policy::{Cidr, syntax};
 
 /// How the client's IP address is passed to members.
 #[settings]
@@ -49,6 +49,13 @@ pub struct HttpSettings {
     #[field(omit_default, count = 0..=TRUSTED_SOURCE_MAX_COUNT)]
     #[schema(value_type = Vec<String>)]
     pub trusted_proxies: Vec<Cidr>,
+    /// Regions whose networks are trusted like `trusted_proxies`, such as the published address list of a CDN.
+    #[field(count = 0..=16, since = EDGE)]
+    pub trusted_proxy_regions: Vec<String>,
+    /// Header in which trusted proxies send the client's address, such as `CF-Connecting-IP`, `True-Client-IP`,
+    /// `X-Real-IP` or `Forwarded` (RFC 7239). If omitted, it is `X-Forwarded-For`.
+    #[field(length = 1..=64, since = EDGE)]
+    pub client_address_header: Option<String>,
     /// Timeout for receiving the request headers, in milliseconds. It starts at the first byte of the request.
     #[field(default = 10_000, range = 100..=TIMEOUT_MAX_MS)]
     pub header_timeout_ms: u64,
@@ -151,8 +158,8 @@ pub struct HttpSettings {
     /// Which requests and headers are written to the node's access log.
     #[serde(deserialize_with = "access_log::settings_or_bool")]
     pub access_log: AccessLogSettings,
-    /// Custom error pages for requests that fail before a member responds. If no page matches the status, the response
-    /// is one line of text with the reason.
+    /// Older name for inline pages of the `error_pages` filter. These apply to Ballast's own errors, even where a rule
+    /// replaces or disables the filter.
     #[field(omit_default, count = 0..=ERROR_PAGE_MAX_COUNT)]
     pub error_pages: Vec<ErrorPage>,
     /// Request ID (`X-Request-ID`) settings.
@@ -171,14 +178,51 @@ pub struct HttpSettings {
 }
 
 impl HttpSettings {
-    /// Whether a proxy in front with that address is believed in what it says of its clients.
+    /// Whether any proxies are trusted, by network or by region.
+    pub fn has_trusted_proxies(&self) -> bool {
+        !(self.trusted_proxies.is_empty() && self.trusted_proxy_regions.is_empty())
+    }
+
+    /// The header with the client's address, unless it is `X-Forwarded-For`.
+    pub fn custom_address_header(&self) -> Option<&str> {
+        self.client_address_header
+            .as_deref()
+            .filter(|it| !it.eq_ignore_ascii_case("x-forwarded-for"))
+    }
+
+    /// Whether `address` is in `trusted_proxies`. This does not check `trusted_proxy_regions`.
     pub fn trusts_proxy(&self, address: IpAddr) -> bool {
         self.trusted_proxies.iter().any(|network| network.contains(address))
+    }
+
+    fn validate_address_header(&self, errors: &mut FieldErrors) {
+        const FIELD: &str = "client_address_header";
+        const RESERVED: [&str; 7] = [
+            "authorization",
+            "connection",
+            "content-length",
+            "cookie",
+            "host",
+            "transfer-encoding",
+            "upgrade",
+        ];
+        let Some(name) = &self.client_address_header else { return };
+        let is_reserved = RESERVED.iter().any(|it| it.eq_ignore_ascii_case(name));
+        errors.require(syntax::is_token(name) && !is_reserved, FIELD, "invalid_value", || {
+            message!(
+                "virtual_server.invalid_address_header",
+                "must be the name of a header that holds an IP address, such as CF-Connecting-IP"
+            )
+        });
+        errors.require(self.has_trusted_proxies(), FIELD, "not_allowed", || {
+            message!("virtual_server.address_header_needs_proxies", "requires trusted_proxies or trusted_proxy_regions, because any client can send the header")
+        });
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors, protocol: Protocol) {
         errors.range("uri_max_bytes", self.uri_max_bytes, 64, self.header_max_bytes.max(64));
         errors.within("buffering", |errors| self.buffering.validate(errors));
+        self.validate_address_header(errors);
         upgrade::validate(errors, &self.upgrades);
         errors.within("access_log", |errors| self.access_log.validate(errors));
         error_page::validate(errors, &self.error_pages);

@@ -31,7 +31,7 @@ impl State {
                     .spec
                     .rules
                     .iter()
-                    .position(uses_forwarded_for)
+                    .position(uses_new_variable)
                     .map(|at| format!("/spec/rules/{at}")),
                 AnyDraft::VirtualServer(server) => {
                     let is_new =
@@ -110,9 +110,9 @@ impl State {
     }
 }
 
-fn uses_forwarded_for(rule: &PolicyRule) -> bool {
+fn uses_new_variable(rule: &PolicyRule) -> bool {
     let mut pieces = rule.templates().into_iter().flat_map(|it| it.pieces().unwrap_or_default());
-    pieces.any(|it| matches!(it, Piece::Variable(Variable::ForwardedFor)))
+    pieces.any(|it| matches!(it, Piece::Variable(Variable::Country | Variable::ForwardedFor)))
 }
 
 /// Specs by name as they will be, each with the edit that declares it.

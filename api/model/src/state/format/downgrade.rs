@@ -16,6 +16,7 @@ use crate::state::State;
 mod authentication;
 mod identities;
 mod monitors;
+mod regions;
 mod sites;
 
 /// Not a valid resource name, so it cannot collide with one.
@@ -34,6 +35,7 @@ impl State {
         state.config.actions = IncidentActions::default();
         let mut document = serde_json::to_value(state)?;
         if format < IDENTITIES {
+            regions::inline(&self.config, &mut document);
             sites::fail_closed(&self.config, &mut document);
             resources(&mut document, "policies")
                 .into_iter()

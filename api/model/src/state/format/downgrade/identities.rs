@@ -16,8 +16,8 @@ pub(super) fn translate(policy: &mut Value) {
             key.remove("per_user");
         }
         rule.get_mut("filters").into_iter().for_each(reduce_filters);
-        if let Ok(known) = rule.to_string().replace("${forwarded_for}", "${client_address}").parse()
-        {
+        let text = rule.to_string().replace("${country}", "XX");
+        if let Ok(known) = text.replace("${forwarded_for}", "${client_address}").parse() {
             rule = known;
         }
         if let Some(sources) = rule.as_object_mut().and_then(|it| it.remove("allow_sources")) {

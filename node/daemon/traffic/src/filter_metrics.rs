@@ -5,6 +5,7 @@ use ballast_telemetry::prometheus::{Metrics, SITE_SERIES_MAX_COUNT, families};
 
 pub(super) fn write(metrics: &mut Metrics, services: &Services) {
     write_cache(metrics, services);
+    services.auth_decisions.write_metrics(metrics);
     services.compression.write_metrics(metrics);
 }
 

@@ -12,6 +12,7 @@ mod access;
 mod api_key;
 mod basic;
 mod credentials;
+mod decisions;
 mod forward;
 mod hashes;
 mod original;
@@ -20,6 +21,7 @@ mod throttle;
 pub(crate) use api_key::ApiKeyFilter;
 pub(crate) use basic::BasicAuthFilter;
 pub use credentials::CredentialStore;
+pub use decisions::DecisionCounters;
 pub(crate) use forward::ForwardAuthFilter;
 
 /// The only item. Several credentials are an error, because the member might trust one that was not checked.

@@ -41,7 +41,7 @@ mod transform;
 mod url_mapping;
 mod waf;
 
-pub use auth::CredentialStore;
+pub use auth::{CredentialStore, DecisionCounters};
 pub use ballast_script::{ScriptStore, Tls};
 pub use buffer::{Buffered, Overflow};
 pub use cache::{CacheResult, CacheStore, PeerPurge, PurgeQueue};

@@ -6,6 +6,8 @@ pub struct Services {
     // One field for each filter that has node-wide state or settings in `node.toml`.
     /// The users and API keys of the authentication filters.
     pub credentials: std::sync::Arc<crate::CredentialStore>,
+    /// What the caches of forward authentication have done.
+    pub auth_decisions: std::sync::Arc<crate::DecisionCounters>,
     /// The cached responses.
     pub cache: std::sync::Arc<crate::CacheStore>,
     /// The `PURGE` requests that the other nodes have yet to perform.

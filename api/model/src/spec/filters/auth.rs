@@ -19,6 +19,8 @@ pub const URL_PLACEHOLDER: &str = "${url}";
 pub const URI_PLACEHOLDER: &str = "${uri}";
 /// Stands for `http` or `https` in [`ForwardAuth::headers`].
 pub const SCHEME_PLACEHOLDER: &str = "${scheme}";
+/// The upper limit of [`ForwardAuthCache::ttl_s`].
+pub const DECISION_TTL_MAX_S: u32 = 3_600;
 const COPY_HEADER_MAX_COUNT: usize = 64;
 const URL_MAX_BYTES: usize = 2_048;
 
@@ -124,6 +126,24 @@ pub struct ForwardAuth {
     /// Time limit for the service's complete response, in milliseconds.
     #[field(default = 5_000, range = 1..=60_000)]
     pub timeout_ms: u64,
+    /// Reuses the service's decision to admit a request. If omitted, the service decides on every request.
+    #[field(since = EDGE)]
+    pub cache: Option<ForwardAuthCache>,
+}
+
+/// Caches the 2xx responses of an authentication service. A decision is reused only for requests with the same client
+/// address, method, URL and headers. Denials and responses that set a cookie are never cached.
+#[settings(default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ForwardAuthCache {
+    /// How long a decision is reused, in seconds. A revoked session keeps working for up to this long. The service can
+    /// shorten the time with `Cache-Control`.
+    #[field(default = 30, range = 1..=DECISION_TTL_MAX_S)]
+    pub ttl_s: u32,
+    /// Whether a decision also applies to other paths. Enable it only if the service gives a user the same access to
+    /// every path that this filter protects. Requires `user_from`; decisions that name no user are then not cached.
+    pub ignore_path: bool,
 }
 
 /// A rate limit that counts each authenticated user or API key separately, across the cluster. Requests over the limit
@@ -176,6 +196,13 @@ impl ForwardAuth {
                     )
                 });
             }
+        });
+        let ignores_path = self.cache.is_some_and(|cache| cache.ignore_path);
+        errors.require(!ignores_path || self.user_from.is_some(), "user_from", "required", || {
+            message!(
+                "forward_auth.user_from_required_for_cache",
+                "is required with cache.ignore_path; set it to the response header that names the user"
+            )
         });
         let needs_user = self.allowed_users.is_some() || self.rate_limit.is_some();
         match &self.user_from {

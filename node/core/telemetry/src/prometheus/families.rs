@@ -128,6 +128,9 @@ families! {
         /// Refused requests and connections, by layer: `ban`, `connection_limit`, `access_rule`, `rate_limit`,
         /// `challenge`, `waf` or `authentication`. `waf_detected` counts requests that `block` mode would refuse.
         SECURITY_BLOCKED_TOTAL = Counter "ballast_security_blocked_total" ["virtual_server", "layer"];
+        /// Requests that `forward_auth` filters with a `cache` have decided, by result: `hit`, `stored` (the service was
+        /// asked, and its decision cached) or `not_stored`.
+        FORWARD_AUTH_CACHE_REQUESTS_TOTAL = Counter "ballast_forward_auth_cache_requests_total" ["result"];
         /// Requests that the WAF inspected.
         WAF_REQUESTS_TOTAL = Counter "ballast_waf_requests_total" ["virtual_server"];
         /// Active bans. Every node has all of them.

@@ -15,6 +15,7 @@ use ballast_telemetry::FailureReason;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 use super::access::Access;
+use super::decisions::DecisionCache;
 use super::original::Original;
 use crate::{
     Context, Dependencies, Environment, Filter, Flow, LogFields, Overflow, Rejection, RunsFor,
@@ -58,6 +59,7 @@ pub(crate) struct ForwardAuthFilter {
     settings: ForwardAuth,
     user_header: Option<String>,
     access: Access,
+    cache: Option<DecisionCache>,
 }
 
 /// The outcome of the subrequest.
@@ -76,12 +78,16 @@ pub(crate) struct State {
 }
 
 impl ForwardAuthFilter {
-    fn subrequest(&self, cx: &Context<'_>, forwarded: &RequestHead) -> RequestHead {
+    fn subrequest(
+        &self,
+        cx: &Context<'_>,
+        forwarded: &RequestHead,
+        original: &Original<'_>,
+    ) -> RequestHead {
         let (client, request) = (&cx.client, &cx.client.request);
         let host = self.settings.host.as_ref().map_or(request.authority(), String::as_bytes);
         let mut head = RequestHead::new(Method::GET, host, self.settings.path.as_str());
         let address = client.address.ip().to_canonical().to_string();
-        let original = self.original(cx);
         let (method, url) = (original.method, original.url());
         // Some services echo request headers.
         let is_identity =
@@ -128,6 +134,51 @@ impl ForwardAuthFilter {
     fn reserved(&self) -> impl Iterator<Item = &str> {
         let names = self.settings.identity_headers();
         names.filter(|name| !is_listed(&["authorization", "cookie"], name.as_bytes()))
+    }
+
+    /// The service's response, or a cached one that has only the identity headers.
+    async fn decide(&self, cx: &Context<'_>, head: &RequestHead) -> Result<Response, Rejection> {
+        let original = self.original(cx);
+        let request = self.subrequest(cx, head, &original);
+        let Some(cache) = &self.cache else { return self.ask(cx, request).await };
+        let without_path = cache.settings.ignore_path.then(|| {
+            // The query stays in the key, because it can carry a credential.
+            let query = original.target.iter().skip_while(|byte| **byte != b'?');
+            let target: Vec<_> = b"/".iter().chain(query).copied().collect();
+            self.subrequest(cx, head, &Original { target: &target, ..original })
+        });
+        let key = cache.key(cx.virtual_server, without_path.as_ref().unwrap_or(&request));
+        let asked_at_ms = cx.now_ms();
+        if let Some(identity) = cache.find(&key, asked_at_ms) {
+            let mut response = Response::new(200);
+            response.head.headers = identity;
+            return Ok(response);
+        }
+        let response = self.ask(cx, request).await?;
+        let headers = &response.head.headers;
+        // A service admits anonymous clients to its public paths, which says nothing about the other paths.
+        let names_user = self.user(headers).is_some_and(|user| !user.is_empty());
+        if is_admitted(&response) && (names_user || !cache.settings.ignore_path) {
+            cache.admit(key, asked_at_ms, headers, self.identity(headers));
+        } else {
+            cache.forget(&key);
+        }
+        Ok(response)
+    }
+
+    fn user<'h>(&self, response: &'h Headers) -> Option<&'h [u8]> {
+        response.get(self.user_header.as_ref()?)
+    }
+
+    /// The headers of the service's response that describe the user.
+    fn identity(&self, response: &Headers) -> Headers {
+        let mut identity = Headers::new();
+        for name in self.settings.identity_headers() {
+            if !identity.contains(name) {
+                response.get_all(name).for_each(|value| identity.append(name, value));
+            }
+        }
+        identity
     }
 
     /// The service's complete response.
@@ -203,6 +254,9 @@ impl Filter for ForwardAuthFilter {
             settings: settings.clone(),
             user_header: user_header.map(str::to_owned),
             access: Access::new(("forward_auth", &settings.pool), allowed, settings.rate_limit),
+            cache: settings
+                .cache
+                .map(|it| DecisionCache::new(it, &environment.services.auth_decisions)),
         })
     }
 
@@ -233,10 +287,19 @@ impl Filter for ForwardAuthFilter {
             return Err(Rejection::new(503, FailureReason::AuthUnavailable).with_detail(detail));
         }
         cx.explain(|| format!("sends GET {path} to pool {pool}; assumed to admit the request"));
+        if let Some(cache) = self.settings.cache {
+            let paths = if cache.ignore_path { "any path" } else { "this path" };
+            cx.explain(|| {
+                format!(
+                    "reuses the decision for this client and {paths} for up to {} s",
+                    cache.ttl_s
+                )
+            });
+        }
         state.is_assumed = cx.is_dry_run();
         let response = match state.is_assumed {
             true => Response::new(200),
-            false => self.ask(cx, self.subrequest(cx, head)).await?,
+            false => self.decide(cx, head).await?,
         };
         if !is_admitted(&response) {
             state.denial = Some(response.head.status);
@@ -248,7 +311,7 @@ impl Filter for ForwardAuthFilter {
             self.copy_identity(headers, &mut head.headers);
         }
         state.cookies = headers.get_all("set-cookie").map(<[u8]>::to_vec).collect();
-        let user = self.user_header.as_ref().and_then(|name| headers.get(name));
+        let user = self.user(headers);
         state.identity = user.unwrap_or_default().to_vec();
         state.user = user.map(|user| {
             String::from_utf8_lossy(&user[..user.len().min(USER_MAX_BYTES)]).into_owned()

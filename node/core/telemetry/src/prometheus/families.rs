@@ -517,6 +517,10 @@ families! {
         GSLB_FALLBACKS_TOTAL = Counter "ballast_gslb_fallbacks_total" ["name"];
         /// When a loaded GeoIP database was built, in seconds since the Unix epoch.
         GEOIP_BUILD_TIME = Gauge "ballast_geoip_build_timestamp_seconds" ["position", "type"];
+        /// Networks that a region has loaded from its files and URLs.
+        REGION_LOADED_NETWORKS = Gauge "ballast_region_loaded_networks" ["region"];
+        /// 1 if the last refresh of a region failed, otherwise 0. Only the leader reports it.
+        REGION_REFRESH_FAILING = Gauge "ballast_region_refresh_failing" ["region"];
     }
 
     "Cluster" {

@@ -12,7 +12,7 @@ description:
     Removes the responses that match any of the given URLs, prefixes and tags from a virtual server's cache. Requires
     the operator role, and no quorum.
   - >-
-    The task reports a change if a response was removed, and always in check mode. It fails with the code
+    The task reports a change if a response was purged, and always in check mode. It fails with the code
     C(purge_incomplete) if a traffic node does not confirm the purge, and with C(cache_not_configured) if the virtual
     server has no cache.
 author:
@@ -40,6 +40,10 @@ options:
     description: Removes all responses. Cannot be combined with C(urls), C(prefixes) or C(cache_tags).
     type: bool
     default: false
+  soft:
+    description: Marks the responses as expired instead of removing them, so that they can be revalidated or served stale.
+    type: bool
+    default: false
 attributes:
   diff_mode:
     description: Cached responses are not listed.
@@ -61,11 +65,11 @@ EXAMPLES = r"""
 
 RETURN = r"""
 purged_count:
-  description: The number of responses that were removed, on all nodes together.
+  description: The number of responses that were removed or marked as expired, on all nodes together.
   returned: success, except in check mode
   type: int
 nodes:
-  description: The number of responses that each node removed.
+  description: The number of responses that each node purged.
   returned: success, except in check mode
   type: dict
 """
@@ -84,9 +88,10 @@ ARGUMENTS: Arguments = {
     "prefixes": {"type": "list", "elements": "str"},
     "cache_tags": {"type": "list", "elements": "str"},
     "all": {"type": "bool", "default": False},
+    "soft": {"type": "bool", "default": False},
 }
 # The API's field for each option.
-FIELDS = {"urls": "urls", "prefixes": "prefixes", "cache_tags": "tags", "all": "all"}
+FIELDS = {"urls": "urls", "prefixes": "prefixes", "cache_tags": "tags", "all": "all", "soft": "soft"}
 # How long the cluster waits for a node, in seconds.
 PURGE_MAX_S = 10
 

@@ -97,7 +97,21 @@ fn table(report: CacheReport) -> AnyView {
         [tr!("Stored responses"), tr!("Memory"), tr!("Node limit"), tr!("Evictions")]
             .map(|it| (it, "number")),
     );
+    let has_disk = report.nodes.values().any(|stats| stats.disk_max_bytes > 0);
+    if has_disk {
+        heads.extend(
+            [tr!("Entries on disk"), tr!("Disk space used"), tr!("Disk limit")]
+                .map(|it| (it, "number")),
+        );
+    }
     let rows = report.nodes.into_iter().map(|(node, stats)| {
+        let disk = has_disk.then(|| {
+            view! {
+                <td class="number">{format::count(stats.disk_entry_count)}</td>
+                <td class="number">{mebibytes(stats.disk_used_bytes)}</td>
+                <td class="number">{mebibytes(stats.disk_max_bytes)}</td>
+            }
+        });
         view! {
             <tr>
                 <th scope="row">{node}</th>
@@ -105,6 +119,7 @@ fn table(report: CacheReport) -> AnyView {
                 <td class="number">{mebibytes(stats.used_bytes)}</td>
                 <td class="number">{mebibytes(stats.max_bytes)}</td>
                 <td class="number">{format::count(stats.eviction_count)}</td>
+                {disk}
             </tr>
         }
     });
@@ -124,11 +139,13 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
     let (by, text) = (RwSignal::new(By::Url), RwSignal::new(String::new()));
     let (fault, busy) = (RwSignal::new(None::<String>), RwSignal::new(false));
     let outcome = RwSignal::new(None::<Result<u64, Problem>>);
+    let is_soft = RwSignal::new(false);
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
         let request = request(by.get_untracked(), text.get_untracked().trim());
         fault.set(request.as_ref().err().map(|fault| (*fault).to_owned()));
-        let Ok(request) = request else { return focus_first_fault() };
+        let Ok(mut request) = request else { return focus_first_fault() };
+        request.soft = is_soft.get_untracked();
         busy.set(true);
         outcome.set(None);
         let (client, name) = (site.session.client(), site.name.get_value());
@@ -149,6 +166,8 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
         (By::Tag, tr!("Tag")),
         (By::Everything, tr!("Everything")),
     ];
+    let effects =
+        vec![(false, tr!("Remove from the cache")), (true, tr!("Mark as expired (soft purge)"))];
     let field = move || {
         let (label, placeholder) = match by.get() {
             By::Url => (tr!("Exact URL"), "https://example.com/index.html"),
@@ -171,6 +190,7 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
         <form class="stack" novalidate=true on:submit=submit>
             <SelectField label=tr!("Purge by") value=by choices />
             {field}
+            <SelectField label=tr!("Matching responses") value=is_soft choices=effects />
             <div class="button-row start">
                 <Button look=Look::Primary text=tr!("Purge on all nodes") submit=true busy />
             </div>

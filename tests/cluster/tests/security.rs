@@ -14,6 +14,7 @@ use tokio::net::TcpSocket;
 mod bans;
 mod challenge;
 mod learning;
+mod purge;
 mod waf;
 
 const LIMIT: Duration = Duration::from_secs(30);

@@ -2,6 +2,7 @@
 
 use ballast_import::snippet::{self, Statement};
 use ballast_model::spec::credential_set::HashScheme;
+use ballast_model::spec::filters::auth::DECISION_TTL_MAX_S;
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use serde_json::{Value, json};
@@ -137,7 +138,34 @@ fn external(cx: &mut Context<'_>, options: &mut Options<'_>, url: &str) -> Resul
             sign_in_url(url, options.get("auth-signin-redirect-param").unwrap_or("rd"))?;
         (filter["sign_in_url"], filter["relative_return_url"]) = (url.into(), is_relative.into());
     }
+    // The key only turns the cache on: Ballast's own covers everything that the service receives.
+    if options.get("auth-cache-key").is_some_and(|it| !it.is_empty()) {
+        let ttl_s = cache_ttl_s(options.get("auth-cache-duration").unwrap_or("200 202 401 5m"));
+        filter["cache"] = ttl_s.map(|ttl_s| json!({ "ttl_s": ttl_s })).into();
+    }
     Ok(filter)
+}
+
+/// The shortest time that an `auth-cache-duration`, such as `200 202 10m, 401 5s`, gives to a 2xx status. Returns `None`
+/// if it is invalid, or gives them no time.
+pub(super) fn cache_ttl_s(durations: &str) -> Option<u32> {
+    let mut times = Vec::new();
+    for entry in durations.split(',') {
+        let (statuses, parts): (Vec<_>, Vec<_>) =
+            entry.split_whitespace().partition(|it| it.parse::<u16>().is_ok());
+        if statuses.is_empty() || statuses.iter().any(|it| it.starts_with('2')) {
+            let mut parts = parts.iter().flat_map(|it| it.split_inclusive(char::is_alphabetic));
+            times.push(parts.try_fold(0_u32, |sum, it| Some(sum.saturating_add(seconds(it)?)))?);
+        }
+    }
+    times.into_iter().min().filter(|it| *it > 0).map(|it| it.min(DECISION_TTL_MAX_S))
+}
+
+fn seconds(time: &str) -> Option<u32> {
+    let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400), ('w', 604_800)];
+    units.iter().find_map(|(unit, unit_s)| {
+        Some(time.strip_suffix(*unit)?.parse::<u32>().ok()?.saturating_mul(*unit_s))
+    })
 }
 
 /// The `pool`, `host` and `path` for `auth-url`.

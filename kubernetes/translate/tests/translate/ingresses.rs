@@ -470,3 +470,24 @@ fn a_path_that_stays_in_the_old_class_gets_an_event() {
         );
     }
 }
+
+#[test]
+fn auth_cache_key_caches_admissions_for_their_duration() {
+    for (key, duration, ttl_s, has_event) in [
+        ("$cookie_id", None, Some(300), false),
+        ("$cookie_id", Some("200 10m, 202 1m 30s, 401 5s"), Some(90), false),
+        ("$cookie_id", Some("1d12h"), Some(3_600), false),
+        ("$cookie_id", Some("401 5m"), None, true),
+        ("$cookie_id", Some("200 500ms"), None, true),
+        ("", Some("200 5m"), None, false),
+    ] {
+        let mut annotations = vec![("auth-url", "http://web.a.svc/"), ("auth-cache-key", key)];
+        annotations.extend(duration.map(|it| ("auth-cache-duration", it)));
+        let mut world = World::new();
+        world.put(Kind::Ingress, "a/shop", ingress(&annotations));
+        let filter = &shop(&world)["protections"][0]["forward_auth"];
+        assert!(filter.is_object(), "{}", shop(&world));
+        assert_eq!(filter["cache"]["ttl_s"], json!(ttl_s), "{duration:?}");
+        assert_eq!(events(&world, "a").contains("auth-cache"), has_event, "{duration:?}");
+    }
+}

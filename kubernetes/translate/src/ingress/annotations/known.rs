@@ -3,6 +3,7 @@
 use super::{Options, is_fixed_url, is_local_url};
 use crate::addresses::networks;
 use crate::hosts;
+use crate::ingress::auth::cache_ttl_s;
 
 /// Parts of the names of annotations that may restrict access.
 const RESTRICTING: [&str; 10] = [
@@ -60,6 +61,8 @@ pub(super) fn needs_nothing(options: &Options<'_>, name: &str, value: &str) -> b
         _ if is_in(NETWORKS) => networks(value).is_some(),
         _ if is_in(ONLY_OFF) => options.flag(name) == Some(false),
         "app-root" => is_local_url(value),
+        "auth-cache-duration" => cache_ttl_s(value).is_some(),
+        "auth-cache-key" => true,
         "auth-tls-error-page" => is_fixed_url(value),
         // Ballast cannot let one of two authentications suffice.
         "satisfy" => value == "all" || value == "any",

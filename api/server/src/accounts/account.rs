@@ -195,7 +195,7 @@ async fn change_password(call: &Call) -> Answer {
     draft.spec = spec;
     let mut draft = AnyDraft::User(draft);
     let snapshot = call.app.snapshot();
-    prepare(&call.app, &snapshot.state.config, &mut draft, &mut errors).await?;
+    prepare(call, &snapshot.state.config, &mut draft, &mut errors).await?;
     store(call, &user, draft, "changed the password").await?;
     let snapshot = call.app.snapshot();
     let stored = snapshot.state.config.users.get(&user.name);

@@ -25,6 +25,7 @@ use crate::base::constants::{TOKEN_PREFIX, TOKEN_SHOWN_CHARS};
 use crate::base::crypto::sha256_hex;
 use crate::base::failure::Answer;
 use crate::context::app::App;
+use crate::context::call::Call;
 use crate::credentials::password;
 
 mod credentials;
@@ -37,11 +38,12 @@ const CHAIN_MAX_COUNT: usize = 16;
 /// Prepares `draft` for storage; notes faults that the model can't see. Returns the secret of a new
 /// token, to be shown once.
 pub(crate) async fn prepare(
-    app: &App,
+    call: &Call,
     config: &Config,
     draft: &mut AnyDraft,
     errors: &mut FieldErrors,
 ) -> Answer<Option<String>> {
+    let app = &*call.app;
     draft.tidy();
     if let Some(field) = draft.server_only_field() {
         let resource = ResourceRef { kind: draft.kind(), name: draft.name().to_owned() };
@@ -59,6 +61,7 @@ pub(crate) async fn prepare(
     references::check(config, draft, errors);
     for feature in app.features.iter() {
         feature.prepare(app, config, draft, errors).await?;
+        feature.load(call, config, draft, errors).await;
     }
     let keys = app.store.keys();
     match draft {

@@ -297,7 +297,7 @@ async fn restore(call: &Call) -> Answer {
         snapshot.state.complete_for_older_nodes(&mut draft);
         // The backup already contains server-generated fields, such as password hashes.
         if draft.kind().is_declarable() && !is_sealed {
-            prepare(&call.app, &snapshot.state.config, &mut draft, &mut faults).await?;
+            prepare(call, &snapshot.state.config, &mut draft, &mut faults).await?;
         }
         drafts.push(draft);
     }

@@ -420,7 +420,7 @@ impl Declared {
                 self.warnings.push(plan::Warning::new("dropped_node_omitted", kind, name, message));
             }
             self.warnings.extend(crate::changes::prepare::skipped(draft));
-            prepare(&call.app, &state.config, draft, &mut errors).await?;
+            prepare(call, &state.config, draft, &mut errors).await?;
         }
         Ok((drafts, errors.into_vec()))
     }

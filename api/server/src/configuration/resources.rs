@@ -256,7 +256,7 @@ async fn put_once(
     before.state.omit_dropped_nodes(&mut draft);
     let mut own = ballast_model::Plan::default();
     own.warn(crate::changes::prepare::skipped(&draft));
-    let secret = prepare(&call.app, &before.state.config, &mut draft, &mut errors).await?;
+    let secret = prepare(call, &before.state.config, &mut draft, &mut errors).await?;
     let uid = random_id();
     let edit = Edit::put(draft, &uid).only_if(precondition);
     let done = write::edit(call, vec![edit], errors.into_vec()).await?;

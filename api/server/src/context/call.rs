@@ -152,6 +152,11 @@ impl Call {
         })
     }
 
+    /// Whether the caller has at least this role.
+    pub fn has_role(&self, role: ballast_model::Role) -> bool {
+        self.caller.as_ref().is_some_and(|caller| caller.role >= role)
+    }
+
     /// What the caller is limited to.
     pub fn scope(&self) -> &Scope {
         static UNLIMITED: Scope = Scope::UNLIMITED;

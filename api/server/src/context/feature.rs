@@ -16,6 +16,7 @@ use serde_json::Value;
 use utoipa::openapi::OpenApi;
 
 use super::app::App;
+use super::call::Call;
 use super::route::Route;
 use crate::base::failure::Answer;
 use crate::base::tasks::TaskGroup;
@@ -53,6 +54,18 @@ pub trait Feature: Any + Send + Sync {
         _errors: &'a mut FieldErrors,
     ) -> BoxFuture<'a, Answer<()>> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Completes a submitted resource with data from outside the cluster. It also runs for a viewer's plan, and before
+    /// the scope is checked, so it must check what the caller may make the node read.
+    fn load<'a>(
+        &'a self,
+        _call: &'a Call,
+        _config: &'a Config,
+        _draft: &'a mut AnyDraft,
+        _errors: &'a mut FieldErrors,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
     }
 
     /// Refuses a valid change that would do irreversible harm.

@@ -60,12 +60,27 @@ impl Geoip {
         self.0.iter().map(|database| database.info.clone()).collect()
     }
 
+    /// The ISO 3166 code of an address's country, in uppercase, from the first database that has one.
+    pub fn country(&self, address: IpAddr) -> Option<[u8; 2]> {
+        self.0.iter().filter(|it| it.info.has_countries).find_map(|it| {
+            let record = it.reader.lookup(address).ok()?.decode::<Record<'_>>().ok()??;
+            let code: [u8; 2] = record.country()?.as_bytes().try_into().ok()?;
+            code.iter().all(u8::is_ascii_alphabetic).then(|| code.map(|it| it.to_ascii_uppercase()))
+        })
+    }
+
     /// The coordinates of an address, from the first database that has them.
     pub fn locate(&self, address: IpAddr) -> Option<Location> {
         let mut databases = self.0.iter().filter(|it| it.info.has_locations);
         databases.find_map(|it| {
             it.reader.lookup(address).ok()?.decode::<Coordinates>().ok()??.location()
         })
+    }
+}
+
+impl std::fmt::Debug for Geoip {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.databases()).finish()
     }
 }
 

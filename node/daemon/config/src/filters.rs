@@ -64,12 +64,17 @@ impl FiltersConfig {
         faults.collect()
     }
 
+    /// The directories that files may be read from.
+    pub fn directories(&self) -> Arc<Directories> {
+        Arc::new(Directories::new(self.allowed_directories.iter().cloned()))
+    }
+
     /// Creates the state that all filters on this node share.
     #[allow(clippy::needless_update, reason = "only some services have settings")]
     pub fn services(&self) -> Services {
         Services {
             cache: Arc::new(CacheStore::new(self.cache_max_bytes)),
-            directories: Arc::new(Directories::new(self.allowed_directories.iter().cloned())),
+            directories: self.directories(),
             // more services
             ..Services::default()
         }

@@ -141,6 +141,7 @@ impl Traffic {
                 unseal: unseal(keys.clone()),
                 pressure: PressureGauge::system(),
                 filter_services: Arc::clone(&filters),
+                geoip: Arc::clone(&geoip.databases),
                 socket_directories: config.unix_socket_directories.as_slice().into(),
                 mesh_credentials: Arc::clone(&mesh.ingress),
                 mesh_gate: None,

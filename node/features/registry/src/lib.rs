@@ -5,12 +5,13 @@
 use std::sync::Arc;
 
 use ballast_api::Features;
-use ballastd_acme::Acme;
+use ballastd_acme::{Acme, Deliveries};
 use ballastd_autopilot::Autopilot;
 use ballastd_config::NodeConfig;
 use ballastd_controllers::Controllers;
 use ballastd_mesh::{ServiceMesh, TrafficNode};
 use ballastd_notify::Notify;
+use ballastd_regions::Regions;
 use ballastd_routing::{GlobalRouting, Routing};
 use ballastd_scripts::Scripts;
 use ballastd_security::Security;
@@ -27,6 +28,8 @@ pub fn features(
         any_address: it.any_address,
         providers: it.plane.providers(),
     });
+    let deliveries =
+        routing.clone().map(|it| -> Deliveries { Arc::new(move |url| it.challenge_delivery(url)) });
     Features::new(vec![
         Box::new(Scripts { store: traffic.map(|it| Arc::clone(&it.filters.scripts)) }),
         Box::new(Security { store: traffic.map(|it| Arc::clone(&it.filters.security)) }),
@@ -35,11 +38,18 @@ pub fn features(
             config.map(|it| &*it.state_dir),
         )),
         Box::new(Controllers::default()),
+        Box::new(Regions::new(
+            config.map(|it| it.filters.directories()).unwrap_or_default(),
+            traffic.is_some_and(|it| {
+                !it.geoip.databases.databases().iter().any(|it| it.has_countries)
+            }),
+        )),
         Box::new(GlobalRouting { task: routing }),
         Box::new(ServiceMesh { node: mesh.map(Arc::new) }),
         Box::new(Acme {
             config: config.map(|it| it.acme.clone()).unwrap_or_default(),
             applied: traffic.map(|it| it.plane.applied()),
+            deliveries,
         }),
         Box::new(Notify::new(config.map(|it| &*it.state_dir))),
     ])

@@ -4,33 +4,27 @@
 //! bound to the virtual server, the client's network and its user agent. Nodes store nothing, so each accepts it.
 
 use aws_lc_rs::{digest, hmac};
-use ballast_http::{RequestHead, Response};
+use ballast_http::{Headers, RequestHead, Response};
 use ballast_model::Cidr;
-use ballast_model::catalog::Catalog;
 use ballast_model::spec::filters::challenge::{BrowserChallenge, ChallengeWhen};
 use ballast_model::spec::security::path_matches;
 use ballast_policy::limiter::{Admission, Rate};
 use ballast_security::{client_network, unambiguous_path};
 use ballast_telemetry::FailureReason;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use subtle::ConstantTimeEq;
 
 use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
+mod page;
+
 const COOKIE: &str = "ballast_challenge=";
 /// The node's pressure at which it counts as overloaded. Load shedding starts at 80.
 const OVERLOAD_PERCENT: u8 = 70;
-const PAGE: &str = include_str!("challenge/page.html");
-const SCRIPT: &str = include_str!("challenge/solve.js");
-const TEXTS: &str = include_str!("challenge/texts.txt");
 
 #[derive(Debug)]
 pub(crate) struct ChallengeFilter {
     settings: BrowserChallenge,
     key: hmac::Key,
-    /// Each language's primary subtag, and its pages for links and for forms.
-    pages: Vec<(&'static str, [String; 2])>,
     content_policy: String,
 }
 
@@ -49,27 +43,11 @@ impl Filter for ChallengeFilter {
     fn new(settings: &BrowserChallenge, environment: &Environment<'_>) -> Result<Self, String> {
         let key =
             environment.services.security.challenge_key().ok_or("the cluster key is missing")?;
-        let page = PAGE.replace("{script}", SCRIPT);
-        // The link would repeat a form's request as a GET, without its data.
-        let for_forms = page.replace("{manual}", "{resubmit}").replace("<p><a", "<p hidden><a");
-        let catalog = Catalog::parse(TEXTS);
-        let tags = TEXTS.lines().filter_map(|line| line.strip_prefix('[')?.strip_suffix(']'));
-        let pages = tags.map(|tag| {
-            let pages = [&page, &for_forms].map(|page| {
-                let fill = |page: String, (key, text)| page.replace(&format!("{{{key}}}"), text);
-                catalog.entries(tag).fold(page.replace("{lang}", tag), fill)
-            });
-            (tag.split('-').next().unwrap_or(tag), pages)
-        });
-        let pages = pages.collect();
-        let hash = STANDARD.encode(digest::digest(&digest::SHA256, SCRIPT.as_bytes()));
-        let content_policy = format!(
-            "default-src 'none'; img-src data:; style-src 'unsafe-inline'; script-src 'sha256-{hash}'"
-        );
+        let content_policy = page::content_policy(settings.page.is_some());
         let mut settings = settings.clone();
         settings.exempt_paths =
             settings.exempt_paths.iter().filter_map(|it| unambiguous_path(it.as_bytes())).collect();
-        Ok(Self { settings, key, pages, content_policy })
+        Ok(Self { settings, key, content_policy })
     }
 
     /// Passing the challenge does not identify a client.
@@ -79,13 +57,12 @@ impl Filter for ChallengeFilter {
         &self,
         is_challenged: &mut bool,
         cx: &Context<'_>,
-        head: &mut RequestHead,
+        _head: &mut RequestHead,
     ) -> Result<Flow, Rejection> {
         let bits = match self.difficulty(cx) {
             Ok(bits) => bits,
             Err(why) => {
                 cx.explain(|| format!("not challenged: {why}"));
-                remove_cookie(head);
                 return Ok(Flow::Continue);
             }
         };
@@ -178,8 +155,6 @@ impl ChallengeFilter {
         let same_site = if cx.client.scheme == "https" { "None; Secure" } else { "Lax" };
         let attributes = format!("; Path=/; Max-Age={validity_s}; SameSite={same_site}");
         let accepted = cx.client.request.headers.get("accept-language").unwrap_or_default();
-        let preferred = self.pages.iter().find(|(tag, _)| accepted.starts_with(tag.as_bytes()));
-        let (_, pages) = preferred.unwrap_or(&self.pages[0]);
         let is_form = !matches!(cx.client.request.method.as_str(), "GET" | "HEAD");
         // A reload is same-origin, so it would carry another site's form past the application's CSRF checks.
         let reloads = !is_form || is_same_origin(cx);
@@ -188,12 +163,13 @@ impl ChallengeFilter {
         let data = format!(
             "data-reloads=\"{reloads}\" data-token=\"{token}\" data-bits=\"{work_bits}\" data-attributes=\"{attributes}\""
         );
+        let page = page::render(self.settings.page.as_deref(), accepted, is_form, &data);
         let response = Response::new(403)
             .with_header("Content-Type", "text/html; charset=utf-8")
             .with_header("Cache-Control", "no-store")
             .with_header("Content-Security-Policy", &self.content_policy)
             .with_header("X-Challenge", if bits == 0 { "cookie" } else { "proof-of-work" })
-            .with_body(pages[usize::from(is_form)].replace("{data}", &data));
+            .with_body(crate::expand_ids(page.into(), &Headers::new(), ""));
         // Otherwise a late response would overwrite the proof that another tab has just stored.
         if bits == 0 {
             response.with_header("Set-Cookie", format!("{COOKIE}{token}{attributes}"))
@@ -213,8 +189,8 @@ fn cookies(head: &RequestHead) -> impl Iterator<Item = &[u8]> {
     head.headers.get_all("cookie").flat_map(|it| it.split(|it| *it == b';')).map(<[u8]>::trim_ascii)
 }
 
-/// The cookie would make the cache treat the request as personal.
-fn remove_cookie(head: &mut RequestHead) {
+/// Removes the challenge's cookie, which is not for members and would make the cache treat the request as personal.
+pub fn remove_challenge_cookie(head: &mut RequestHead) {
     let is_own = |pair: &[u8]| pair.starts_with(COOKIE.as_bytes());
     if cookies(head).any(is_own) {
         let others = cookies(head).filter(|it| !is_own(it)).collect::<Vec<_>>().join(&b"; "[..]);

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ballast_http::{RequestHead, Response};
+use ballast_http::{Headers, RequestHead, Response};
 use ballast_model::spec::filters::error_pages::{CustomErrorPage, ErrorPages};
 use bytes::Bytes;
 
@@ -14,7 +14,8 @@ use self::file::PageFile;
 use self::pool::PagePool;
 use crate::files::Directories;
 use crate::{
-    Context, Dependencies, Destination, Environment, Filter, Flow, LogFields, Rejection, RunsFor,
+    BLOCK_ID_HEADER, Context, Dependencies, Destination, Environment, Filter, Flow, LogFields,
+    Rejection, RunsFor, Services,
 };
 
 mod file;
@@ -33,8 +34,9 @@ const BODY_FIELDS: [&str; 7] = [
     "trailer",
 ];
 
+/// The compiled pages of an `error_pages` filter.
 #[derive(Debug)]
-pub(crate) struct ErrorPagesFilter {
+pub struct ErrorPageSet {
     pages: Vec<Page>,
 }
 
@@ -67,14 +69,48 @@ impl Page {
     }
 }
 
-impl ErrorPagesFilter {
+impl ErrorPageSet {
+    /// Compiles `settings`. Files are read when they are first needed.
+    pub fn compile(settings: &ErrorPages, services: &Services) -> Self {
+        Self {
+            pages: settings
+                .pages
+                .iter()
+                .map(|page| Page::new(page, &services.directories))
+                .collect(),
+        }
+    }
+
+    /// Puts the page for its status into an error that no filter sees, and returns whether there is one. Pools are not
+    /// asked, because banned clients and malformed requests must not cause requests to members.
+    pub async fn apply(&self, response: &mut Response, request_id: &str, now_ms: u64) -> bool {
+        let Some(page @ Page { source: Source::File(file), .. }) = self.page(response.head.status)
+        else {
+            return self.apply_inline(response, request_id);
+        };
+        let Ok(content) = file.content_for(String::new(), now_ms).await else { return false };
+        replace_body(response, content, &page.content_type, request_id);
+        true
+    }
+
+    /// Like [`apply`](Self::apply), where the caller cannot wait for a file.
+    pub fn apply_inline(&self, response: &mut Response, request_id: &str) -> bool {
+        let Some(page @ Page { source: Source::Inline(content), .. }) =
+            self.page(response.head.status)
+        else {
+            return false;
+        };
+        replace_body(response, content.clone(), &page.content_type, request_id);
+        true
+    }
+
     fn page(&self, status: u16) -> Option<&Page> {
         let own = self.pages.iter().find(|page| page.statuses.contains(&status));
         own.or_else(|| self.pages.iter().find(|page| page.statuses.is_empty()))
     }
 }
 
-impl Filter for ErrorPagesFilter {
+impl Filter for ErrorPageSet {
     type Settings = ErrorPages;
     /// Why the page could not be read.
     type State = Option<String>;
@@ -82,8 +118,7 @@ impl Filter for ErrorPagesFilter {
     const SEES_LATE_ERRORS: bool = true;
 
     fn new(settings: &ErrorPages, environment: &Environment<'_>) -> Result<Self, String> {
-        let directories = &environment.services.directories;
-        Ok(Self { pages: settings.pages.iter().map(|page| Page::new(page, directories)).collect() })
+        Ok(Self::compile(settings, environment.services))
     }
 
     fn depends_on(&self, _state: &Option<String>, _head: &RequestHead, _record: &mut Dependencies) {
@@ -106,7 +141,7 @@ impl Filter for ErrorPagesFilter {
             };
             let source = match &page.source {
                 Source::Inline(_) => Ok("an inline page".to_owned()),
-                Source::File(file) => file.describe(cx).await,
+                Source::File(file) => file.describe(cx),
                 Source::Pool(pool) => Ok(pool.describe()),
             };
             let members = if page.intercept { ", also from members" } else { "" };
@@ -150,11 +185,8 @@ impl Filter for ErrorPagesFilter {
         });
         match content {
             Ok((content, content_type)) => {
-                let headers = &mut response.head.headers;
-                crate::transform::remove_byte_fields(headers);
-                BODY_FIELDS.iter().for_each(|name| headers.remove(name));
-                headers.set("Content-Type", content_type.as_ref().unwrap_or(&page.content_type));
-                response.body = crate::with_block_id(content, headers).into();
+                let content_type = content_type.as_ref().unwrap_or(&page.content_type);
+                replace_body(response, content, content_type, "");
             }
             Err(error) => *state = Some(error),
         }
@@ -167,4 +199,26 @@ impl Filter for ErrorPagesFilter {
             fields.detail = format!("{}{separator}{error}", fields.detail);
         }
     }
+}
+
+/// Replaces `${request_id}` and `${block_id}` in a page. Neither ID can contain markup or quotes.
+pub fn expand_ids(page: Bytes, headers: &Headers, request_id: &str) -> Bytes {
+    let block_id = headers
+        .get_str(BLOCK_ID_HEADER)
+        .filter(|id| id.len() <= 16 && id.bytes().all(|it| it.is_ascii_hexdigit()));
+    match str::from_utf8(&page) {
+        Ok(text) if text.contains("_id}") => text
+            .replace("${block_id}", block_id.unwrap_or_default())
+            .replace("${request_id}", request_id)
+            .into(),
+        _ => page,
+    }
+}
+
+fn replace_body(response: &mut Response, content: Bytes, content_type: &str, request_id: &str) {
+    let headers = &mut response.head.headers;
+    crate::transform::remove_byte_fields(headers);
+    BODY_FIELDS.iter().for_each(|name| headers.remove(name));
+    headers.set("Content-Type", content_type);
+    response.body = expand_ids(content, headers, request_id).into();
 }

@@ -83,7 +83,22 @@ impl Directories {
         root: &Path,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, Rejection> {
-        let permit = match self.threads(root).filter(|_| !cx.is_dry_run()) {
+        if cx.is_dry_run() {
+            return Ok(work(self));
+        }
+        self.run_blocking(root, work).await
+    }
+
+    /// Like [`run`](Self::run), outside a filter.
+    ///
+    /// # Errors
+    /// The runtime is shutting down.
+    pub async fn run_blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        root: &Path,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, Rejection> {
+        let permit = match self.threads(root) {
             Some(threads) => {
                 let permit = Arc::clone(threads).acquire_owned().await;
                 Some(permit.map_err(|_| Rejection::new(500, FailureReason::Internal))?)
@@ -92,11 +107,12 @@ impl Directories {
         };
         let directories = Arc::clone(self);
         // The thread holds the permit, because it keeps waiting after the request is canceled.
-        cx.blocking(move || {
+        tokio::task::spawn_blocking(move || {
             let _permit = permit;
             work(&directories)
         })
         .await
+        .map_err(|_| Rejection::new(500, FailureReason::Internal))
     }
 
     /// Opens the directory `root`. Its path may contain symbolic links, such as the `current` link of a deployment.

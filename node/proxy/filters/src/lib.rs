@@ -46,12 +46,14 @@ pub use ballast_script::{ScriptStore, Tls};
 pub use buffer::{Buffered, Overflow};
 pub use cache::{CacheResult, CacheStore, PeerPurge, PurgeQueue};
 pub use chain::{Chain, Outcome};
+pub use challenge::remove_challenge_cookie;
 pub use compression::CompressionCounters;
 pub use context::{
     Client, Context, Destination, FetchError, Host, Need, PathCheck, Reservation, Route, Upstream,
 };
 pub use dependencies::Dependencies;
+pub use error_pages::{ErrorPageSet, expand_ids};
 pub use filter::{Environment, Filter, Flow, Layer, LogFields, Rejection, RunsFor, Selection};
 pub use registry::FilterSet;
 pub use services::Services;
-pub use waf::{BLOCK_ID_HEADER, InspectionThreads, with_block_id};
+pub use waf::{BLOCK_ID_HEADER, InspectionThreads};

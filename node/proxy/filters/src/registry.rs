@@ -28,7 +28,7 @@ register! {
     Bandwidth, bandwidth => crate::bandwidth::BandwidthFilter;
     StaticFiles, static_files => crate::static_files::StaticFilesFilter;
     Compression, compression => crate::compression::CompressionFilter;
-    ErrorPages, error_pages => crate::error_pages::ErrorPagesFilter;
+    ErrorPages, error_pages => crate::error_pages::ErrorPageSet;
     Substitution, substitution => crate::substitution::SubstitutionFilter;
     Cache, cache => crate::cache::CacheFilter;
     CachePurge, cache_purge => crate::cache::PurgeFilter;
@@ -63,6 +63,11 @@ impl FilterSet {
             entries.extend(filter.map(|filter| (*name, Some(filter))));
         }
         Ok(Self { entries, layer: environment.layer })
+    }
+
+    /// Whether this set configures or disables the filter `name`.
+    pub fn mentions(&self, name: FilterName) -> bool {
+        self.entries.iter().any(|(other, _)| *other == name)
     }
 
     /// Whether the filter `name` is configured and not disabled. `sets` are as for [`chain`](Self::chain).

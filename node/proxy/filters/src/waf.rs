@@ -21,7 +21,7 @@ use crate::{
 mod content;
 mod event;
 
-pub use event::{BLOCK_ID_HEADER, with_block_id};
+pub use event::BLOCK_ID_HEADER;
 
 /// Larger messages are inspected on another thread, so that they do not delay the worker's other connections.
 const INLINE_MAX_BYTES: usize = 8 << 10;

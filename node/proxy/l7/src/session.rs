@@ -32,6 +32,7 @@ pub(crate) mod failure;
 pub(crate) mod identity;
 pub(crate) mod mesh;
 pub(crate) mod pace;
+pub(crate) mod pages;
 pub(crate) mod record;
 mod secrets;
 mod site;
@@ -240,7 +241,7 @@ impl Session {
             self.pool = self.worker.pools.of(&self.server.pool);
         }
         let connected = self.proxy.as_deref().copied().unwrap_or(self.peer);
-        if self.server.http.trusts_proxy(connected.ip()) {
+        if self.server.trusts_proxy(connected.ip()) {
             self.proxy = Some(Box::new(connected));
         } else if self.proxy.take().is_some() {
             self.speak_for(connected, &Announced::default(), connected.ip());
@@ -268,9 +269,11 @@ impl Session {
     /// Takes over whom a trusted proxy speaks for in the head of a request.
     pub(crate) fn hear_proxy(&mut self, headers: HeadersRef<'_>) {
         if let Some(proxy) = self.proxy.as_deref().copied() {
-            let http = &self.listener().http;
+            let (listener, http) = (self.listener(), &self.listener().http);
             let announced =
-                Announced::read(proxy.ip(), headers, |address| http.trusts_proxy(address));
+                Announced::read(proxy.ip(), headers, http.custom_address_header(), |it| {
+                    listener.trusts_proxy(it)
+                });
             let (client, told) = announced.client_behind(proxy, http.forwarded_for);
             self.speak_for(client, &announced, told);
         }

@@ -27,7 +27,7 @@ use ballast_model::{
 };
 use ballast_telemetry::CounterRegistry;
 
-use crate::challenges::ChallengeStore;
+use crate::challenges::{ChallengeStore, RemoteChallenges};
 use crate::compile::member_tls::MemberTlsStore;
 use crate::compile::server_tls::alpn_protocols;
 use crate::compile::sites::{Hosting, SiteStore};
@@ -61,6 +61,7 @@ pub struct Compiler {
     ticket_keys: Arc<TicketKeys>,
     unseal: Unseal,
     filter_services: Arc<Services>,
+    geoip: Arc<crate::Geoip>,
     /// By uid.
     servers: BTreeMap<String, Compiled>,
     /// Slots of virtual servers that changed their protocol, by uid, as long as old connections use them.
@@ -89,6 +90,8 @@ struct Sources {
     route_pool_ids: Vec<u64>,
     /// Of the regions that connection rules reference.
     region_versions: Vec<(u64, u64)>,
+    /// Of `http.trusted_proxy_regions`.
+    proxy_region_versions: Vec<(u64, u64)>,
     program_revisions: Vec<u64>,
     /// Uid and revision of each certificate.
     certificates: Vec<(String, u64)>,
@@ -137,6 +140,7 @@ impl Compiler {
             ticket_keys: Arc::default(),
             unseal,
             filter_services: Arc::default(),
+            geoip: Arc::default(),
             servers: BTreeMap::new(),
             replaced: Vec::new(),
             source: None,
@@ -152,6 +156,11 @@ impl Compiler {
     /// Gives filters the node's shared state. Call it before the first compilation.
     pub fn set_filter_services(&mut self, services: Arc<Services>) {
         self.filter_services = services;
+    }
+
+    /// Sets the databases for `${country}`. Call it before the first compilation.
+    pub fn set_geoip(&mut self, geoip: Arc<crate::Geoip>) {
+        self.geoip = geoip;
     }
 
     /// Sets this process's identity in the mesh and, in a sidecar, its gate. Call it before the first compilation.
@@ -170,6 +179,11 @@ impl Compiler {
             // Has every virtual server looked at, though none was declared anew.
             self.source = None;
         }
+    }
+
+    /// Sets the ACME challenges of other locations, for the next call of [`Self::set_challenges`].
+    pub fn set_remote_challenges(&mut self, challenges: RemoteChallenges) {
+        self.challenges.set_remote(challenges);
     }
 
     /// Brings pools and virtual servers in step with `config`.
@@ -448,6 +462,12 @@ impl Compiler {
             region_versions: regions
                 .filter_map(|name| self.policies.region_version(name))
                 .collect(),
+            proxy_region_versions: spec
+                .http
+                .trusted_proxy_regions
+                .iter()
+                .filter_map(|name| self.policies.region_version(name))
+                .collect(),
             route_pool_ids: route_pools.chain(filter_pools.values()).map(|pool| pool.id).collect(),
             certificates: certificates.map(|c| (c.uid.clone(), c.revision)).collect(),
             challenge_version: self.challenges.version(server.spec.protocol),
@@ -466,6 +486,8 @@ impl Compiler {
     ) -> VirtualServer {
         let spec = &server.spec;
         let names = spec.packet_settings().server_names.as_ref();
+        let proxies =
+            spec.http.trusted_proxy_regions.iter().filter_map(|it| self.policies.region(it));
         let gate = self.gate.clone().filter(|_| server.uid == Gate::VIRTUAL_SERVER);
         let of_gate =
             gate.as_ref().map(|gate| Arc::new(TlsProfiles::of_gate(gate, alpn_protocols(spec))));
@@ -487,6 +509,10 @@ impl Compiler {
             }),
             accept_proxy_protocol: spec.accept_proxy_protocol.clone(),
             pool,
+            error_pages: filters::error_pages(&spec.http.filters, &self.filter_services),
+            has_challenge: spec.http.filters.challenge.is_some()
+                || policies.as_deref().is_some_and(PolicySet::has_challenge),
+            geoip: Arc::clone(&self.geoip),
             policies,
             filters: None,
             rule_hits: self.counters.rule_hits().counters(&server.uid),
@@ -506,7 +532,9 @@ impl Compiler {
             }),
             server_names: names.map(|it| NameRules::new(&it.allow, &it.deny, it.allows_missing())),
             connection_scripts: ConnectionScripts::default(),
-            guard: Arc::new(self.filter_services.security.guard(server)),
+            guard: Arc::new(
+                self.filter_services.security.guard(server).with_proxy_regions(proxies.collect()),
+            ),
             source_limits: spec.source_limits.is_set().then(|| spec.source_limits.clone()),
             priority: spec.priority,
             queue_priority: spec.queue_priority,

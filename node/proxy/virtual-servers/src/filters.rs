@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ballast_filters::{Environment, FilterSet, Layer, Services};
-use ballast_model::{Config, Filters, Kind, VirtualServerSpec};
+use ballast_filters::{Environment, ErrorPageSet, FilterSet, Layer, Services};
+use ballast_model::{Config, FilterName, Filters, Kind, VirtualServerSpec};
 
 use crate::slot::PoolSlot;
 use crate::tls::Unseal;
@@ -18,6 +18,10 @@ pub struct CompiledFilters {
 }
 
 impl CompiledFilters {
+    pub(crate) fn has_challenge(&self) -> bool {
+        FilterSet::enables(std::iter::once(&self.set), FilterName::Challenge)
+    }
+
     /// A pool that the settings reference.
     pub fn pool(&self, name: &str) -> Option<&Arc<PoolSlot>> {
         self.pools.get(name)
@@ -51,6 +55,11 @@ impl Inputs<'_> {
         )?;
         Ok(Some(CompiledFilters { set, pools: pools(config, settings, self.pools) }))
     }
+}
+
+/// The pages of the `error_pages` filter in `settings`.
+pub(crate) fn error_pages(settings: &Filters, services: &Services) -> Option<Arc<ErrorPageSet>> {
+    Some(Arc::new(ErrorPageSet::compile(settings.error_pages.as_ref()?, services)))
 }
 
 /// The slots of the pools that `settings` reference, directly or through scripts.

@@ -27,6 +27,7 @@ pub mod tls;
 mod via;
 
 pub use ballast_filters::Services;
+pub use ballast_geoip::Geoip;
 pub use challenges::Challenges;
 pub use filters::CompiledFilters;
 pub use passthrough::Passthrough;

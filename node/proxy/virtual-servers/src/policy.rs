@@ -52,6 +52,12 @@ impl PolicySet {
         !self.filters.is_empty() || self.base.as_ref().is_some_and(|it| !it.filters.is_empty())
     }
 
+    /// Whether any rule has the browser challenge.
+    pub(crate) fn has_challenge(&self) -> bool {
+        self.filters.values().any(CompiledFilters::has_challenge)
+            || self.base.as_deref().is_some_and(Self::has_challenge)
+    }
+
     /// The filters of the rule at `position`.
     pub fn filters(&self, position: usize) -> Option<&CompiledFilters> {
         self.filters.get(&position).or_else(|| self.base.as_ref()?.filters.get(&position))

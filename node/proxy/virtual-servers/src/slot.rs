@@ -63,6 +63,12 @@ pub struct VirtualServer {
     pub policies: Option<Arc<PolicySet>>,
     /// Its own filters, if it has any. Those of its rules are in `policies`.
     pub filters: Option<Arc<CompiledFilters>>,
+    /// The pages of its own `error_pages` filter, for errors that the filter does not see.
+    pub error_pages: Option<Arc<ballast_filters::ErrorPageSet>>,
+    /// Whether it or any of its rules has the browser challenge.
+    pub has_challenge: bool,
+    /// The node's GeoIP databases.
+    pub geoip: Arc<crate::Geoip>,
     /// The hit counters of those rules; none if they exceed the node's limit.
     pub rule_hits: Option<RuleCounters>,
     /// The TLS settings, if the TLS of clients ends at the node.
@@ -94,6 +100,11 @@ pub struct VirtualServer {
 }
 
 impl VirtualServer {
+    /// Whether `address` is a trusted proxy, by network or by region. Ask the listener, not a site.
+    pub fn trusts_proxy(&self, address: std::net::IpAddr) -> bool {
+        self.http.trusts_proxy(address) || self.guard.is_in_proxy_region(address)
+    }
+
     /// Whether clients can reach it over HTTP/3 on this node.
     #[inline]
     pub fn serves_http3(&self) -> bool {

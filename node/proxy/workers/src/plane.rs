@@ -18,6 +18,7 @@ use ballast_model::status::{ListenerStatus, SiteStatus, VirtualServerStatus};
 use ballast_model::{ResourceRef, Snapshot, Transport};
 use ballast_telemetry::CounterRegistry;
 use ballast_virtual_servers::Services;
+use ballast_virtual_servers::challenges::RemoteChallenges;
 use ballast_virtual_servers::compile::Compiler;
 use ballast_virtual_servers::{CertificateMap, Pressure, PressureGauge, ProviderMap, Unseal};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -60,6 +61,8 @@ pub struct DataPlaneConfig {
     pub pressure: PressureGauge,
     /// The node-wide state of HTTP filters.
     pub filter_services: Arc<Services>,
+    /// The databases for `${country}`.
+    pub geoip: Arc<ballast_virtual_servers::Geoip>,
     /// The directories whose Unix sockets may be pool members.
     pub socket_directories: ballast_balance::SocketDirectories,
     /// This process's identity in the mesh.
@@ -81,6 +84,7 @@ impl DataPlaneConfig {
             unseal: Arc::new(|_| Err("private keys cannot be decrypted in a dry run".to_owned())),
             pressure: PressureGauge::system(),
             filter_services: Arc::default(),
+            geoip: Arc::default(),
             socket_directories: Arc::default(),
             mesh_credentials: Arc::default(),
             mesh_gate: None,
@@ -193,6 +197,7 @@ impl DataPlane {
             config.unseal,
         );
         compiler.set_filter_services(config.filter_services);
+        compiler.set_geoip(config.geoip);
         compiler.set_socket_directories(config.socket_directories);
         compiler.set_mesh(config.mesh_credentials, config.mesh_gate);
         let control = Control::new(compiler, handlers, config.any_address, workers, inheritance);
@@ -248,6 +253,14 @@ impl DataPlane {
     /// [`pools`](Self::pools) tells when that has changed any pool.
     pub fn observe(&self, observed: Observed) {
         self.observed.send_replace(observed);
+    }
+
+    /// Responds to these ACME challenges of other locations. The channel completes once the workers do, and closes if the
+    /// plane's queue is full.
+    pub fn serve_challenges(&self, challenges: RemoteChallenges) -> oneshot::Receiver<()> {
+        let (done, served) = oneshot::channel();
+        drop(self.requests.try_send(PlaneRequest::ServeChallenges { challenges, done }));
+        served
     }
 
     /// Sets whether processes from before an upgrade still have clients. Until they end, closed QUIC listeners keep

@@ -84,7 +84,8 @@ impl Gate {
                     .extend(listeners::prefixes(spec, address).map(|it| (it, number | flags)));
             }
             if let Some(bans) = bans {
-                add_bans(&mut content, number, bans, spec);
+                let exempt = spec.never_banned().chain(inputs.config.proxy_networks(spec));
+                add_bans(&mut content, number, bans, exempt);
             }
             if let Some(names) = names {
                 let rules = NameRules::new(&names.allow, &names.deny, names.allows_missing());
@@ -145,13 +146,18 @@ impl Gate {
     }
 }
 
-fn add_bans(content: &mut Content, number: u32, bans: &[(Cidr, u64)], spec: &VirtualServerSpec) {
+fn add_bans(
+    content: &mut Content,
+    number: u32,
+    bans: &[(Cidr, u64)],
+    exempt: impl Iterator<Item = Cidr>,
+) {
     let key = |network: Cidr, is_exempt: bool| {
         let Prefix { bits, data } = lists::prefix(0, network);
         Prefix { bits, data: ban_key(number, is_exempt, network.address().is_ipv4(), data.address) }
     };
     let until_s = |until_ms: u64| u32::try_from(until_ms / 1_000 + BAN_SLACK_S).unwrap_or(u32::MAX);
-    content.exemptions.extend(spec.never_banned().map(|network| (key(network, true), 0)));
+    content.exemptions.extend(exempt.map(|network| (key(network, true), 0)));
     content
         .bans
         .extend(bans.iter().map(|(network, until_ms)| (key(*network, false), until_s(*until_ms))));

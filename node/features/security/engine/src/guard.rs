@@ -63,6 +63,7 @@ pub struct Guard {
     exclusions: Vec<PlacedExclusion>,
     exempt: Vec<Cidr>,
     never_banned: Vec<Cidr>,
+    proxy_regions: Vec<ballast_policy::CompiledRegion>,
     is_configured: bool,
 }
 
@@ -125,7 +126,19 @@ impl Guard {
             shared: None,
             exempt: Vec::new(),
             never_banned: Vec::new(),
+            proxy_regions: Vec::new(),
         }
+    }
+
+    /// Adds the regions of trusted proxies, which are never banned.
+    #[must_use]
+    pub fn with_proxy_regions(self, proxy_regions: Vec<ballast_policy::CompiledRegion>) -> Self {
+        Self { proxy_regions, ..self }
+    }
+
+    /// Whether `address` is in one of `http.trusted_proxy_regions`.
+    pub fn is_in_proxy_region(&self, address: IpAddr) -> bool {
+        self.outermost().proxy_regions.iter().any(|region| region.contains(address.to_canonical()))
     }
 
     /// The virtual server's guard.
@@ -263,7 +276,12 @@ impl Guard {
     }
 
     fn can_ban(&self, client: IpAddr) -> bool {
-        !self.outermost().never_banned.iter().any(|network| network.contains(client.to_canonical()))
+        !self.is_in_proxy_region(client)
+            && !self
+                .outermost()
+                .never_banned
+                .iter()
+                .any(|network| network.contains(client.to_canonical()))
     }
 
     fn record(&self, counter: Counter, refusal: &Refusal<'_>) {

@@ -1,6 +1,7 @@
 (async () => {
-  const [main, status, progress, link] = ["main", "p", "progress", "a"].map((it) => document.querySelector(it));
-  const { token, bits, attributes, reloads, wait, failed } = main.dataset;
+  const widget = document.currentScript.previousElementSibling;
+  const [status, progress, link] = ["p", "progress", "a"].map((it) => widget.querySelector(it));
+  const { token, bits, attributes, reloads, wait, failed } = widget.dataset;
   const manual = status.textContent;
 
   // crypto.subtle is missing on plain HTTP. This is the first word of SHA-256, for up to 55 bytes.

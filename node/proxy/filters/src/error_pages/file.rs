@@ -63,12 +63,16 @@ impl PageFile {
     }
 
     pub(super) async fn content(&self, cx: &Context<'_>) -> Content {
-        let (host, now_ms) = (self.host(cx), cx.now_ms());
+        self.content_for(self.host(cx), cx.now_ms()).await
+    }
+
+    /// `host` is empty if it is unknown.
+    pub(super) async fn content_for(&self, host: String, now_ms: u64) -> Content {
         let known = self.recent.load().get(&host).cloned();
         if let Some(read) = known.filter(|read| !read.claim_refresh(now_ms)) {
             return read.content.clone();
         }
-        let content = self.read(cx, host.clone()).await.map(|(_, content)| content);
+        let content = self.read(host.clone()).await.map(|(_, content)| content);
         let read = Arc::new(Read { content: content.clone(), at_ms: AtomicU64::new(now_ms) });
         self.recent.rcu(|recent| {
             let mut recent = HashMap::clone(recent);
@@ -82,9 +86,11 @@ impl PageFile {
         content
     }
 
-    /// The path of the file for this request, if it can be read.
-    pub(super) async fn describe(&self, cx: &Context<'_>) -> Result<String, String> {
-        self.read(cx, self.host(cx)).await.map(|(path, _)| path.display().to_string())
+    /// The path of the file for this request, if it can be read. It blocks, so only `explain` calls it.
+    pub(super) fn describe(&self, cx: &Context<'_>) -> Result<String, String> {
+        self.location
+            .read(&self.directories, &self.host(cx))
+            .map(|(path, _)| path.display().to_string())
     }
 
     /// Empty if the path has no placeholder, or if the host cannot name a file.
@@ -99,10 +105,10 @@ impl PageFile {
             .unwrap_or_default()
     }
 
-    async fn read(&self, cx: &Context<'_>, host: String) -> Result<(PathBuf, Bytes), String> {
+    async fn read(&self, host: String) -> Result<(PathBuf, Bytes), String> {
         let (location, path) = (Arc::clone(&self.location), &self.location.path);
         let read = move |allowed: &Directories| location.read(allowed, &host);
-        let result = self.directories.run(cx, Path::new(base_directory(path)), read).await;
+        let result = self.directories.run_blocking(Path::new(base_directory(path)), read).await;
         result.unwrap_or_else(|_| Err(format!("error page {path} cannot be read during shutdown")))
     }
 }

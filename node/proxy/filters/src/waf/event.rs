@@ -5,12 +5,11 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ballast_http::{Headers, Method};
+use ballast_http::Method;
 use ballast_model::security::{WafEvent, WafMatch, WafOutcome};
 use ballast_security::{Guard, Refusal};
 use ballast_telemetry::FailureReason;
 use ballast_waf::Transaction;
-use bytes::Bytes;
 
 use crate::{Context, LogFields, Rejection};
 
@@ -18,18 +17,6 @@ use crate::{Context, LogFields, Rejection};
 pub const BLOCK_ID_HEADER: &str = "X-Block-ID";
 /// How many matches the access log lists.
 const LOGGED_MAX_COUNT: usize = 8;
-
-/// Replaces `${block_id}` in an error page. For other errors than blocks, it is removed.
-pub fn with_block_id(page: Bytes, headers: &Headers) -> Bytes {
-    let id =
-        headers.get_str(BLOCK_ID_HEADER).filter(|id| id.bytes().all(|it| it.is_ascii_hexdigit()));
-    match str::from_utf8(&page) {
-        Ok(text) if text.contains("${block_id}") => {
-            text.replace("${block_id}", id.unwrap_or_default()).into()
-        }
-        _ => page,
-    }
-}
 
 /// What an event needs to know about its request.
 pub(super) struct Pending {

@@ -75,10 +75,12 @@ fn behind_proxies(
     let (http, own) = (&server.http, own_scheme(server));
     let local = SocketAddr::from((Ipv4Addr::UNSPECIFIED, request.port.unwrap_or_default()));
     let source = request.source.to_canonical();
-    if !http.trusts_proxy(source) {
+    if !server.trusts_proxy(source) {
         return (source, ClientFacts::new(source, local, own));
     }
-    let announced = Announced::read(source, headers, |address| http.trusts_proxy(address));
+    let announced = Announced::read(source, headers, http.custom_address_header(), |it| {
+        server.trusts_proxy(it)
+    });
     let (client, told) = announced.client_behind(SocketAddr::new(source, 0), http.forwarded_for);
     (client.ip(), ClientFacts::announced(told, local, own, &announced))
 }

@@ -87,6 +87,7 @@ impl<'a> DryRun<'a> {
             inbound.client.local,
         );
         let (server, mut head) = (inbound.server, client.request.clone());
+        crate::routing::forward::sanitize(&mut head, inbound, None);
         // These are part of the cache key, in this order.
         if server.http.forwarded_for != ForwardedFor::Off {
             head.headers.remove("forwarded");

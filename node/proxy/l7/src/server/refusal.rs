@@ -6,7 +6,7 @@
 
 use std::task::{Context, Poll, Waker};
 
-use ballast_http::{BodyEvent, Headers, Response};
+use ballast_http::{BodyEvent, Response};
 use ballast_model::Protocol;
 use ballast_telemetry::AccessRecord;
 use ballast_workers::Refused;
@@ -36,7 +36,7 @@ pub(crate) fn words(worker: &HttpWorker, refused: &Refused, may_tell: bool) -> O
     let failure = Failure::from(refused.reason);
     let has_words = refused.server.protocol == Protocol::Http && failure.status == 503;
     let answer = (has_words && may_tell)
-        .then(|| encode(failure.response(&refused.server.http.error_pages, Headers::new()), false));
+        .then(|| encode(crate::session::pages::for_connection(&refused.server, failure), false));
     let is_logged = refused.server.http.access_log.enabled && worker.keeps_log();
     if is_logged || worker.tail.is_on() || worker.tail.recent().is_some() {
         let now_ms = worker.context.clock.coarse_unix_ms();

@@ -30,16 +30,23 @@ pub(crate) struct Announced {
 }
 
 impl Announced {
-    /// Reads the `X-Forwarded-*` fields of a request from `proxy`.
+    /// Reads the `X-Forwarded-*` fields of a request from `proxy`. `header` replaces `X-Forwarded-For`; if it is
+    /// `Forwarded`, it replaces all of them.
     pub(crate) fn read(
         proxy: IpAddr,
         headers: HeadersRef<'_>,
+        header: Option<&str>,
         is_trusted: impl Fn(IpAddr) -> bool,
     ) -> Self {
         let mut announced = Self { proxy: Some(proxy), ..Self::default() };
+        let header = header.unwrap_or("x-forwarded-for");
+        if header.eq_ignore_ascii_case("forwarded") {
+            announced.read_forwarded(headers, is_trusted);
+            return announced;
+        }
         let mut addresses = Vec::new();
         for (name, value) in headers.iter() {
-            if name.eq_ignore_ascii_case(b"x-forwarded-for") {
+            if name.eq_ignore_ascii_case(header.as_bytes()) {
                 addresses.extend(list(value));
             } else if name.eq_ignore_ascii_case(b"x-forwarded-proto") {
                 // The last is what the one that we trust says itself.
@@ -51,7 +58,12 @@ impl Announced {
                 announced.host = list(value).last().filter(|host| is_host(host)).map(Box::from);
             }
         }
-        for address in addresses.into_iter().rev() {
+        // CloudFront appends the port even to an IPv6 address, without brackets.
+        let has_port = header.eq_ignore_ascii_case("cloudfront-viewer-address");
+        for mut address in addresses.into_iter().rev() {
+            if has_port {
+                address = &address[..memchr::memrchr(b':', address).unwrap_or(address.len())];
+            }
             let Some(address) = address_of(address) else { break };
             announced.client = Some(address);
             if !is_trusted(address) {
@@ -59,6 +71,24 @@ impl Announced {
             }
         }
         announced
+    }
+
+    /// RFC 7239. The element that names the client also describes its request.
+    fn read_forwarded(&mut self, headers: HeadersRef<'_>, is_trusted: impl Fn(IpAddr) -> bool) {
+        let lines: Vec<_> = headers.get_all("forwarded").collect();
+        let elements = lines.into_iter().rev().flat_map(|line| split_backward(line, b','));
+        // No address, scheme or host needs an escape, and one could hide where a quoted string starts.
+        for element in elements.take_while(|it| !it.contains(&b'\\')) {
+            self.scheme = parameter(element, "proto").and_then(scheme).or(self.scheme);
+            if let Some(host) = parameter(element, "host").filter(|it| is_host(it)) {
+                self.host = Some(host.into());
+            }
+            let Some(address) = parameter(element, "for").and_then(address_of) else { break };
+            self.client = Some(address);
+            if !is_trusted(address) {
+                break;
+            }
+        }
     }
 
     /// Where the client is, and whom members are told of, where that proxy says so.
@@ -72,6 +102,25 @@ impl Announced {
         let is_appended = forwarded_for == ForwardedFor::Append;
         (client, if is_appended { proxy.ip() } else { client.ip() })
     }
+}
+
+/// Splits outside quoted strings. It starts at the end, so that a client's unclosed quote cannot swallow what a proxy added.
+fn split_backward(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
+    let mut is_quoted = false;
+    let parts = text.rsplit(move |byte| {
+        is_quoted ^= *byte == b'"';
+        *byte == separator && !is_quoted
+    });
+    parts.map(<[u8]>::trim_ascii).filter(|part| !part.is_empty())
+}
+
+fn parameter<'a>(element: &'a [u8], name: &str) -> Option<&'a [u8]> {
+    split_backward(element, b';').find_map(|pair| {
+        let (key, rest) = pair.split_at_checked(name.len())?;
+        let value =
+            rest.strip_prefix(b"=").filter(|_| key.eq_ignore_ascii_case(name.as_bytes()))?;
+        Some(value.strip_prefix(b"\"").and_then(|it| it.strip_suffix(b"\"")).unwrap_or(value))
+    })
 }
 
 fn scheme(text: &[u8]) -> Option<&'static str> {
@@ -95,7 +144,7 @@ mod tests {
 
     fn client(fields: &str) -> Option<String> {
         let is_trusted = |address: IpAddr| address.to_string().starts_with("10.");
-        Announced::read(PROXY, parse(fields.as_bytes()).view(), is_trusted)
+        Announced::read(PROXY, parse(fields.as_bytes()).view(), None, is_trusted)
             .client
             .map(|address| address.to_string())
     }
@@ -123,8 +172,33 @@ mod tests {
     }
 
     #[test]
+    fn only_the_chosen_header_names_the_client() {
+        for (header, value, expected) in [
+            ("CF-Connecting-IP", "2001:db8::1", Some("2001:db8::1")),
+            ("X-Real-IP", "198.51.100.9\r\nx-real-ip: 192.0.2.1", Some("192.0.2.1")),
+            ("True-Client-IP", "nobody", None),
+            ("CloudFront-Viewer-Address", "2001:db8::1:4711", Some("2001:db8::1")),
+            ("CloudFront-Viewer-Address", "192.0.2.1:4711", Some("192.0.2.1")),
+            ("Forwarded", r#"proto=https;For="[2001:db8::1]:4711""#, Some("2001:db8::1")),
+            ("Forwarded", "for=198.51.100.9, for=192.0.2.1, for=10.0.0.9", Some("192.0.2.1")),
+            ("Forwarded", r#"for=198.51.100.9;x=", for=192.0.2.1"#, Some("192.0.2.1")),
+            ("Forwarded", r#"for=192.0.2.1;host="a,for=198.51.100.9;b""#, Some("192.0.2.1")),
+            ("Forwarded", r#"for=192.0.2.1;x="\",for=198.51.100.9;y=\"""#, None),
+            ("Forwarded", "for=198.51.100.9, for=_hidden", None),
+        ] {
+            let fields = format!("X-Forwarded-For: 203.0.113.1\r\n{header}: {value}");
+            let found =
+                Announced::read(PROXY, parse(fields.as_bytes()).view(), Some(header), |it| {
+                    it == PROXY
+                });
+            assert_eq!(found.client.map(|it| it.to_string()).as_deref(), expected, "{fields}");
+        }
+    }
+
+    #[test]
     fn the_nearest_proxy_says_how_the_client_has_asked() {
-        let read = |fields: &str| Announced::read(PROXY, parse(fields.as_bytes()).view(), |_| true);
+        let read =
+            |fields: &str| Announced::read(PROXY, parse(fields.as_bytes()).view(), None, |_| true);
         let announced = read("X-Forwarded-Proto: http, HTTPS\r\nX-Forwarded-Port: 8443");
         assert_eq!((announced.scheme, announced.port), (Some("https"), Some(8_443)));
         let announced = read("X-Forwarded-Proto: gopher");

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a failed request has exactly one [`FailureReason`].
 
-use ballast_filters::{BLOCK_ID_HEADER, with_block_id};
+use ballast_filters::{BLOCK_ID_HEADER, expand_ids};
 use ballast_http::{Headers, Response, ResponseHead};
 use ballast_model::{ErrorPage, HttpSettings};
 use ballast_telemetry::FailureReason;
@@ -114,7 +114,17 @@ impl From<RequestError> for Failure {
 
 impl Failure {
     /// The error response: the page in `pages` for its status, or one line of text. It starts with `headers`.
-    pub(crate) fn response(self, pages: &[ErrorPage], mut headers: Headers) -> Response {
+    pub(crate) fn response(self, pages: &[ErrorPage], headers: Headers) -> Response {
+        self.response_with_id(pages, headers, "")
+    }
+
+    /// Like [`response`](Self::response), for a request that has an ID.
+    pub(crate) fn response_with_id(
+        self,
+        pages: &[ErrorPage],
+        mut headers: Headers,
+        request_id: &str,
+    ) -> Response {
         // The cause of a 503 has usually passed by then (RFC 9110 §10.2.3).
         if self.status == 503
             && self.reason != FailureReason::SiteMaintenance
@@ -130,9 +140,10 @@ impl Failure {
             headers.append("Cache-Control", "no-store");
         }
         let (content_type, text) = match ErrorPage::of(pages, self.status) {
-            Some(page) => {
-                (page.content_type.as_str(), with_block_id(page.body.clone().into(), &headers))
-            }
+            Some(page) => (
+                page.content_type.as_str(),
+                expand_ids(page.body.clone().into(), &headers, request_id),
+            ),
             None => {
                 let (status, code) = (self.status, self.reason.code());
                 let mut text = format!("{status} {}: {code}\n", reason_phrase(status));

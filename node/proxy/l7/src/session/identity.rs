@@ -29,6 +29,15 @@ pub(crate) enum RequestId {
 }
 
 impl RequestId {
+    /// The ID as text. `received` holds the client's headers.
+    pub(crate) fn text(self, received: &Headers) -> String {
+        match self {
+            Self::None => String::new(),
+            Self::Client => received.get_str("x-request-id").unwrap_or_default().to_owned(),
+            Self::Own(id) => String::from_utf8_lossy(&uuid_text(id)).into_owned(),
+        }
+    }
+
     /// A new one.
     pub(crate) fn new(worker: &WorkerContext) -> Self {
         Self::Own(uuid7(worker.clock.coarse_unix_ms(), [worker.random(), worker.random()]))

@@ -310,6 +310,11 @@ impl Record {
         }
     }
 
+    /// The request ID for an error page.
+    pub(crate) fn request_id_text(&self) -> String {
+        String::from_utf8_lossy(self.request_id(&OwnId::new())).into_owned()
+    }
+
     /// Adds `X-Request-ID`, if the request has an ID.
     pub(crate) fn add_request_id(&self, headers: &mut Headers) {
         if self.identity.request_id != RequestId::None {

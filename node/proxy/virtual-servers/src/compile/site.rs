@@ -9,10 +9,10 @@ use ballast_model::{
 use ballast_policy::{Closure, SiteRefusal};
 use ballast_telemetry::rule_hits::RuleCounters;
 
-use super::Compiler;
 use super::sites::KnownSite;
+use super::{Compiler, Sources};
 use crate::connection_scripts::ConnectionScripts;
-use crate::filters::Inputs;
+use crate::filters::{self, Inputs};
 use crate::policy::{PolicySet, SetSources};
 use crate::site::Site;
 use crate::slot::{PoolSlot, VirtualServer};
@@ -23,6 +23,7 @@ pub(super) struct Host {
     resource: Arc<Resource<VirtualServerSpec>>,
     /// What its `site_policies` were compiled from.
     sources: SetSources,
+    proxy_region_versions: Vec<(u64, u64)>,
     /// The virtual server without what is not for sites. Its policies are the `site_policies`.
     template: VirtualServer,
     pub(super) tls: Option<TlsSettings>,
@@ -30,7 +31,7 @@ pub(super) struct Host {
 
 impl Host {
     pub(super) fn new(
-        (resource, sources): (&Arc<Resource<VirtualServerSpec>>, &SetSources),
+        (resource, sources): (&Arc<Resource<VirtualServerSpec>>, &Sources),
         compiled: &VirtualServer,
         (policies, rule_hits): (Option<Arc<PolicySet>>, Option<RuleCounters>),
         tls: Option<TlsSettings>,
@@ -41,6 +42,8 @@ impl Host {
             // These are large, and are read from the virtual server itself.
             error_pages: Vec::new(),
             trusted_proxies: Vec::new(),
+            trusted_proxy_regions: Vec::new(),
+            client_address_header: None,
             ..compiled.http.clone()
         };
         let template = VirtualServer {
@@ -56,16 +59,24 @@ impl Host {
             connection_scripts: ConnectionScripts::default(),
             ..compiled.clone()
         };
-        Self { resource: Arc::clone(resource), sources: sources.clone(), template, tls }
+        Self {
+            resource: Arc::clone(resource),
+            sources: sources.site_policies.clone(),
+            proxy_region_versions: sources.proxy_region_versions.clone(),
+            template,
+            tls,
+        }
     }
 
-    /// Whether it is made of this revision and these `site_policies`.
+    /// Whether it is made of this revision, these `site_policies` and these proxy regions.
     pub(super) fn is_from(
         &self,
         resource: &Resource<VirtualServerSpec>,
-        sources: &SetSources,
+        sources: &Sources,
     ) -> bool {
-        self.resource.revision == resource.revision && self.sources == *sources
+        self.resource.revision == resource.revision
+            && self.sources == sources.site_policies
+            && self.proxy_region_versions == sources.proxy_region_versions
     }
 
     /// The HTTP settings of `site`. `https_port` is where plain requests are redirected to.
@@ -116,7 +127,7 @@ impl Compiler {
             own.profiles = tls.for_site(spec, (&self.ticket_keys, &host.resource.uid))?.into();
         }
         // Behind a proxy that terminates TLS, requests on a plain listener can already be secure.
-        if server.http.force_https.is_some() && host.resource.spec.http.trusted_proxies.is_empty() {
+        if server.http.force_https.is_some() && !host.resource.spec.http.has_trusted_proxies() {
             return Ok(server);
         }
         let closure = match &spec.maintenance {
@@ -130,6 +141,7 @@ impl Compiler {
         let own = (&*server.name, rules, spec.secrets_sealed.as_ref());
         let shared = host.template.policies.as_ref();
         server.policies = self.policies.site_set(self.inputs(config), own, shared, closure)?;
+        server.has_challenge |= server.policies.as_deref().is_some_and(PolicySet::has_challenge);
         server.pool = Arc::clone(self.pool_slots.get(&spec.pool).unwrap_or(no_pool));
         if spec.persistence != Persistence::None {
             let pools = site.named.iter().filter(|(kind, _)| *kind == Kind::Pool);
@@ -171,6 +183,7 @@ impl Compiler {
             persistence: resource.spec.persistence.clone(),
             pool: Arc::clone(no_pool),
             policies: None,
+            error_pages: filters::error_pages(&resource.spec.filters, &self.filter_services),
             guard: Arc::new(guard),
             ..template.clone()
         }

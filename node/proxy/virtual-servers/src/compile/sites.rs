@@ -234,7 +234,7 @@ impl Compiler {
         (made, shared): (&VirtualServer, Option<Arc<PolicySet>>),
         compiled: &mut Compiled,
     ) {
-        let sources = &compiled.sources.site_policies;
+        let sources = &compiled.sources;
         if !compiled.sources.has_sites {
             compiled.hosting = None;
             compiled.tls.iter().for_each(|tls| tls.set_site_certificates(Default::default()));

@@ -73,7 +73,7 @@ async fn write(call: &Call) -> Answer {
     let hosts = site.into_iter().flat_map(|site| config.servers_of(&site.spec));
     let exempt: Vec<_> = hosts
         .chain(config.virtual_servers.get(name))
-        .flat_map(|it| it.spec.never_banned())
+        .flat_map(|it| it.spec.never_banned().chain(config.proxy_networks(&it.spec)))
         .collect();
     let request: BanRequest = call.json()?;
     let BanRequest { network, duration_s, .. } = request;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use ballast_http::{Field, HeadersRef, RequestHead};
 use ballast_model::spec::policy::Scheme;
 use ballast_policy::{PoolIndex, RequestView, SeenFields};
-use ballast_virtual_servers::{PolicySet, VirtualServer};
+use ballast_virtual_servers::{Geoip, PolicySet, VirtualServer};
 
 use crate::codec::head::is_client_identity;
 use crate::codec::request::ParsedRequest;
@@ -119,6 +119,7 @@ pub(crate) struct HeadView<'r> {
     /// Set if authentication filters have identity headers, whose values from the client are hidden.
     reserved: Option<&'r SeenFields>,
     policies: Option<&'r PolicySet>,
+    geoip: &'r Geoip,
 }
 
 impl<'r> HeadView<'r> {
@@ -145,6 +146,7 @@ impl<'r> HeadView<'r> {
         Self {
             reserved: seen.filter(|seen| seen.has_reserved()),
             policies: server.policies.as_deref(),
+            geoip: &server.geoip,
             method,
             authority,
             headers,
@@ -204,6 +206,10 @@ impl RequestView for HeadView<'_> {
 
     fn sni(&self) -> Option<&[u8]> {
         self.client.server_name.as_deref().map(|name| name.trim_end_matches('.').as_bytes())
+    }
+
+    fn country(&self) -> Option<[u8; 2]> {
+        self.geoip.country(self.source)
     }
 
     fn peer_address(&self) -> IpAddr {

@@ -183,7 +183,7 @@ impl Field {
     /// Whether the field holds multi-line text.
     pub(crate) fn is_long(&self) -> bool {
         self.name.ends_with("_pem")
-            || matches!(self.name.as_str(), "body" | "htpasswd" | "ocsp_response")
+            || matches!(self.name.as_str(), "body" | "htpasswd" | "ocsp_response" | "page")
     }
 
     /// Whether the field holds a timestamp, in ms since the Unix epoch.

@@ -154,6 +154,9 @@ impl Line {
             "create_join_token" => Some(tr!("Rejoining after the cluster continued alone")),
             "create_replacement_token" => Some(tr!("Rejoining after store corruption")),
             "undo" => Some(tr!("Not confirmed in time")),
+            "edit" if is_of_regions && self.note.starts_with("refreshed") => {
+                Some(tr!("Networks refreshed from their sources"))
+            }
             "edit" if is_of_regions => Some(tr!("Temporary networks expired")),
             _ => None,
         }

@@ -78,6 +78,13 @@ pub(super) fn below(parent: Signal<String>, field: &'static Field) -> Signal<Str
 
 /// Renders a field for as long as it applies, given the values of its siblings.
 pub(super) fn one(place: Place, parent: Signal<String>) -> AnyView {
+    // New pages belong in the filter, so the older list is shown only while it has entries.
+    if place.field.name == "error_pages" && matches!(place.field.shape, Shape::List(_)) {
+        let is_used = Memo::new(move |_| {
+            place.state.read(place.at, |it| it.is_some_and(|it| it.get(0).is_some()))
+        });
+        return view! { <Show when=move || is_used.get()>{control(place)}</Show> }.into_any();
+    }
     if !place.field.is_conditional() {
         return control(place);
     }

@@ -146,7 +146,7 @@ fn of_site() -> Vec<Section> {
             tr!("Caching, compression and other filters"),
             tr!("Filters apply to every request of the site. A route can replace them."),
             "filters",
-            "filters",
+            "filters error_pages",
         ),
         section(
             "sessions",
@@ -173,10 +173,12 @@ fn of_site() -> Vec<Section> {
         ),
         section(
             "errors",
-            tr!("Error pages and logging"),
-            tr!("What visitors see during errors and maintenance, and which requests are logged."),
+            tr!("Maintenance and logging"),
+            tr!(
+                "Maintenance mode, and which requests are logged. Set the maintenance page in the error pages filter."
+            ),
             "recipes/maintenance-page",
-            "error_pages maintenance access_log",
+            "maintenance access_log",
         ),
     ]
 }
@@ -216,7 +218,7 @@ fn of_virtual_server() -> Vec<Section> {
             tr!("Caching, compression and other filters"),
             tr!("Filters apply to requests that belong to no site."),
             "filters",
-            "http/filters",
+            "http/filters http/error_pages",
         ),
         section(
             "sessions",
@@ -230,7 +232,7 @@ fn of_virtual_server() -> Vec<Section> {
             tr!("Client addresses"),
             tr!("Set these if another proxy or a CDN is in front of Ballast."),
             "http",
-            "http/forwarded_for http/trusted_proxies accept_proxy_protocol",
+            "http/forwarded_for http/trusted_proxies http/trusted_proxy_regions http/client_address_header accept_proxy_protocol",
         ),
         section(
             "access",
@@ -248,12 +250,10 @@ fn of_virtual_server() -> Vec<Section> {
         ),
         section(
             "errors",
-            tr!("Error pages and logging"),
-            tr!(
-                "What clients see when Ballast responds with an error, and how requests are logged and traced."
-            ),
+            tr!("Logging and tracing"),
+            tr!("How requests are logged and traced."),
             "logs",
-            "http/error_pages http/access_log http/request_id http/tracing",
+            "http/access_log http/request_id http/tracing",
         ),
     ]
 }

@@ -328,7 +328,10 @@ fn summary(kind: Kind, name: &str, forms: &'static Forms, document: &Value) -> A
             let text = fact(forms, field, spec.get(&field.name));
             (!text.is_empty()).then(|| pair(field.label.chosen(), text.into_any()))
         });
-    let told = told.collect_view();
+    let loaded = spec["loaded"]["cidrs"]
+        .as_array()
+        .map(|it| pair(tr!("Loaded networks"), it.len().to_string().into_any()));
+    let told = told.chain(loaded).collect_view();
     let probe = if kind == Kind::Monitor { facts::probe(forms, spec) } else { Vec::new() };
     let probe = probe.into_iter().map(|(label, text)| {
         pair(label, view! { <span class="verbatim">{text}</span> }.into_any())

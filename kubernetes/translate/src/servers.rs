@@ -24,7 +24,8 @@ const FIELDS: [(&str, &str, &[&str]); 9] = [
     (
         "http",
         "access_log allow_ambiguous_paths body_max_bytes buffering drop_invalid_headers escape_non_ascii forwarded_for \
-              header_max_bytes header_max_count request_id tracing trusted_proxies upgrades uri_max_bytes via",
+              header_max_bytes header_max_count request_id tracing client_address_header trusted_proxies \
+              trusted_proxy_regions upgrades uri_max_bytes via",
         HTTP,
     ),
     (

@@ -12,8 +12,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
 
 mod bans;
+mod cdn;
 mod challenge;
 mod learning;
+mod pages;
 mod purge;
 mod waf;
 
@@ -50,7 +52,13 @@ impl Site {
         let lab = Lab::loopback()?;
         let origin = Origin::start(&lab.host("origin", 21)?).await?;
         let access_log = lab.dir().join("access.log").display().to_string();
-        let options = NodeOptions { access_log, ..NodeOptions::new(NodeRole::Traffic) };
+        let files = lab.dir().join("files");
+        std::fs::create_dir(&files)?;
+        let options = NodeOptions {
+            access_log,
+            allowed_directory: Some(files),
+            ..NodeOptions::new(NodeRole::Traffic)
+        };
         let cluster =
             Cluster::form(&lab, &[("a", options.clone()), ("b", options)][..node_count], |_| ())
                 .await?;
@@ -68,6 +76,20 @@ impl Site {
 
     async fn put(&self, list: &str, name: &str, spec: &Value) -> Result<()> {
         self.cluster.apply(&json!({list: [{"name": name, "spec": spec}]})).await.map(drop)
+    }
+
+    /// Replaces a file that the nodes may read, and returns its path.
+    fn write(&self, name: &str, content: &str) -> Result<std::path::PathBuf> {
+        let [new, path] = ["new", name].map(|name| self.lab.dir().join("files").join(name));
+        std::fs::write(&new, content)?;
+        std::fs::rename(new, &path)?;
+        Ok(path)
+    }
+
+    async fn set_policy(&mut self, rules: Value) -> Result<()> {
+        self.put("policies", "rules", &json!({"rules": rules})).await?;
+        self.spec["policies"] = json!(["rules"]);
+        self.apply().await
     }
 
     async fn set_member(&self, member: SocketAddr) -> Result<()> {
@@ -123,6 +145,10 @@ impl Site {
         let request = json!({"virtual_server": "site", "host": "app.test", "path": path, "source": "127.0.0.2"});
         let report = self.cluster.client().explain(&serde_json::from_value(request)?).await?;
         Ok(format!("{} {:?}", report.verdict, report.filters))
+    }
+
+    async fn ban(&self, server: &str, network: &str) -> Result<()> {
+        self.cluster.ctl().run(["security", "ban", server, network]).await.map(drop)
     }
 
     async fn wait_for_problem(&self, code: &str) -> Result<()> {

@@ -365,6 +365,9 @@ fn policy(spec: &PolicySpec) -> Vec<Field> {
 
 fn region(spec: &RegionSpec) -> Vec<Field> {
     let mut count = spec.cidrs.len().to_string();
+    if !spec.sources.is_empty() {
+        count += &format!(" (+{} loaded)", spec.loaded_cidrs().len());
+    }
     if !spec.temporary.is_empty() {
         count += &format!(" (+{} temporary)", spec.temporary.len());
     }

@@ -173,6 +173,11 @@ impl Change {
 
 /// Removes a network and returns whether it was listed. Fails if a larger network in the region still contains it.
 fn remove_network(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
+    if let Some(loaded) = region.loaded_cidrs().iter().find(|it| it.covers(network)) {
+        return Err(format!(
+            "cannot remove {network}: the region's sources list {loaded}; change the file or the URL's list"
+        ));
+    }
     let was_listed = region.remove(network);
     match region.networks(now_ms()).find(|larger| larger.covers(network)) {
         Some(larger) => Err(format!(

@@ -1,6 +1,6 @@
 //! The client's address, as the realip module finds it.
 //!
-//! Ballast takes the last address in X-Forwarded-For that is not one of the virtual server's trusted proxies. Where a
+//! Ballast takes the last address in one header that is not one of the virtual server's trusted proxies. Where a
 //! block has other settings, conditions test the address that nginx would use.
 
 use super::Scope;
@@ -10,6 +10,11 @@ use crate::policy::{Cond, Expr, Field, Request};
 
 /// The variable that lists the virtual server's trusted proxies.
 pub(super) const TRUSTED: &str = "#trusted";
+/// The variable with the virtual server's `client_address_header`, in lowercase.
+pub(super) const HEADER: &str = "#header";
+/// Headers that hold one address, so that `real_ip_recursive` makes no difference.
+const SINGLE_ADDRESS: [&str; 4] =
+    ["cf-connecting-ip", "fastly-client-ip", "true-client-ip", "x-real-ip"];
 /// The variable with the address that conditions test, if that is not Ballast's.
 const ADDRESS: &str = "#client";
 const LAST_ADDRESS: &str =
@@ -26,12 +31,13 @@ pub(super) fn identify(cx: &mut Context<'_>, scope: &Scope<'_>, request: &mut Re
         .take(cx, "real_ip_header")
         .map_or("x-real-ip".to_owned(), |it| it.arg(0).to_ascii_lowercase());
     let is_recursive = scope.enabled(cx, "real_ip_recursive").is_some();
-    let is_usual = header == "x-forwarded-for" && own == trusted;
+    let of_port = request.variables.get(HEADER).and_then(|it| it.constant());
+    let is_usual = of_port.is_some_and(|it| it == header) && own == trusted;
     let last = Expr::from(Field::Header(header.clone())).capture(LAST_ADDRESS, 1);
     let is_trusted = |value: &Expr, networks| Cond::address_in(value, networks);
     let address = if own.is_empty() || header == "proxy_protocol" {
         peer
-    } else if is_usual && is_recursive {
+    } else if is_usual && (is_recursive || SINGLE_ADDRESS.contains(&header.as_str())) {
         Field::Client.into()
     } else if is_usual {
         let is_chained = is_trusted(&peer, &own).and(&is_trusted(&last, &own));
@@ -43,7 +49,7 @@ pub(super) fn identify(cx: &mut Context<'_>, scope: &Scope<'_>, request: &mut Re
     let value = if address.is(&Field::Peer) { address.clone() } else { Field::Client.into() };
     if let Some(line) = lines.first().filter(|_| address.field().is_none()) {
         let why = note!(
-            "Behind IPv4 proxies, access rules test the same address as in nginx. Logs, rate limits and headers use the last address in X-Forwarded-For that is not a trusted proxy of this port."
+            "Behind IPv4 proxies, access rules test the same address as in nginx. Logs, rate limits and headers use the last address in this port's client address header that is not one of its trusted proxies."
         );
         cx.differs(line.id, why.visible());
     }

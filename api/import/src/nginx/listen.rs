@@ -139,6 +139,11 @@ impl<'a> Server<'a> {
             let trusted = spec["http"]["trusted_proxies"].as_array().into_iter().flatten();
             let trusted: Vec<_> = trusted.filter_map(Value::as_str).collect();
             request.variables.insert(client::TRUSTED.to_owned(), trusted.join(" ").as_str().into());
+            let header =
+                spec["http"]["client_address_header"].as_str().unwrap_or("x-forwarded-for");
+            request
+                .variables
+                .insert(client::HEADER.to_owned(), header.to_ascii_lowercase().as_str().into());
             client::identify(cx, &self.scope, &mut request);
         }
         request.set_variable(&Cond::TRUE, "server_name", self.first_name.into());

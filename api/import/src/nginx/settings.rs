@@ -178,6 +178,10 @@ pub(super) fn real_ip(
         && header.is_none_or(|it| it.arg(0) != "proxy_protocol")
     {
         spec["http"]["trusted_proxies"] = json!(trusted);
+        let name = header.map_or("X-Real-IP", |it| it.arg(0));
+        if !trusted.is_empty() && !name.eq_ignore_ascii_case("x-forwarded-for") {
+            spec["http"]["client_address_header"] = json!(name);
+        }
     }
 }
 

@@ -96,6 +96,20 @@ fn a_cache_key_is_complete_or_nothing_is_cached() {
 }
 
 #[test]
+fn the_real_ip_header_becomes_the_client_address_header() {
+    for (line, header) in
+        [("real_ip_header CF-Connecting-IP;", "CF-Connecting-IP"), ("", "X-Real-IP")]
+    {
+        let yaml = server(&format!(
+            "set_real_ip_from 192.0.2.9; {line} allow 10.0.0.0/8; deny all; location / {{ PROXY }}"
+        ))
+        .yaml;
+        assert!(yaml.contains(&format!("client_address_header: {header}")), "{yaml}");
+        assert!(yaml.contains("10.0.0.0/8") && !yaml.contains("${peer_address}"), "{yaml}");
+    }
+}
+
+#[test]
 fn a_server_trusts_only_its_own_proxies() {
     let imported = server(
         "set_real_ip_from 192.0.2.9; real_ip_header X-Forwarded-For; }

@@ -503,17 +503,19 @@ families! {
         GSLB_RESPONSES_TOTAL = Counter "ballast_gslb_responses_total" ["zone", "result"];
         /// Queries without a regular response, by reason: `malformed`, `rate_limited`, `refused` or `too_many_connections`.
         GSLB_REJECTED_TOTAL = Counter "ballast_gslb_rejected_total" ["reason"];
-        /// Nodes of the site that report to this node.
+        /// Nodes of the location that report to this node.
         GSLB_SITE_REPORTING_NODES = Gauge "ballast_gslb_site_reporting_nodes" ["site"];
-        /// Open client connections that the site reports.
+        /// Open client connections that the location reports.
         GSLB_SITE_CONNECTIONS = Gauge "ballast_gslb_site_connections" ["site"];
-        /// 1 while the site is drained.
+        /// Resources that have differed between this cluster and the location for more than 10 s.
+        GSLB_SITE_DIFFERENCES = Gauge "ballast_gslb_site_differences" ["site"];
+        /// 1 while the location is drained.
         GSLB_SITE_DRAINED = Gauge "ballast_gslb_site_drained" ["site"];
-        /// 1 while the site is healthy for the global name.
+        /// 1 while the location is healthy for the global name.
         GSLB_TARGET_UP = Gauge "ballast_gslb_target_up" ["name", "site"];
-        /// Responses that selected the site.
+        /// Responses that selected the location.
         GSLB_SELECTIONS_TOTAL = Counter "ballast_gslb_selections_total" ["name", "site"];
-        /// Responses sent while all sites of the global name were down.
+        /// Responses sent while all locations of the global name were down.
         GSLB_FALLBACKS_TOTAL = Counter "ballast_gslb_fallbacks_total" ["name"];
         /// When a loaded GeoIP database was built, in seconds since the Unix epoch.
         GEOIP_BUILD_TIME = Gauge "ballast_geoip_build_timestamp_seconds" ["position", "type"];

@@ -25,6 +25,7 @@ const SETTLE_INTERVAL: Duration = Duration::from_millis(500);
 impl Traffic {
     /// Has the planes carry `snapshot` out; returns when they do. `pools` has seen its pools then.
     pub async fn carry_out(&self, snapshot: &Arc<Snapshot>, pools: &mut watch::Receiver<PoolMap>) {
+        let declared_regions = Arc::new(snapshot.state.config.regions.clone());
         let snapshot = &self.mesh.resolve(self.geoip.resolve(snapshot).await);
         self.plane.apply(Arc::clone(snapshot));
         let mut applied = self.plane.applied();
@@ -36,6 +37,7 @@ impl Traffic {
         self.leave_sessions(snapshot).await;
         // After the listeners: they take packets that the kernel leaves to them.
         self.kernel.apply(Arc::clone(snapshot), compiled);
+        self.declared_regions.store(declared_regions);
         self.snapshot.send_replace(Arc::clone(snapshot));
     }
 

@@ -97,6 +97,8 @@ pub struct Traffic {
     pub geoip: geoip::NodeGeoip,
     /// The configuration that the planes have applied, with its regions resolved.
     pub snapshot: watch::Sender<Arc<Snapshot>>,
+    /// The regions of that configuration as they are declared, which locations compare.
+    pub declared_regions: ArcSwap<ballast_model::config::Table<ballast_model::RegionSpec>>,
     rate_limits: Arc<RateLimits>,
     started: Instant,
     /// It was said that addresses come before all flows were heard of.
@@ -170,6 +172,7 @@ impl Traffic {
             geoip,
             mesh,
             snapshot: watch::Sender::default(),
+            declared_regions: ArcSwap::default(),
             lost_addresses: ArcSwap::default(),
             inherited_status: ArcSwapOption::empty(),
             carried_elsewhere: ArcSwap::default(),

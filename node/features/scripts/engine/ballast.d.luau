@@ -31,7 +31,14 @@ export type FetchOptions = {
 	private: boolean?, -- default true: the cache treats the client's request as authenticated
 }
 
-export type Reply = { status: number, headers: { [string]: string }, body: string }
+export type Reply = {
+	status: number,
+	-- By lowercase name. Repeated headers are joined with ", ", but stay apart if you pass this table to `respond` or `redirect`.
+	headers: { [string]: string },
+	-- The separate values of each header, by lowercase name.
+	header_values: { [string]: { string } },
+	body: string,
+}
 
 export type Pattern = {
 	test: (self: Pattern, text: string) -> boolean,

@@ -142,7 +142,8 @@ pub(crate) fn reply_values(
     };
     let reply = lua.create_table()?;
     reply.raw_set("status", head.status)?;
-    reply.raw_set("headers", headers::to_table(lua, &head.headers)?)?;
+    reply.raw_set("headers", headers::to_response_table(lua, &head.headers)?)?;
+    reply.raw_set("header_values", headers::to_lists(lua, &head.headers)?)?;
     reply.raw_set("body", lua.create_string(body)?)?;
     reply.into_lua_multi(lua)
 }

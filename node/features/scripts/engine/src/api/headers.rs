@@ -8,6 +8,10 @@ use crate::exchange::Exchange;
 
 /// The size up to which a script can grow the headers of a message, in bytes.
 const HEADERS_MAX_BYTES: usize = 64 * 1024;
+/// The field in the metatable of a response's headers that has the separate values of the repeated ones.
+const REPEATED: &str = "repeated";
+/// The field in such a list that has the string which the script was given.
+const JOINED: &str = "joined";
 
 /// One side of the exchange.
 pub(super) struct Side {
@@ -29,7 +33,8 @@ pub(super) fn fill(module: &Module<'_>, side: Side) -> Result<()> {
         lua.create_sequence_from(values)
     })?;
     module.add("headers", readable, move |lua, scope, ()| {
-        to_table(lua, headers(&mut scope.exchange.borrow_mut()))
+        let convert = if is_request { to_table } else { to_response_table };
+        convert(lua, headers(&mut scope.exchange.borrow_mut()))
     })?;
     let set = if is_request { "sets request header" } else { "sets response header" };
     let remove = if is_request { "removes request header" } else { "removes response header" };
@@ -92,7 +97,7 @@ fn joined(lua: &Lua, headers: &Headers, name: &[u8]) -> Result<Option<LuaString>
 }
 
 /// The headers by their names in lowercase.
-pub(super) fn to_table(lua: &Lua, headers: &Headers) -> Result<Table> {
+fn to_table(lua: &Lua, headers: &Headers) -> Result<Table> {
     let table = lua.create_table()?;
     for (name, _) in headers.iter() {
         let key = lua.create_string(name.to_ascii_lowercase())?;
@@ -101,6 +106,41 @@ pub(super) fn to_table(lua: &Lua, headers: &Headers) -> Result<Table> {
         }
     }
     Ok(table)
+}
+
+/// Like [`to_table`], but [`from_table`] restores the separate values of a repeated header, unless the script has changed
+/// it. Joined `Set-Cookie` headers cannot be split again (RFC 6265 §3).
+pub(super) fn to_response_table(lua: &Lua, headers: &Headers) -> Result<Table> {
+    let table = to_table(lua, headers)?;
+    if table.pairs::<Value, Value>().count() < headers.len() {
+        let lists = to_lists(lua, headers)?;
+        lists.for_each(|name: LuaString, list: Table| {
+            list.raw_set(JOINED, table.raw_get::<Value>(name)?)
+        })?;
+        table.set_metatable(Some(lua.create_table_from([(REPEATED, lists)])?))?;
+    }
+    Ok(table)
+}
+
+/// The list of values of each header, by its name in lowercase.
+pub(super) fn to_lists(lua: &Lua, headers: &Headers) -> Result<Table> {
+    let table = lua.create_table()?;
+    for (name, value) in headers.iter() {
+        let (key, value) =
+            (lua.create_string(name.to_ascii_lowercase())?, lua.create_string(value)?);
+        match table.raw_get::<Option<Table>>(&key)? {
+            Some(list) => list.raw_push(value)?,
+            None => table.raw_set(key, lua.create_sequence_from([value])?)?,
+        }
+    }
+    Ok(table)
+}
+
+/// The values that [`to_response_table`] joined into `value`.
+fn separate_values(table: &Table, name: &str, value: &Value) -> Option<Value> {
+    let lists: Table = table.metatable()?.raw_get(REPEATED).ok()?;
+    let list: Table = lists.raw_get(name).ok()?;
+    (list.raw_get::<Value>(JOINED).ok()? == *value).then_some(Value::Table(list))
 }
 
 /// Headers from a table whose values are strings or lists of strings, sorted by name.
@@ -113,7 +153,7 @@ pub(super) fn from_table(lua: &Lua, table: Option<&Table>) -> Result<Headers> {
     fields.sort_by(|one, other| one.0.cmp(&other.0));
     for (name, value) in fields {
         let mut add = |it: LuaString| append(&mut headers, name.as_bytes(), &it.as_bytes(), false);
-        match value {
+        match table.and_then(|it| separate_values(it, &name, &value)).unwrap_or(value) {
             Value::Table(list) => list.sequence_values().try_for_each(|value| add(value?))?,
             value => add(lua.unpack(value)?)?,
         }

@@ -128,3 +128,29 @@ fn misuse_is_explained_with_its_line() {
         assert!(error.starts_with(&format!("s:2: {expected}")), "{error}");
     }
 }
+
+#[test]
+fn repeated_headers_of_a_response_stay_apart_when_they_are_passed_on() {
+    let apart = "a=1; Expires=Wed, 01 Jan 2031 00:00:00 GMT\nb=2";
+    let response = json!({"headers": {"Set-Cookie": apart, "Location": "/"}});
+    for (code, expected) in [
+        ("respond(reply.status, reply.body, reply.headers)", json!(apart)),
+        (
+            "reply.headers.location = nil redirect('/a', 302, table.clone(reply.headers))",
+            json!(apart),
+        ),
+        ("respond(200, '', response.headers())", json!(apart)),
+        ("respond(200, '', {['set-cookie'] = reply.header_values['set-cookie']})", json!(apart)),
+        ("reply.headers['set-cookie'] = 'c=3' respond(200, '', reply.headers)", json!("c=3")),
+        ("reply.headers['set-cookie'] = nil respond(200, '', reply.headers)", json!(null)),
+        // Scripts still read one string.
+        (
+            "respond(200, '', {['set-cookie'] = reply.headers['set-cookie']:sub(-8)})",
+            json!("GMT, b=2"),
+        ),
+    ] {
+        let source = format!("function on_response() local reply = fetch('auth', '/') {code} end");
+        let report = run(&source, json!({"response": response, "subrequests": {"auth": response}}));
+        assert_eq!(report["response"]["headers"]["set-cookie"], expected, "{code}");
+    }
+}

@@ -102,13 +102,13 @@ fn describe(kind: Kind) -> (&'static str, &'static str, &'static str, Symbol) {
         Kind::GlobalName => (
             "global name",
             tr!("Global names"),
-            tr!("A global name is a DNS name that resolves to the best healthy site."),
+            tr!("A global name is a DNS name that resolves to the best healthy location."),
             Symbol::Language,
         ),
         Kind::GlobalSite => (
-            "global site",
-            tr!("Global sites"),
-            tr!("A global site is a data center that global names can send clients to."),
+            "location",
+            tr!("Locations"),
+            tr!("A location is a data center that global names can send clients to."),
             Symbol::Regions,
         ),
         Kind::Mesh => (

@@ -1,4 +1,4 @@
-// A site is created in the console, and a global name is explained and moved by a drain. BGP shows its sessions.
+// A location is created in the console, and a global name is explained and moved by a drain. BGP shows its sessions.
 
 import { expect, test } from "@playwright/test";
 
@@ -18,15 +18,15 @@ test.afterAll(async () => {
   await appliance?.stop();
 });
 
-test("draining a site changes the explained response", async ({ page }) => {
+test("draining a location changes the explained response", async ({ page }) => {
   const servers = [{ host: "ns.other.test" }];
   await api.put("dns-zones/gslb", { spec: { domain: "g.test", addresses: ["127.0.0.1"], port: await freePort(), name_servers: servers } });
   await api.put("global-sites/iad", { spec: {} });
   await api.put("pools/fra", { spec: { members: [{ address: "192.0.2.80", port: 443 }] } });
   await api.put("pools/iad", { spec: { members: [{ address: "198.51.100.80", port: 443 }] } });
   await signIn(page, `${appliance.url}/global-dns`);
-  await page.getByRole("button", { name: "New global site" }).click();
-  const dialog = await editor(page, "New global site");
+  await page.getByRole("button", { name: "New location" }).click();
+  const dialog = await editor(page, "New location");
   await dialog.getByLabel("Name", { exact: true }).fill("fra");
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(dialog).toBeHidden();
@@ -42,11 +42,12 @@ test("draining a site changes the explained response", async ({ page }) => {
       await explanation.getByRole("button", { name: "Explain" }).click();
       await expect(explanation).toContainText(text, { timeout: 2_000 });
     }).toPass();
-  await expectExplanation("gets 192.0.2.80 at site fra");
-  const site = page.getByRole("region", { name: "Global sites" }).getByRole("row", { name: /fra/ });
+  await expectExplanation("gets 192.0.2.80 at location fra");
+  const site = page.getByRole("region", { name: "Locations", exact: true }).getByRole("row", { name: /fra/ });
+  await expect(site).toContainText("1 / 1");
   await site.getByRole("button", { name: "Drain" }).click();
   await expect(site).toContainText("Drained");
-  await expectExplanation("gets 198.51.100.80 at site iad");
+  await expectExplanation("gets 198.51.100.80 at location iad");
   await expectAccessible(page);
   await shot(page, "global-dns");
 });
@@ -86,4 +87,29 @@ test("a BGP session that is down is shown with its cause", async ({ page }) => {
   await expect(card).toContainText("Connection refused");
   await expectAccessible(page);
   await shot(page, "bgp");
+});
+
+test("a resource that another location lacks is listed as a difference", async ({ page }) => {
+  const other = await Appliance.start();
+  try {
+    const clusters = { fra: api, iad: await other.setUp() };
+    for (const [name, cluster] of Object.entries(clusters)) {
+      const { ca_fingerprint_sha256: fingerprint } = await cluster.get("cluster");
+      const spec = { ca_fingerprints: [fingerprint], hosts: ["127.0.0.1"], port: await freePort() };
+      for (const each of Object.values(clusters)) await each.put(`global-sites/${name}`, { spec });
+    }
+    await api.put("global-sites/cloud", { spec: {} });
+    await signIn(page, `${appliance.url}/global-dns`);
+    const location = page.getByRole("region", { name: "Locations", exact: true }).getByRole("row", { name: /iad/ });
+    await expect(location).toContainText("Differs", { timeout: 60_000 });
+    await expect(location).toContainText("Connected");
+    const difference = page.getByRole("region", { name: "Differences between locations" }).getByRole("row", { name: /cloud/ });
+    await expect(difference).toContainText("Missing at that location");
+    await expectAccessible(page);
+    await shot(page, "location-differences");
+    await clusters.iad.put("global-sites/cloud", { spec: {} });
+    await expect(difference).toHaveCount(0);
+  } finally {
+    await other.stop();
+  }
 });

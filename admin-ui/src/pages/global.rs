@@ -1,5 +1,6 @@
-//! The Global DNS page: the health and load of each site, and where each global name sends its clients.
+//! The Global DNS page: the health and load of each location, and where each global name sends its clients.
 
+mod differences;
 mod explain;
 
 use ballast_client::ActionOptions;
@@ -32,9 +33,9 @@ pub(crate) fn GlobalDns() -> impl IntoView {
         None => view! { <Loading /> }.into_any(),
         Some(true) => {
             let hint = tr!(
-                "Send each client to the best healthy data center. Create a DNS zone, a global site and a pool for each data center, and then a global name."
+                "Send each client to the best healthy data center. Create a DNS zone, a location and a pool for each data center, and then a global name."
             );
-            let title = tr!("No global sites yet");
+            let title = tr!("No locations yet");
             view! { <section class="card"><Empty symbol=Symbol::Regions title hint /></section> }
                 .into_any()
         }
@@ -63,8 +64,10 @@ fn cards(summary: Memo<GslbSummary>) -> AnyView {
         move || sites.get().into_iter().map(|name| site_row(name, summary)).collect_view();
     let name_rows = move || summary.with(|it| it.names.iter().flat_map(name_rows).collect_view());
     let site_heads = vec![
-        (tr!("Site"), ""),
+        (tr!("Location" @ "global DNS"), ""),
         (tr!("State"), ""),
+        (tr!("Healthy names"), ""),
+        (tr!("Configuration" @ "location"), ""),
         (tr!("Reporting nodes"), "number"),
         (tr!("Connections"), "number"),
         (tr!("Spillover"), "number"),
@@ -72,7 +75,7 @@ fn cards(summary: Memo<GslbSummary>) -> AnyView {
     ];
     let name_heads = vec![
         (tr!("Global name"), ""),
-        (tr!("Site"), ""),
+        (tr!("Location" @ "global DNS"), ""),
         (tr!("State"), ""),
         (tr!("Addresses"), ""),
         (tr!("Share of recent responses"), ""),
@@ -83,6 +86,7 @@ fn cards(summary: Memo<GslbSummary>) -> AnyView {
             <h2>{sites_title}</h2>
             <Table caption=sites_title heads=site_heads>{site_rows}</Table>
         </section>
+        {differences::card(summary)}
         <section class="card stack" aria-label=names_title>
             <h2>{names_title}</h2>
             <Table caption=names_title heads=name_heads>{name_rows}</Table>
@@ -123,6 +127,8 @@ fn site_row(name: String, summary: Memo<GslbSummary>) -> AnyView {
         <tr>
             <th scope="row"><a href=path>{name.get_value()}</a></th>
             <td>{move || site.with(site_badges)}</td>
+            <td>{move || summary.with(|it| health_badge(it.name_health(&name.read_value())))}</td>
+            <td>{move || site.with(differences::badge)}</td>
             {figure(|it| format!("{} / {}", it.reporting_count, it.node_count))}
             {figure(|it| format::count(it.connections))}
             {figure(|it| format!("{}%", it.spill_percent))}
@@ -142,11 +148,11 @@ async fn set_drained(
         status.iter().flat_map(|it| &it.actions).any(|it| it.resource == *site)
     });
     if !drained && !is_drained_here {
-        let detail = tr!("The site is drained in its own cluster. Enable it there.");
+        let detail = tr!("The location is drained in its own cluster. Enable it there.");
         return Err(ballast_model::Problem::new(
             0,
             "drained_elsewhere",
-            tr!("Cannot enable the site"),
+            tr!("Cannot enable the location"),
             detail,
         ));
     }
@@ -163,6 +169,17 @@ fn site_badges(site: &GlobalSiteStatus) -> AnyView {
     };
     let drained = site.drained.then(|| state_badge(TargetState::Drained));
     view! { <Badge tone text /> " " {drained} }.into_any()
+}
+
+fn health_badge((healthy, all): (usize, usize)) -> AnyView {
+    let tone = match healthy {
+        _ if all == 0 => return "–".into_any(),
+        0 => Tone::Bad,
+        _ if healthy < all => Tone::Warning,
+        _ => Tone::Good,
+    };
+    let text = format!("{healthy} / {all}");
+    view! { <Badge tone text /> }.into_any()
 }
 
 fn name_rows(name: &GlobalNameStatus) -> Vec<AnyView> {
@@ -190,7 +207,7 @@ fn state_badge(state: TargetState) -> AnyView {
     let (tone, text) = match state {
         TargetState::Up => (Tone::Good, tr!("Up")),
         TargetState::Drained => (Tone::Warning, tr!("Drained")),
-        _ => (Tone::Bad, tr!("Down" @ "global site")),
+        _ => (Tone::Bad, tr!("Down" @ "location")),
     };
     let why = (!state.is_healthy()).then(|| i18n::phrase(state.describe()));
     view! { <Badge tone text /> " " <span class="quiet">{why}</span> }.into_any()

@@ -148,7 +148,7 @@ fn offered(kind: Kind) -> Option<(ActionType, &'static str, &'static str)> {
         Kind::GlobalSite => (
             ActionType::Drain,
             tr!("Drain"),
-            tr!("New clients go to other sites, unless no other site is up."),
+            tr!("New clients go to other locations, unless no other location is up."),
         ),
         Kind::Notifier => (
             ActionType::Silence,

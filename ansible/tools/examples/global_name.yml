@@ -1,5 +1,5 @@
 ---
-- name: Resolve a name to the first healthy site
+- name: Resolve a name to the first healthy location
   ballast.lb.global_name:
     name: www
     zone: gslb

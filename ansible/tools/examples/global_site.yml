@@ -1,5 +1,5 @@
 ---
-- name: Define a cloud region as a site
+- name: Define a cloud region as a location
   ballast.lb.global_site:
     name: cloud
     location:

@@ -222,7 +222,7 @@ fn check_before(
     if is_routing(edit.kind) {
         return Err(refused(message!(
             "scope.routing",
-            "scoped accounts cannot change BGP peers, DNS zones or global sites"
+            "scoped accounts cannot change BGP peers, DNS zones or locations"
         )));
     }
     if edit.kind == Kind::Mesh {

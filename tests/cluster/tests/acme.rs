@@ -17,6 +17,7 @@ use ballast_test_support::{Cluster, Lab, NodeOptions, TestCa, process};
 use serde_json::{Value, json};
 
 mod dns;
+mod locations;
 
 /// Timeout for every expected event.
 const LIMIT: Duration = Duration::from_secs(60);

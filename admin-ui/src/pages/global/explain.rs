@@ -59,7 +59,7 @@ fn outcome(explanation: &DnsExplanation) -> AnyView {
     let (addresses, why) = (addresses.join(", "), i18n::phrase(explanation.reason.describe()));
     let sentence = match &explanation.site {
         Some(site) => say!(
-            "The resolver gets {addresses} at site {site}, because {why}.",
+            "The resolver gets {addresses} at location {site}, because {why}.",
             addresses,
             site,
             why
@@ -83,13 +83,14 @@ fn outcome(explanation: &DnsExplanation) -> AnyView {
     };
     let rows = explanation.targets.iter().map(row).collect_view();
     let heads = vec![
-        (tr!("Site"), ""),
+        (tr!("Location" @ "global DNS"), ""),
         (tr!("State"), ""),
         (tr!("Region"), ""),
         (tr!("Distance"), "number"),
         (tr!("Round-trip time"), "number"),
         (tr!("Share of such queries"), ""),
     ];
-    view! { <p>{sentence}</p> <Table caption=tr!("Ranking of the sites") heads>{rows}</Table> }
+    let note = explanation.ignored_as_subnet.then(|| tr!("This holds for a resolver at that address. As a client subnet it is unroutable, so the resolver's address is used."));
+    view! { <p>{sentence} " " {note}</p> <Table caption=tr!("Ranking of the locations") heads>{rows}</Table> }
         .into_any()
 }

@@ -202,10 +202,10 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
             rows(values, &["DOMAIN", "LISTENS ON", "NAME SERVERS", "STATE"], routing::dns_zone)
         }
         Kind::GlobalName => {
-            rows(values, &["DOMAIN", "METHOD", "SITES", "TTL"], routing::global_name)
+            rows(values, &["DOMAIN", "METHOD", "LOCATIONS", "TTL"], routing::global_name)
         }
         Kind::GlobalSite => {
-            rows(values, &["HOSTS", "LOCATION", "CAPACITY", "STATE"], routing::global_site)
+            rows(values, &["HOSTS", "COORDINATES", "CAPACITY", "STATE"], routing::global_site)
         }
         Kind::WafRuleSet => rows(values, &["FILES", "SIZE"], super::waf::row),
         Kind::Script => rows(values, &["LINES", "ON ERROR", "POOLS"], script),

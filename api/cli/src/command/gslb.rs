@@ -1,8 +1,10 @@
-//! `ballastctl gslb`: sites, global names, and why a resolver gets its response.
+//! `ballastctl gslb`: locations, global names, and why a resolver gets its response.
 
 use std::net::IpAddr;
 
-use ballast_model::gslb::{DnsExplainRequest, DnsExplanation, GslbSummary, SiteLink, TargetState};
+use ballast_model::gslb::{
+    DnsExplainRequest, DnsExplanation, GlobalSiteStatus, GslbSummary, SiteLink, TargetState,
+};
 use ballast_model::incident::ActionType;
 use ballast_model::{Cidr, Kind};
 use clap::{Args, Subcommand};
@@ -13,21 +15,21 @@ use super::{Context, print_written};
 use crate::failure::Failure;
 use crate::output::{Field, Table, Tone};
 
-/// Inspect global load balancing, and drain sites
+/// Inspect global load balancing, and drain locations
 #[derive(Debug, Subcommand)]
 pub(crate) enum Gslb {
-    /// Show the health and load of each site, and its share of each global name
+    /// Show the health, load and configuration differences of each location, and its share of each global name
     Status,
     /// Show which addresses a resolver gets for a global name, and why
     Explain(Explain),
-    /// Send a site's new clients elsewhere. Run it at the site itself, and all other sites follow; works without a quorum
+    /// Send a location's new clients elsewhere. Run it at the location itself, and all other locations follow; works without a quorum
     Drain {
         #[command(flatten)]
         site: Site,
         #[command(flatten)]
         deadline: Deadline,
     },
-    /// End the drain of a site
+    /// End the drain of a location
     Enable(Site),
 }
 
@@ -45,7 +47,8 @@ pub(crate) struct Explain {
 
 #[derive(Debug, Args)]
 pub(crate) struct Site {
-    /// Name of the global site
+    /// Name of the location
+    #[arg(value_name = "LOCATION")]
     site: String,
     /// Wait until every live node has applied the change
     #[arg(long)]
@@ -63,12 +66,13 @@ impl Gslb {
                     return output.json(&summary);
                 }
                 let text = match summary.sites.is_empty() {
-                    true => "No global site is configured.\n".to_owned(),
-                    false => format!(
-                        "{}\n{}",
-                        sites(&summary).render(output.colours()),
-                        names(&summary).render(output.colours())
-                    ),
+                    true => "No location is configured.\n".to_owned(),
+                    false => {
+                        let tables = [sites(&summary), names(&summary)]
+                            .into_iter()
+                            .chain(differences(&summary));
+                        tables.map(|it| it.render(output.colours())).collect::<Vec<_>>().join("\n")
+                    }
                 };
                 output.print(
                     &(text
@@ -97,7 +101,7 @@ impl Gslb {
     }
 }
 
-/// Drains a site until `drain` or, without one, ends its drain.
+/// Drains a location until `drain` or, without one, ends its drain.
 async fn set_drained(
     context: &Context,
     site: Site,
@@ -128,18 +132,20 @@ async fn set_drained(
             "enabled in this cluster; a drain in its own cluster still applies".to_owned()
         }
     };
-    print_written(context.output, &written, &format!("global site {site} {outcome}"))
+    print_written(context.output, &written, &format!("location {site} {outcome}"))
 }
 
 fn sites(summary: &GslbSummary) -> Table {
     let mut table = Table::new(&[
-        "SITE",
+        "LOCATION",
         "LINK",
         "NODES",
         "CONNECTIONS",
         "SPILLOVER",
         "MEASURED NETWORKS",
         "STATE",
+        "NAMES UP",
+        "CONFIGURATION",
     ]);
     for site in &summary.sites {
         let reported = |text: String| {
@@ -150,6 +156,7 @@ fn sites(summary: &GslbSummary) -> Table {
             _ if site.reporting_count < site.node_count => Tone::Between,
             _ => Tone::Good,
         };
+        let (healthy, all) = summary.name_health(&site.site);
         table.row(vec![
             site.site.as_str().into(),
             Field::toned(site.link.as_str(), tone),
@@ -158,14 +165,42 @@ fn sites(summary: &GslbSummary) -> Table {
             reported(format!("{}%", site.spill_percent)),
             reported(site.measured_network_count.to_string()),
             if site.drained { Field::toned("drained", Tone::Between) } else { "enabled".into() },
+            Field::toned(
+                format!("{healthy}/{all}"),
+                if healthy < all { Tone::Bad } else { Tone::Good },
+            ),
+            configuration(site),
         ]);
     }
     table
 }
 
+fn configuration(site: &GlobalSiteStatus) -> Field {
+    match site.link {
+        SiteLink::Local | SiteLink::ThirdParty => "-".into(),
+        _ if !site.compared => "not compared".into(),
+        _ if site.differences.is_empty() => Field::toned("same", Tone::Good),
+        _ => Field::toned("differs", Tone::Between),
+    }
+}
+
+fn differences(summary: &GslbSummary) -> Option<Table> {
+    let mut table = Table::new(&["RESOURCE", "LOCATION", "DIFFERENCE"]);
+    for site in &summary.sites {
+        for difference in &site.differences {
+            table.row(vec![
+                format!("{}/{}", difference.kind.plural(), difference.name).into(),
+                site.site.as_str().into(),
+                difference.state.as_str().into(),
+            ]);
+        }
+    }
+    summary.sites.iter().any(|it| !it.differences.is_empty()).then_some(table)
+}
+
 fn names(summary: &GslbSummary) -> Table {
     let mut table =
-        Table::new(&["GLOBAL NAME", "SITE", "STATE", "ADDRESSES", "RESPONSES", "RECENT SHARE"]);
+        Table::new(&["GLOBAL NAME", "LOCATION", "STATE", "ADDRESSES", "RESPONSES", "RECENT SHARE"]);
     for name in &summary.names {
         for target in &name.targets {
             table.row(vec![
@@ -186,19 +221,26 @@ fn verdict(explanation: &DnsExplanation) -> String {
     let location = explanation.location.map(|it| {
         format!("Client:   latitude {:.2}, longitude {:.2}\n", it.latitude, it.longitude)
     });
+    let note = match explanation.ignored_as_subnet {
+        true => {
+            "Note:     this holds for a resolver at that address; as a client subnet it is unroutable, so the \
+            resolver's address is used\n"
+        }
+        false => "",
+    };
     let why = explanation
         .site
         .as_ref()
         .map_or_else(|| format!("none: {reason}"), |site| format!("{site}, because {reason}"));
     format!(
-        "Response: {addresses}\nSite:     {why}\nMethod:   {}\n{}",
+        "Response: {addresses}\nLocation: {why}\nMethod:   {}\n{}{note}",
         explanation.method.as_str(),
         location.unwrap_or_default()
     )
 }
 
 fn ranking(explanation: &DnsExplanation) -> Table {
-    let mut table = Table::new(&["SITE", "STATE", "REGION", "DISTANCE", "RTT", "SHARE"]);
+    let mut table = Table::new(&["LOCATION", "STATE", "REGION", "DISTANCE", "RTT", "SHARE"]);
     for target in &explanation.targets {
         table.row(vec![
             target.site.as_str().into(),

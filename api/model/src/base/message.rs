@@ -124,7 +124,8 @@ impl Message {
 
     /// Names a resource kind, as in `virtual server`.
     pub fn kind(kind: Kind) -> Self {
-        let noun = kind.singular().replace('-', " ").replace("acme", "ACME").replace("jwt", "JWT");
+        let noun = if kind == Kind::GlobalSite { "location" } else { kind.singular() };
+        let noun = noun.replace('-', " ").replace("acme", "ACME").replace("jwt", "JWT");
         Self::new(KIND, noun, vec![(KIND, kind.singular().into())])
     }
 

@@ -77,25 +77,37 @@ impl RouteReason {
 }
 
 api_enum! {
-    /// Whether a site can get the clients of a global name.
+    /// Whether a location can get the clients of a global name.
     TargetState {
-        /// The site is up, but drained.
+        /// The location is up, but drained.
         Drained = "drained",
         /// No member of the target's pool is up and enabled.
         PoolDown = "pool_down",
-        /// The site reports that none of its nodes can serve the virtual server.
+        /// The location reports that none of its nodes can serve the virtual server.
         ReportedDown = "reported_down",
-        /// The site reports that it has no virtual server of that name.
+        /// The location reports that it has no virtual server of that name.
         UnknownVirtualServer = "unknown_virtual_server",
-        /// The site does not report, and the target's pool has no monitor that could check it.
+        /// The location does not report, and the target's pool has no monitor that could check it.
         Unreachable = "unreachable",
-        /// The site is up.
+        /// The location is up.
         Up = "up",
     }
 }
 
+api_enum! {
+    /// How a resource differs between this cluster and another location.
+    DifferenceState {
+        /// Both have it, with different settings.
+        Different = "different",
+        /// Only the other location has it.
+        MissingHere = "missing_here",
+        /// Only this cluster has it.
+        MissingThere = "missing_there",
+    }
+}
+
 impl TargetState {
-    /// Whether the site could serve clients.
+    /// Whether the location could serve clients.
     pub fn is_healthy(self) -> bool {
         matches!(self, Self::Up | Self::Drained)
     }
@@ -103,12 +115,12 @@ impl TargetState {
     /// The state as an English clause.
     pub fn describe(self) -> &'static str {
         match self {
-            Self::Drained => "the site is drained",
+            Self::Drained => "the location is drained",
             Self::PoolDown => "no member of its pool is up and enabled",
-            Self::ReportedDown => "the site reports that the virtual server cannot serve",
-            Self::UnknownVirtualServer => "the site has no virtual server of that name",
-            Self::Unreachable => "the site does not report, and its pool has no monitor",
-            Self::Up => "the site is up",
+            Self::ReportedDown => "the location reports that the virtual server cannot serve",
+            Self::UnknownVirtualServer => "the location has no virtual server of that name",
+            Self::Unreachable => "the location does not report, and its pool has no monitor",
+            Self::Up => "the location is up",
         }
     }
 }

@@ -13,6 +13,21 @@ use crate::spec::acme_account::AcmeAccountSpec;
 use crate::spec::certificate::CertificateSpec;
 
 impl Config {
+    /// Why the account's challenge cannot validate `name`, if it cannot.
+    pub fn acme_name_error(&self, account: &AcmeAccountSpec, name: &str) -> Option<Message> {
+        let needs_zone = account.use_dns_zones && account.dns.is_none();
+        account.challenge.name_error(name).map(StaticMessage::message).or_else(|| {
+            (needs_zone && !self.serves_dns_challenge(name)).then(|| {
+                message!(
+                    "acme_account.outside_zones",
+                    "{name} is not in an enabled DNS zone, or its _acme-challenge name has a CNAME \
+                     record; set dns.hook in the ACME account",
+                    name
+                )
+            })
+        })
+    }
+
     /// Checks the names of a certificate against the challenge of its account.
     pub(super) fn check_acme_names(
         &self,
@@ -22,9 +37,8 @@ impl Config {
         let Some(source) = &draft.spec.acme else { return };
         // A missing account is reported by the reference check.
         let Some(account) = self.acme_accounts.get(&source.account) else { return };
-        let challenge = account.spec.challenge;
         for (i, name) in source.names.iter().enumerate() {
-            if let Some(why) = challenge.name_error(name).map(StaticMessage::message) {
+            if let Some(why) = self.acme_name_error(&account.spec, name) {
                 errors.at(&format!("/spec/acme/names/{i}"), "not_allowed", || {
                     message!(
                         "certificate.name_not_validatable",
@@ -51,8 +65,8 @@ impl Config {
         for certificate in others {
             let source = certificate.spec.acme.iter().filter(|it| it.account == draft.name);
             let mut names = source.flat_map(|source| &source.names);
-            let fault = names.find_map(|name| draft.spec.challenge.name_error(name));
-            if let Some(why) = fault.map(StaticMessage::message) {
+            let fault = names.find_map(|name| self.acme_name_error(&draft.spec, name));
+            if let Some(why) = fault {
                 errors.at("/spec/challenge", "not_allowed", || {
                     message!(
                         "acme_account.challenge_unsuitable",

@@ -1,4 +1,4 @@
-//! Rules that involve several BGP peers, DNS zones, global sites or global names.
+//! Rules that involve several BGP peers, DNS zones, locations or global names.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,8 @@ use std::sync::Arc;
 use super::Config;
 use crate::base::kind::Kind;
 use crate::base::limits::{
-    BGP_PEER_MAX_COUNT, DNS_ZONE_MAX_COUNT, GLOBAL_NAME_MAX_COUNT, GLOBAL_SITE_MAX_COUNT,
+    BGP_PEER_MAX_COUNT, DNS_RECORD_MAX_COUNT, DNS_ZONE_MAX_COUNT, GLOBAL_NAME_MAX_COUNT,
+    GLOBAL_SITE_MAX_COUNT,
 };
 use crate::base::message::Message;
 use crate::base::resource::{Draft, Resource, Spec};
@@ -53,6 +54,13 @@ impl Config {
         pools
     }
 
+    /// Whether an enabled DNS zone can serve the TXT record of the dns-01 challenge for `name`.
+    pub fn serves_dns_challenge(&self, name: &str) -> bool {
+        let record = format!("_acme-challenge.{}", name.trim_start_matches("*."));
+        let mut zones = self.dns_zones.iter().map(|it| &it.spec);
+        zones.any(|zone| zone.enabled && zone.contains(&record) && !zone.has_alias(&record))
+    }
+
     pub(super) fn check_bgp_peer(&self, draft: &Draft<BgpPeerSpec>, errors: &mut FieldErrors) {
         if !check_count(Kind::BgpPeer, self.bgp_peers.len(), BGP_PEER_MAX_COUNT, errors) {
             return;
@@ -87,6 +95,17 @@ impl Config {
         let mut names = self.global_names.iter().filter(|it| it.spec.zone == draft.name);
         if let Some(name) = names.find(|it| !fits(spec, &it.spec.domain)) {
             conflict("/spec/domain", Kind::GlobalName, &name.name, errors);
+        }
+        let aliases = spec.records.iter().enumerate().filter(|(_, it)| it.is_alias());
+        for (i, alias) in aliases.take(DNS_RECORD_MAX_COUNT) {
+            if let Some(name) = self.global_names.iter().find(|it| it.spec.domain == alias.domain) {
+                conflict(
+                    &format!("/spec/records/{i}/domain"),
+                    Kind::GlobalName,
+                    &name.name,
+                    errors,
+                );
+            }
         }
         let mut servers = self.virtual_servers.iter();
         if let Some(server) = servers.find(|it| shares_listener(spec, &it.spec)) {
@@ -139,6 +158,14 @@ impl Config {
                 )
             });
         }
+        if self.dns_zones.get(&spec.zone).is_some_and(|it| it.spec.has_alias(&spec.domain)) {
+            errors.at("/spec/domain", "duplicate", || {
+                message!(
+                    "dns.name_is_alias",
+                    "already has a CNAME record in the zone; remove that record first"
+                )
+            });
+        }
         let mut names = self.global_names.iter();
         if let Some(other) = names.find(|it| it.name != draft.name && it.spec.domain == spec.domain)
         {
@@ -148,12 +175,18 @@ impl Config {
             let Some(site) = self.global_sites.get(&target.site) else { continue };
             if spec.method == GlobalMethod::Distance && site.spec.location.is_none() {
                 errors.at(&format!("/spec/targets/{i}/site"), "required", || {
-                    message!("site.location_required", "needs a location for the method distance")
+                    message!(
+                        "site.location_required",
+                        "needs coordinates (the field location) for the method distance"
+                    )
                 });
             }
             if target.virtual_server.is_some() && !site.spec.is_cluster() {
                 errors.at(&format!("/spec/targets/{i}/virtual_server"), "not_allowed", || {
-                    message!("site.third_party", "is only allowed if the site has ca_fingerprints")
+                    message!(
+                        "site.third_party",
+                        "is only allowed if the location has ca_fingerprints"
+                    )
                 });
             }
         }

@@ -1,10 +1,10 @@
 //! Problems with BGP, global load balancing and GeoIP databases.
 
 use super::Subject;
-use super::phrase::described;
+use super::phrase::{Phrase, described};
 use crate::base::kind::Kind;
-use crate::base::reason::RouteReason;
-use crate::base::reason::TargetState;
+use crate::base::message::Message;
+use crate::base::reason::{DifferenceState, RouteReason, TargetState};
 
 diagnoses! {
     /// A problem with BGP, global load balancing or a GeoIP database.
@@ -45,12 +45,12 @@ diagnoses! {
         ZoneNotListening(Critical, "dns_zone_not_listening") { zone: String, nodes: Vec<String>, error: String }
         about Subject::new(Kind::DnsZone, zone);
         says "DNS zone {zone} is not served on {nodes}: {error}";
-        /// All sites of a global name are down.
+        /// All locations of a global name are down.
         NameDown(Critical, "global_name_down") { name: String, nodes: Vec<String> }
         about Subject::new(Kind::GlobalName, name);
-        says "all sites of global name {name} are down, as seen by {nodes}; responses have the fallback \
-            addresses, or those of all sites";
-        /// A site of a global name is down.
+        says "all locations of global name {name} are down, as seen by {nodes}; responses have the fallback \
+            addresses, or those of all locations";
+        /// A location of a global name is down.
         TargetDown(Warning, "global_target_down") {
             name: String,
             site: String,
@@ -58,12 +58,32 @@ diagnoses! {
             state: TargetState,
         }
         about Subject::new(Kind::GlobalName, name);
-        says "site {site} of global name {name} is down, as seen by {nodes}: {state}",
+        says "location {site} of global name {name} is down, as seen by {nodes}: {state}",
             state = described(state.describe());
-        /// Nodes cannot exchange health and load with a node of a site.
+        /// Nodes cannot exchange health and load with a node of a location.
         SiteLinkFailed(Warning, "site_link_failed") { site: String, nodes: Vec<String>, error: String }
         about Subject::new(Kind::GlobalSite, site);
-        says "the link to site {site} has failed on {nodes}: {error}";
+        says "the link to location {site} has failed on {nodes}: {error}";
+        /// A resource that must be equal at all locations has differed for more than 10 s, so their DNS responses can
+        /// contradict each other.
+        ConfigurationDiffers(Warning, "global_configuration_differs") {
+            kind: Kind,
+            name: String,
+            site: String,
+            state: DifferenceState,
+        }
+        about match state {
+            DifferenceState::MissingHere => Subject::new(Kind::GlobalSite, site),
+            _ => Subject::new(*kind, name),
+        };
+        says "{resource} {difference}, so DNS responses can contradict each other; apply the same \
+            configuration at every location",
+            resource = Phrase::Message(Message::resource(*kind, name)),
+            difference = match state {
+                DifferenceState::Different => phrase!("has different settings at location {site}", site),
+                DifferenceState::MissingHere => phrase!("exists at location {site} but not here", site),
+                DifferenceState::MissingThere => phrase!("is missing at location {site}", site),
+            };
         /// A region uses countries, continents or AS numbers that a node's GeoIP databases do not have.
         RegionUnresolved(Critical, "region_unresolved") { region: String, nodes: Vec<String> }
         about Subject::new(Kind::Region, region);

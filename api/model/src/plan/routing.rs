@@ -75,7 +75,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
                 warnings.extend(targets.map(|target| {
                     let message = message!(
                         "plan.target_unmonitored",
-                        "{pool} has no monitor, so nothing checks that clients can reach the site",
+                        "{pool} has no monitor, so nothing checks that clients can reach the location",
                         pool = Message::resource(Kind::Pool, &target.pool)
                     );
                     Warning::about("target_unmonitored", Kind::GlobalName, &name.name, message)

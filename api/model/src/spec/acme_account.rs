@@ -37,8 +37,13 @@ pub struct AcmeAccountSpec {
     /// Challenge type used to prove control of the domain names.
     #[field(default)]
     pub challenge: ChallengeType,
-    /// How DNS records are published. Required for the `dns-01` challenge, and not allowed for the others.
+    /// How records are published at a DNS provider. The `dns-01` challenge requires this or `use_dns_zones`, and the
+    /// others allow neither.
     pub dns: Option<DnsSettings>,
+    /// Whether the cluster's own DNS zones complete the `dns-01` challenge for the names in them. Only other names then
+    /// need `dns`.
+    #[field(since = EDGE)]
+    pub use_dns_zones: bool,
     /// The account's private key and the external account's key, encrypted with the cluster key.
     /// Set by the server only, never returned.
     pub secrets_sealed: Option<Sealed>,
@@ -154,6 +159,7 @@ impl AcmeAccountSpec {
             ca_pem: None,
             challenge: ChallengeType::default(),
             dns: None,
+            use_dns_zones: false,
             secrets_sealed: None,
         }
     }
@@ -229,15 +235,24 @@ impl Spec for AcmeAccountSpec {
         if let Some(pem) = &self.ca_pem {
             validate_ca_pem(errors, "ca_pem", pem);
         }
+        let is_allowed = !self.use_dns_zones || self.challenge == ChallengeType::Dns01;
+        errors.require(is_allowed, "use_dns_zones", "not_allowed", || {
+            message!(
+                "field.requires_value",
+                "is only allowed when {field} is {value}",
+                field = "challenge",
+                value = "dns-01"
+            )
+        });
         match (&self.dns, self.challenge) {
             (Some(dns), ChallengeType::Dns01) => errors.within("dns", |errors| {
                 crate::base::validate::name(errors, "hook", &dns.hook);
             }),
-            (None, ChallengeType::Dns01) => {
+            (None, ChallengeType::Dns01) if !self.use_dns_zones => {
                 let message = message!(
                     "acme_account.dns_required",
                     "is required for the dns-01 challenge; set dns.hook to a program that \
-                     creates the DNS records"
+                     creates the DNS records, or use_dns_zones for names in Ballast's own zones"
                 );
                 errors.push("dns", "required", message);
             }

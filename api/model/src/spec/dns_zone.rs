@@ -4,11 +4,17 @@ use std::net::IpAddr;
 
 use super::traffic_group::without_repeats;
 use crate::base::kind::Kind;
-use crate::base::limits::{DNS_ADDRESS_MAX_COUNT, DNS_TTL_MAX_S, NAME_SERVER_MAX_COUNT};
+use crate::base::limits::{
+    DNS_ADDRESS_MAX_COUNT, DNS_RECORD_MAX_COUNT, DNS_TTL_MAX_S, NAME_SERVER_MAX_COUNT,
+};
 use crate::base::resource::Spec;
 use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 use crate::message;
+
+mod record;
+
+pub use record::{CaaValue, ZoneRecord, ZoneRecordType};
 
 /// A DNS zone for global names. Delegate it to the nodes, which respond to its queries over UDP and TCP.
 #[settings]
@@ -20,7 +26,7 @@ pub struct DnsZoneSpec {
     /// Domain name of the zone, such as `gslb.example.com`.
     pub domain: String,
     /// Addresses to listen on (1 to 16): floating addresses, or those of the nodes. Addresses that a node does not have
-    /// are harmless, so all sites can use the same list.
+    /// are harmless, so all locations can use the same list.
     #[schema(value_type = Vec<crate::base::schema::IpAddress>, min_items = 1)]
     pub addresses: Vec<IpAddr>,
     /// UDP and TCP port to listen on.
@@ -39,6 +45,9 @@ pub struct DnsZoneSpec {
     /// highest limit.
     #[field(default = 1_000, range = 0..=1_000_000)]
     pub rate_limit_per_s: u32,
+    /// TXT, CAA and CNAME records. Addresses come from global names.
+    #[field(count = 0..=DNS_RECORD_MAX_COUNT, since = EDGE)]
+    pub records: Vec<ZoneRecord>,
 }
 
 /// An authoritative name server of a zone.
@@ -67,6 +76,7 @@ impl Spec for DnsZoneSpec {
     fn tidy(&mut self) {
         tidy_domain(&mut self.domain);
         self.name_servers.iter_mut().for_each(|server| tidy_domain(&mut server.host));
+        self.records.iter_mut().for_each(ZoneRecord::tidy);
     }
 
     fn check_rules(&self, errors: &mut FieldErrors) {
@@ -98,6 +108,7 @@ impl Spec for DnsZoneSpec {
                 });
             }
         });
+        errors.within("records", |errors| self.check_records(errors));
         if let Some(contact) = &self.contact {
             let is_valid = contact.split_once('@').is_some_and(|(user, domain)| {
                 (1..=63).contains(&user.len())

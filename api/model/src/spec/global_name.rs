@@ -1,4 +1,4 @@
-//! Global names: DNS names whose responses select a site.
+//! Global names: DNS names whose responses select a location.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use crate::base::resource::{Reference, Spec};
 use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
 
-/// A DNS name that resolves to the addresses of the best healthy site (global server load balancing, GSLB).
+/// A DNS name that resolves to the addresses of the best healthy location (global server load balancing, GSLB).
 #[settings]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GlobalNameSpec {
@@ -18,57 +18,57 @@ pub struct GlobalNameSpec {
     pub zone: String,
     /// Full domain name inside the zone, such as `www.gslb.example.com`. It can start with `*.`.
     pub domain: String,
-    /// How a site is selected.
+    /// How a location is selected.
     #[field(default)]
     pub method: GlobalMethod,
-    /// The sites that can be selected, most preferred first.
+    /// The locations that can be selected, most preferred first.
     #[field(count = 1..=GLOBAL_TARGET_MAX_COUNT)]
     pub targets: Vec<GlobalTarget>,
-    /// How long resolvers cache a response, in seconds. Clients can use a dead site for this long.
+    /// How long resolvers cache a response, in seconds. Clients can use a dead location for this long.
     #[field(default = 30, range = 0..=DNS_TTL_MAX_S)]
     pub ttl_s: u32,
-    /// Whether a client network keeps its site while traffic is split between sites. If false, each query is assigned at
+    /// Whether a client network keeps its location while traffic is split between locations. If false, each query is assigned at
     /// random.
     #[field(omit_default)]
     pub sticky: bool,
-    /// Addresses to return while all sites are down (up to 16). If empty, the addresses of all sites are returned.
+    /// Addresses to return while all locations are down (up to 16). If empty, the addresses of all locations are returned.
     #[field(omit_default)]
     #[schema(value_type = Vec<crate::base::schema::IpAddress>)]
     pub fallback_addresses: Vec<IpAddr>,
 }
 
-/// How a global name selects among healthy sites.
+/// How a global name selects among healthy locations.
 #[settings(as_str)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GlobalMethod {
-    /// The site nearest to the client. Requires a GeoIP database with coordinates.
+    /// The location nearest to the client. Requires a GeoIP database with coordinates.
     Distance,
-    /// The first site in `targets`.
+    /// The first location in `targets`.
     #[default]
     Failover,
-    /// The site with the lowest round-trip time to the client's network, as measured on real connections. Until there are
-    /// measurements, the nearest site.
+    /// The location with the lowest round-trip time to the client's network, as measured on real connections. Until there are
+    /// measurements, the nearest location.
     Latency,
-    /// Each site in proportion to its weight.
+    /// Each location in proportion to its weight.
     Weighted,
 }
 
-/// A site of a global name.
+/// A location of a global name.
 #[settings]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GlobalTarget {
-    /// Name of the global site.
+    /// Name of the location.
     pub site: String,
-    /// Name of a pool whose members are the site's public addresses. Its monitors probe the site, and responses contain
+    /// Name of a pool whose members are the location's public addresses. Its monitors probe the location, and responses contain
     /// the members that are up.
     pub pool: String,
-    /// Name of the virtual server in the site's own cluster. If set, the site is down while it reports that this virtual
+    /// Name of the virtual server in the location's own cluster. If set, the location is down while it reports that this virtual
     /// server cannot serve.
     pub virtual_server: Option<String>,
-    /// Relative share, for the method `weighted`. With 0, the site is used only while the others are down.
+    /// Relative share, for the method `weighted`. With 0, the location is used only while the others are down.
     #[field(default = 1, range = 0..=1_000)]
     pub weight: u16,
-    /// Regions whose clients prefer this site, with any method. Other clients prefer the sites without regions.
+    /// Regions whose clients prefer this location, with any method. Other clients prefer the locations without regions.
     #[field(omit_default, count = 0..=TARGET_REGION_MAX_COUNT)]
     pub regions: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Sites for global load balancing.
+//! Locations for global load balancing.
 
 use super::traffic_group::without_repeats;
 use crate::base::kind::Kind;
@@ -8,29 +8,29 @@ use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
 
-/// A location that global names can send clients to: this cluster, another Ballast cluster, or a third party such as a
+/// A location (`global_sites` in the API) that global names can send clients to: this cluster, another Ballast cluster, or a third party such as a
 /// cloud region or a CDN.
 #[settings(default)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct GlobalSiteSpec {
-    /// SHA-256 fingerprints of the site's cluster CA. `ballastctl cluster status` shows it there. List a second one
+    /// SHA-256 fingerprints of the location's cluster CA. `ballastctl cluster status` shows it there. List a second one
     /// during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third party.
     #[field(omit_default, count = 0..=2)]
     pub ca_fingerprints: Vec<String>,
-    /// IP addresses or host names of all traffic nodes of the site (up to 16). Other sites request health and load from
+    /// IP addresses or host names of all traffic nodes of the location (up to 16). Other locations request health and load from
     /// each of them over mTLS. Required with `ca_fingerprints`.
     #[field(omit_default)]
     pub hosts: Vec<String>,
-    /// TCP port on which the site's nodes accept those requests.
+    /// TCP port on which the location's nodes accept those requests.
     #[field(default = 7_401, range = 1..=u16::MAX)]
     pub port: u16,
-    /// Coordinates of the site, for the methods `distance` and `latency`.
+    /// Coordinates of the location, for the methods `distance` and `latency`.
     pub location: Option<Location>,
-    /// Number of open client connections at which the site is full. From 80% on, a growing share of its clients spills
-    /// over to other sites. Requires `ca_fingerprints`.
+    /// Number of open client connections at which the location is full. From 80% on, a growing share of its clients spills
+    /// over to other locations. Requires `ca_fingerprints`.
     #[field(range = 1..=u32::MAX)]
     pub connection_capacity: Option<u32>,
-    /// Whether the site gets clients only while no other site is up. If a cluster drains its own site, all sites follow.
+    /// Whether the location gets clients only while no other location is up. If a cluster drains its own location, all locations follow.
     #[field(omit_default)]
     pub drained: bool,
 }
@@ -48,7 +48,7 @@ pub struct Location {
 }
 
 impl GlobalSiteSpec {
-    /// Whether the site is a Ballast cluster.
+    /// Whether the location is a Ballast cluster.
     pub fn is_cluster(&self) -> bool {
         !self.ca_fingerprints.is_empty()
     }
@@ -100,7 +100,7 @@ impl Spec for GlobalSiteSpec {
             errors.require(self.is_cluster() || !is_set, field, "not_allowed", || {
                 message!(
                     "site.cluster_only",
-                    "requires ca_fingerprints, because only Ballast clusters report to other sites"
+                    "requires ca_fingerprints, because only Ballast clusters report to other locations"
                 )
             });
         }

@@ -45,7 +45,7 @@ pub const ROUTES: [(Kind, Option<ActionType>, &str); 13] = [
 pub enum ActionType {
     /// Adds a network to a region.
     Block,
-    /// Sends a global site's new clients to other sites.
+    /// Sends a location's new clients to other locations.
     Drain,
     /// Stops a pool's adaptive algorithm from learning.
     Freeze,

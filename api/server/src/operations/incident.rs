@@ -50,9 +50,9 @@ pub(crate) fn routes() -> Vec<Route> {
 fn describe(kind: Kind, action: Option<ActionType>) -> (&'static str, &'static str) {
     match (kind, action) {
         (Kind::GlobalSite, Some(_)) => {
-            ("drain_global_site", "Sends a global site's new clients to other sites")
+            ("drain_global_site", "Sends a location's new clients to other locations")
         }
-        (Kind::GlobalSite, None) => ("enable_global_site", "Ends the drain of a global site"),
+        (Kind::GlobalSite, None) => ("enable_global_site", "Ends the drain of a location"),
         (Kind::Node, Some(ActionType::Offline)) => {
             ("take_node_offline", "Takes a node offline, so that it owns no traffic groups")
         }

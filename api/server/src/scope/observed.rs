@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ballast_model::diagnostic::{
-    HaProblem, NotifierProblem, PacketProblem, ServingProblem, SiteProblem, Subject,
+    HaProblem, NotifierProblem, PacketProblem, RoutingProblem, ServingProblem, SiteProblem, Subject,
 };
 use ballast_model::event::{Event, EventBody};
 use ballast_model::spec::site;
@@ -92,6 +92,12 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
         {
             let error = "an administrator can see the cause".to_owned();
             return Some(NotifierProblem::Failing { notifier, node, error }.into());
+        }
+        // A resource that only another location has is reported on that location, which may be shared.
+        if let Some(RoutingProblem::ConfigurationDiffers { kind, name, .. }) = diagnostic.read()
+            && !sees(kind, &name)
+        {
+            return None;
         }
         let is_seen = match &diagnostic.resource {
             // Every client of a site sees when its certificate is valid.

@@ -37,6 +37,7 @@ mod account;
 mod authority;
 mod dns;
 mod fault;
+pub(crate) mod locations;
 mod order;
 mod preflight;
 pub(crate) mod renewal;
@@ -47,6 +48,7 @@ use abandoned::OpenOrders;
 use authority::CaClient;
 use dns::Records;
 use fault::Fault;
+use locations::Deliveries;
 use order::Job;
 use share::has_room;
 
@@ -67,6 +69,7 @@ struct Context {
     store: Store,
     view: Arc<dyn NodeView>,
     config: Arc<AcmeConfig>,
+    deliveries: Option<Deliveries>,
 }
 
 /// Orders certificates that are due while this node leads, until `stop`.
@@ -74,9 +77,10 @@ pub(crate) async fn follow(
     store: Store,
     view: Arc<dyn NodeView>,
     config: AcmeConfig,
+    deliveries: Option<Deliveries>,
     stop: CancellationToken,
 ) {
-    let context = Context { store, view, config: Arc::new(config) };
+    let context = Context { store, view, config: Arc::new(config), deliveries };
     let mut jobs = Jobs::default();
     let mut open_orders = OpenOrders::default();
     let mut polls = interval(POLL_INTERVAL);
@@ -234,7 +238,9 @@ impl Context {
     /// Why the challenge cannot be completed. In that case, the CA is not contacted.
     fn preflight_error(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Option<Message> {
         let (config, node) = (&snapshot.state.config, self.store.node_name());
-        preflight::reason(config, &task.account.spec, &self.config, node)
+        let (account, mut names) = (&task.account.spec, task.wanted.names.iter());
+        preflight::reason(config, account, &self.config, node)
+            .or_else(|| names.find_map(|name| config.acme_name_error(account, name)))
     }
 
     /// Whether the challenge cannot be completed, and the cluster has already recorded that.

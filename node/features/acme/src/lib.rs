@@ -11,6 +11,8 @@ pub mod settings;
 
 use std::sync::Arc;
 
+use axum::routing::post;
+use axum::{Json, Router};
 use ballast_api::base::failure::Answer;
 use ballast_api::changes::prepare::in_spec;
 use ballast_api::context::app::App;
@@ -27,6 +29,8 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use utoipa::OpenApi;
 
+pub use crate::issuer::locations::Deliveries;
+use crate::issuer::locations::PEER_PATH;
 use crate::settings::AcmeConfig;
 
 /// The most certificates whose problems the status lists.
@@ -38,6 +42,8 @@ pub struct Acme {
     pub config: AcmeConfig,
     /// What the data plane has applied. None on a witness.
     pub applied: Option<watch::Receiver<Applied>>,
+    /// Which locations respond to the challenges of an order. None on a witness.
+    pub deliveries: Option<Deliveries>,
 }
 
 impl Feature for Acme {
@@ -52,9 +58,17 @@ impl Feature for Acme {
         Schemas::openapi()
     }
 
+    fn peer_routes(&self) -> Router {
+        let Some(deliveries) = self.deliveries.clone() else { return Router::new() };
+        let report = move |Json(url): Json<String>| std::future::ready(Json(deliveries(&url)));
+        Router::new().route(&format!("/{PEER_PATH}"), post(report))
+    }
+
     fn spawn(&self, app: &Arc<App>, tasks: &mut TaskGroup) {
         let (node, config) = (Arc::clone(&app.node), self.config.clone());
-        tasks.spawn("ACME orders", |stop| issuer::follow(app.store.clone(), node, config, stop));
+        tasks.spawn("ACME orders", |stop| {
+            issuer::follow(app.store.clone(), node, config, self.deliveries.clone(), stop)
+        });
         tasks.spawn("ACME renewal information", |stop| {
             issuer::renewal::follow(app.store.clone(), stop)
         });

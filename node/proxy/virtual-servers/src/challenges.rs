@@ -26,11 +26,16 @@ const HTTP_PATH: &[u8] = b"/.well-known/acme-challenge/";
 /// The ALPN protocol of tls-alpn-01 (RFC 8737 §4).
 const ALPN_PROTOCOL: &[u8] = b"acme-tls/1";
 
+/// The http-01 and tls-alpn-01 challenges of other locations.
+pub type RemoteChallenges = Vec<(ChallengeType, Challenge)>;
+
 /// The responses to all pending challenges.
 #[derive(Debug, Default)]
 pub struct Challenges {
     /// The http-01 responses, by token.
     responses: HashMap<Box<str>, Respond>,
+    /// The name that each token of another location is limited to.
+    hosts: HashMap<Box<str>, Box<str>>,
     /// The tls-alpn-01 responses, by the lowercase server name that the CA sends.
     validations: HashMap<Box<str>, Validation>,
 }
@@ -50,6 +55,18 @@ impl Challenges {
         self.responses.get(str::from_utf8(token).ok()?)
     }
 
+    /// Whether the response for `target` may be sent for a Host header. Otherwise, another location could validate any name
+    /// that points to this cluster.
+    #[cold]
+    pub fn allows_host(&self, target: &[u8], authority: &[u8]) -> bool {
+        let token = target.strip_prefix(HTTP_PATH).and_then(|it| str::from_utf8(it).ok());
+        token.and_then(|it| self.hosts.get(it)).is_none_or(|name| {
+            let mut host = Vec::new();
+            ballast_policy::normalize::host(authority, &mut host);
+            host == name.as_bytes() || host == format!("[{name}]").as_bytes()
+        })
+    }
+
     /// The TLS configuration to use, if `hello` starts the validation of a pending tls-alpn-01 challenge (RFC 8737 §3).
     #[cold]
     pub fn validation(&self, hello: &ClientHello<'_>) -> Option<Arc<ServerConfig>> {
@@ -61,8 +78,9 @@ impl Challenges {
         Some(Arc::clone(&validation.config))
     }
 
-    /// Builds the responses for the orders in `state`. Unchanged TLS configurations are reused from `known`.
-    fn new(state: &State, known: &Self) -> Self {
+    /// Builds the responses for the orders in `state`, and for the `remote` challenges of other locations. Unchanged TLS
+    /// configurations are reused from `known`.
+    fn new(state: &State, remote: &[(ChallengeType, Challenge)], known: &Self) -> Self {
         let mut challenges = Self::default();
         for (certificate, order) in state.orders() {
             for challenge in &order.challenges {
@@ -81,6 +99,26 @@ impl Challenges {
                     }
                     ChallengeType::Dns01 => {}
                 }
+            }
+        }
+        for (kind, challenge) in remote {
+            let (name, token) = (challenge.name.as_str(), challenge.token());
+            match kind {
+                ChallengeType::Http01 if !challenges.responses.contains_key(token) => {
+                    challenges.answer_by_http(challenge);
+                    challenges.hosts.insert(token.into(), name.into());
+                }
+                // It replaces this cluster's proof for the name, because its order goes first.
+                ChallengeType::TlsAlpn01 => {
+                    if let Err(error) = challenges.answer_by_tls(challenge, known) {
+                        tracing::error!(
+                            name,
+                            error,
+                            "cannot prepare another location's tls-alpn-01 challenge response"
+                        );
+                    }
+                }
+                ChallengeType::Http01 | ChallengeType::Dns01 => {}
             }
         }
         challenges
@@ -162,19 +200,25 @@ fn validating_config(challenge: &Challenge) -> Result<ServerConfig, String> {
 pub(crate) struct ChallengeStore {
     /// The issuances that they were built from.
     issuances: Issuances,
+    remote: RemoteChallenges,
     current: Arc<Challenges>,
     /// Incremented on each change, starting from 0.
     version: u64,
 }
 
 impl ChallengeStore {
+    /// Sets the challenges of other locations, and makes the next update rebuild the responses.
+    pub(crate) fn set_remote(&mut self, remote: RemoteChallenges) {
+        (self.remote, self.issuances) = (remote, Issuances::default());
+    }
+
     /// Applies the orders in `state`. Returns whether the responses have changed.
     pub(crate) fn update(&mut self, state: &State) -> bool {
         if Arc::ptr_eq(&self.issuances, &state.issuances) {
             return false;
         }
         self.issuances = Arc::clone(&state.issuances);
-        let present = Challenges::new(state, &self.current);
+        let present = Challenges::new(state, &self.remote, &self.current);
         let is_new = !present.is_same_as(&self.current);
         if is_new {
             self.current = Arc::new(present);
@@ -197,6 +241,7 @@ impl ChallengeStore {
 impl Challenges {
     fn is_same_as(&self, other: &Self) -> bool {
         self.responses == other.responses
+            && self.hosts == other.hosts
             && self.validations.len() == other.validations.len()
             && self.validations.iter().all(|(name, own)| {
                 let known = other.validations.get(name);

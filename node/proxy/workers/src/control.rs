@@ -15,6 +15,7 @@ use ballast_clock::now_ms;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::status::ListenerStatus;
 use ballast_model::{Message, Snapshot, Transport};
+use ballast_virtual_servers::challenges::RemoteChallenges;
 use ballast_virtual_servers::compile::Compiler;
 use ballast_virtual_servers::{
     CertificateMap, GroupId, PressureLevel, ProviderMap, VirtualServerSlot,
@@ -143,6 +144,11 @@ impl Control {
         for worker in &self.workers {
             send(worker, Command::EndGroups(Arc::clone(&groups))).await;
         }
+    }
+
+    /// Sets the ACME challenges of other locations, for the next call of [`Self::apply`].
+    pub(crate) fn set_remote_challenges(&mut self, challenges: RemoteChallenges) {
+        self.compiler.set_remote_challenges(challenges);
     }
 
     /// Takes in what is seen of members.

@@ -25,7 +25,7 @@ const KINDS: &[(&str, &str)] = &[
     ("TrafficGroup", "Traffic group"),
     ("BgpPeer", "BGP peer"),
     ("DnsZone", "DNS zone"),
-    ("GlobalSite", "Global site"),
+    ("GlobalSite", "Location (global site)"),
     ("GlobalName", "Global name"),
     ("Mesh", "Mesh"),
     ("MeshService", "Mesh service"),

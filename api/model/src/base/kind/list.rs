@@ -45,7 +45,7 @@ macro_rules! for_each_kind {
                 since: OPERATIONS,
                 declared: [160, "DNS zones. Omitted when empty, for compatibility with older clients."],
             }
-            /// A DNS name that resolves to the best healthy site.
+            /// A DNS name that resolves to the best healthy location.
             GlobalName(global_name::GlobalNameSpec) {
                 names: [global_names, "global-name", "global-names"],
                 since: OPERATIONS,
@@ -55,7 +55,7 @@ macro_rules! for_each_kind {
             GlobalSite(global_site::GlobalSiteSpec) {
                 names: [global_sites, "global-site", "global-sites"],
                 since: OPERATIONS,
-                declared: [170, "Global sites. Omitted when empty, for compatibility with older clients."],
+                declared: [170, "Locations. Omitted when empty, for compatibility with older clients."],
             }
             /// An OIDC provider or LDAP directory for single sign-on (SSO).
             IdentityProvider(identity_provider::IdentityProviderSpec) {

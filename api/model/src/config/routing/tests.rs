@@ -86,6 +86,48 @@ fn mistakes_are_refused_at_the_field_that_has_them() {
 }
 
 #[test]
+fn records_that_dns_cannot_serve_are_refused() {
+    let with = |records: &[(&str, &str, &str)]| {
+        let records =
+            records.iter().map(|it| json!({ "domain": it.0, "type": it.1, "value": it.2 }));
+        let spec = json!({
+            "domain": "g.test", "addresses": ["192.0.2.53"], "records": records.collect::<Value>(),
+            "name_servers": [{ "host": "ns.g.test", "addresses": ["192.0.2.53"] }],
+        });
+        put(Kind::DnsZone, "z", &spec)
+    };
+    let config = testing::config([
+        put(Kind::Pool, "p", &json!({ "members": [] })),
+        put(Kind::GlobalSite, "cloud", &json!({})),
+        with(&[("Docs.g.test.", "CNAME", "Other.test."), ("www.g.test", "caa", "0 issue \";\"")]),
+        global_name("www", "www.g.test", "failover"),
+    ]);
+    let text = ("a.g.test", "txt", "text");
+    for (edit, expected) in [
+        (with(&[("@", "txt", "text")]), "/0/domain"),
+        (with(&[("a.*.g.test", "txt", "text")]), "/0/domain"),
+        (with(&[("a.g.test", "txt", "\"text\"")]), "/0/value"),
+        (with(&[text, text]), "/1/value"),
+        (with(&[("g.test", "caa", "issue ca.test")]), "/0/value"),
+        (with(&[("g.test", "caa", "0 issue \"ca.test")]), "/0/value"),
+        (with(&[("g.test", "cname", "other.test")]), "/0/domain"),
+        (with(&[("ns.g.test", "cname", "other.test")]), "/0/domain"),
+        (with(&[("www.g.test", "cname", "other.test")]), "/0/domain"),
+        (with(&[text, ("a.g.test", "cname", "other.test")]), "/1/domain"),
+        (with(&[("a.g.test", "cname", "a.g.test")]), "/0/value"),
+        (with(&[("a.g.test", "cname", "www")]), "/0/value"),
+        (with(&[("a.g.test", "cname", "192.0.2.1")]), "/0/value"),
+        (global_name("docs", "docs.g.test", "failover"), "/spec/domain"),
+    ] {
+        let edits = [edit];
+        let Err(Rejection::Invalid { errors }) = config.edited(&edits, 2, 2) else {
+            panic!("accepted: {edits:?}")
+        };
+        assert!(errors.len() == 1 && errors[0].pointer.ends_with(expected), "{errors:?}");
+    }
+}
+
+#[test]
 fn too_many_global_names_are_refused_before_they_are_compared() {
     let config = testing::config([
         put(Kind::Pool, "p", &json!({ "members": [] })),

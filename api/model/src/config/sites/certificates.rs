@@ -9,7 +9,7 @@ use crate::base::kind::Kind;
 use crate::base::limits::{LABEL_MAX_COUNT, NAME_MAX_CHARS};
 use crate::base::message::Message;
 use crate::base::resource::{Draft, Labels, ResourceRef, Spec};
-use crate::base::validate::{FieldErrors, StaticMessage};
+use crate::base::validate::FieldErrors;
 use crate::config::edits::{Edit, EditAction};
 use crate::config::table::Stamp;
 use crate::config::{AnyDraft, Config};
@@ -106,7 +106,7 @@ impl Config {
         let Some(account) = self.acme_accounts.get(&acme.account) else { return };
         for (i, name) in draft.spec.domains.iter().enumerate().filter(|it| it.1 != site::ANY_DOMAIN)
         {
-            if let Some(why) = account.spec.challenge.name_error(name).map(StaticMessage::message) {
+            if let Some(why) = self.acme_name_error(&account.spec, name) {
                 errors.at(&format!("/spec/domains/{i}"), "not_allowed", || {
                     message!(
                         "certificate.name_not_validatable",

@@ -41,7 +41,7 @@ impl State {
     }
 
     /// When a task is due, in ms since the Unix epoch. 0 means immediately.
-    pub(crate) fn issuance_due_at_ms(&self, task: &IssuanceTask<'_>, now_ms: u64) -> u64 {
+    pub fn issuance_due_at_ms(&self, task: &IssuanceTask<'_>, now_ms: u64) -> u64 {
         let nothing = Issuance::default();
         let issuance = self.issuances.get(&task.certificate.name).unwrap_or(&nothing);
         issuance.due_at_ms(task, now_ms)

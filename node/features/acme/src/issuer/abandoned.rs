@@ -37,7 +37,9 @@ impl OpenOrders {
             }
         }
         for task in state.orders().filter_map(|(name, _)| state.issuance_task(name)) {
-            if let Some(records) = task.order.and_then(|order| Records::of(&task, order)) {
+            if let Some(records) =
+                task.order.and_then(|order| Records::of(&state.config, &task, order))
+            {
                 open.entry(task.certificate.name.clone()).or_insert((task.wanted, records));
             }
         }

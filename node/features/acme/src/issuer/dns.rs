@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use ballast_model::issuance::{Challenge, IssuanceTask, Order};
-use ballast_model::{ChallengeType, Message, message};
+use ballast_model::{ChallengeType, Config, Message, message};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tokio::io::AsyncReadExt;
@@ -47,10 +47,14 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// The records that `order` needs, or `None` if it needs none.
-    pub(super) fn of(task: &IssuanceTask<'_>, order: &Order) -> Option<Self> {
-        let provider = Self::provider_of(task).filter(|_| !order.challenges.is_empty())?;
-        Some(Self { provider: provider.clone(), challenges: order.challenges.clone() })
+    /// The records that `order` needs at a DNS provider, or `None` if it needs none.
+    pub(super) fn of(config: &Config, task: &IssuanceTask<'_>, order: &Order) -> Option<Self> {
+        let mut challenges = order.challenges.clone();
+        challenges.retain(|it| {
+            !(task.account.spec.use_dns_zones && config.serves_dns_challenge(&it.name))
+        });
+        let provider = Self::provider_of(task).filter(|_| !challenges.is_empty())?;
+        Some(Self { provider: provider.clone(), challenges })
     }
 
     /// The provider of the task's account, if that uses dns-01.

@@ -22,8 +22,8 @@ use super::authority::CaClient;
 use super::dns::Records;
 use super::fault::{Fault, about, is_transient_problem, is_unknown_order, kind, problem_message};
 use super::{
-    COOLDOWN_AFTER_CHANGE, COOLDOWN_AFTER_UNRECORDED_FAILURE, Context, account, note, preflight,
-    request, secrets,
+    COOLDOWN_AFTER_CHANGE, COOLDOWN_AFTER_UNRECORDED_FAILURE, Context, account, locations, note,
+    preflight, request, secrets,
 };
 
 /// How long to wait for all nodes to apply the challenges. Validation then starts without the nodes that are late.
@@ -55,7 +55,7 @@ impl Job {
             certificate: task.certificate.name.clone(),
             known_order_url: task.known_order_url.map(str::to_owned),
             index: snapshot.index,
-            records: task.order.and_then(|order| Records::of(task, order)),
+            records: task.order.and_then(|order| Records::of(&snapshot.state.config, task, order)),
         }
     }
 
@@ -165,17 +165,18 @@ impl Job {
         }
         let mut order = ordered(account, snapshot, task).await?;
         let challenge = task.account.spec.challenge;
+        let challenges = open_challenges(&mut order, challenge).await?;
         let known = Order {
             url: order.url().to_owned(),
             ordered: task.wanted.clone(),
             begun_at_ms: now_ms(),
             challenge,
-            challenges: open_challenges(&mut order, challenge).await?,
+            challenges,
             private_key_sealed: None,
         };
         tracing::info!(certificate = self.certificate, url = known.url, "ordered a certificate");
         self.note(IssuanceStep::Order(Box::new(known.clone()))).await?;
-        self.records = Records::of(task, &known);
+        self.records = Records::of(&snapshot.state.config, task, &known);
         Ok((order, known))
     }
 
@@ -187,10 +188,11 @@ impl Job {
         task: &IssuanceTask<'_>,
     ) -> Result<(), Fault> {
         self.present(task).await.map_err(Fault::Interrupted)?;
+        let undelivered = locations::until_delivered(&self.context, known).await;
         let looked = validate_challenges(order, known.challenge).await;
         looked.map_err(|fault| {
             let snapshot = self.context.store.snapshot();
-            match (fault, preflight::hint(&snapshot.state.config, known)) {
+            match (fault, preflight::hint(&snapshot.state.config, known).or(undelivered)) {
                 (Fault::Refused(why), Some(hint)) => {
                     Fault::Refused(message!("acme.with_hint", "{why}. {hint}", why, hint))
                 }

@@ -32,6 +32,7 @@ pub(super) fn reason(
                  create one, or use http-01"
             ))
         }
+        ChallengeType::Dns01 if account.use_dns_zones && account.dns.is_none() => None,
         ChallengeType::Dns01 => {
             let hook = account.dns.as_ref().map_or("", |dns| dns.hook.as_str());
             let is_known =

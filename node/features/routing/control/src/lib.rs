@@ -6,6 +6,7 @@ mod api;
 mod metrics;
 mod problems;
 mod task;
+mod warnings;
 
 use ballast_api::Feature;
 use ballast_api::base::failure::Answer;
@@ -14,6 +15,7 @@ use ballast_api::context::feature::{ObservedField, Problems, Selector};
 use ballast_api::context::route::Route;
 use ballast_model::bgp::BgpStatus;
 use ballast_model::gslb::{DnsExplainRequest, DnsExplanation, GslbStatus};
+use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State};
 use ballast_telemetry::Metrics;
@@ -58,6 +60,10 @@ impl Feature for GlobalRouting {
         })
     }
 
+    fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+        warnings::unshared_challenges(config, is_edited)
+    }
+
     fn report(&self, status: &mut NodeStatus) {
         if let Some(task) = &self.task {
             (status.bgp, status.gslb) = (task.bgp_status(), task.gslb.status());
@@ -75,6 +81,9 @@ impl Feature for GlobalRouting {
         if let Some(GslbStatus { zones, sites, names, rejected_total }) = &mut status.gslb {
             zones.retain(|it| sees(Kind::DnsZone, &it.zone));
             sites.retain(|it| sees(Kind::GlobalSite, &it.site));
+            for site in sites {
+                site.differences.retain(|it| sees(it.kind, &it.name));
+            }
             names.retain(|it| sees(Kind::GlobalName, &it.name));
             rejected_total.clear();
         }

@@ -114,6 +114,13 @@ fn write_gslb(metrics: &mut Metrics, gslb: &GslbStatus) {
         "name",
         gslb.names.iter().map(|it| (&it.name, it.fallback_total))
     );
+    let compared = gslb.sites.iter().filter(|it| it.compared);
+    by_label!(
+        metrics,
+        GSLB_SITE_DIFFERENCES,
+        "site",
+        compared.map(|it| (&it.site, it.differences.iter().filter(|it| it.overdue).count() as u64))
+    );
     let targets =
         || gslb.names.iter().flat_map(|name| name.targets.iter().map(move |target| (name, target)));
     let mut family = metrics.family(families::GSLB_TARGET_UP);

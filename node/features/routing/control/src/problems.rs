@@ -18,7 +18,13 @@ pub(crate) fn problems(
         .filter_map(|it| it.status.as_ref())
         .filter(|it| it.role == NodeRole::Traffic);
     let nodes: Vec<_> = nodes.collect();
-    let all = [routes(config, &nodes), sessions(&nodes), global(&nodes), geoip(config, &nodes)];
+    let all = [
+        routes(config, &nodes),
+        sessions(&nodes),
+        global(&nodes),
+        differences(&nodes),
+        geoip(config, &nodes),
+    ];
     all.into_iter()
         .flatten()
         .map(Diagnostic::from)
@@ -119,6 +125,19 @@ fn global(nodes: &[&NodeStatus]) -> Vec<RoutingProblem> {
         RoutingProblem::TargetDown { name: name.clone(), site: site.clone(), nodes, state }
     }));
     problems
+}
+
+fn differences(nodes: &[&NodeStatus]) -> Vec<RoutingProblem> {
+    let sites = nodes.iter().flat_map(|node| &node.gslb).flat_map(|it| &it.sites);
+    let found = sites.flat_map(|site| {
+        let overdue = site.differences.iter().filter(|it| it.overdue);
+        overdue.map(|it| ((it.kind, &it.name, &site.site), it.state))
+    });
+    let found: BTreeMap<_, _> = found.collect();
+    let problems = found.into_iter().map(|((kind, name, site), state)| {
+        RoutingProblem::ConfigurationDiffers { kind, name: name.clone(), site: site.clone(), state }
+    });
+    problems.collect()
 }
 
 fn geoip(config: &Config, nodes: &[&NodeStatus]) -> Vec<RoutingProblem> {

@@ -17,6 +17,7 @@ use ballast_clock::now_ms;
 use ballast_gslb::{Credentials, Gslb, GslbOptions, GslbView};
 use ballast_ha::Ha;
 use ballast_model::bgp::{BgpStatus, RouteState};
+use ballast_model::gslb::ChallengeDelivery;
 use ballast_raft_store::Identity;
 use ballastd_config::NodeConfig;
 use ballastd_traffic::Traffic;
@@ -98,6 +99,11 @@ impl Routing {
         let routing = Self { commands, bgp: Arc::clone(&task.bgp), gslb: task.gslb.view() };
         tasks.spawn_finite("BGP and global load balancing", |stop| task.run(receiver, stop));
         Ok(routing)
+    }
+
+    /// How far the challenges of an ACME order have spread to the locations.
+    pub fn challenge_delivery(&self, order_url: &str) -> ChallengeDelivery {
+        self.gslb.challenge_delivery(order_url)
     }
 
     pub(crate) fn bgp_status(&self) -> Option<BgpStatus> {
@@ -193,7 +199,8 @@ impl Task {
             self.serving.observe();
         }
         let pools = Arc::clone(&self.traffic.plane.pools().borrow());
-        self.gslb.update(config, &pools, self.serving.is_ready(), now_ms());
+        let regions = self.traffic.declared_regions.load_full();
+        self.gslb.update(&snapshot, &regions, &pools, self.serving.is_ready(), now_ms());
         if !self.awaits_predecessor {
             self.announcer
                 .update(&snapshot, &self.serving, &self.gslb, self.serving.ha.is_stale())

@@ -14,6 +14,8 @@ use hickory_proto::rr::{Name, RData, Record};
 use rustc_hash::FxHashMap;
 
 use crate::health::TargetHealth;
+use crate::records::Records;
+use crate::subnet::unroutable_part;
 
 /// The TTL of NS, SOA and name server address records.
 pub(crate) const ZONE_TTL_S: u32 = 3_600;
@@ -25,13 +27,23 @@ pub struct Catalog {
     pub(crate) names: BTreeMap<String, Arc<GlobalName>>,
     /// Every existing domain, including empty non-terminals, by [`key`].
     pub(crate) nodes: FxHashMap<Box<[u8]>, Node>,
+    pub(crate) records: Records,
+    /// The TXT records of open dns-01 orders.
+    pub(crate) challenges: Arc<ArcSwap<Records>>,
     pub(crate) geoip: Arc<Geoip>,
     pub(crate) rejected: Arc<Rejected>,
-    regions: BTreeMap<String, (Arc<Resource<RegionSpec>>, CompiledRegion)>,
+    regions: BTreeMap<String, (Arc<Resource<RegionSpec>>, Region)>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Region {
+    pub(crate) all: CompiledRegion,
+    pub(crate) unroutable: CompiledRegion,
 }
 
 pub(crate) struct Zone {
     pub(crate) resource: Arc<Resource<DnsZoneSpec>>,
+    pub(crate) serial: u32,
     pub(crate) soa: Record,
     pub(crate) name_servers: Vec<Record>,
     pub(crate) glue: Vec<Record>,
@@ -60,7 +72,7 @@ pub(crate) struct GlobalName {
 
 pub(crate) struct Target {
     pub(crate) location: Option<Location>,
-    pub(crate) regions: Vec<CompiledRegion>,
+    pub(crate) regions: Vec<Region>,
     /// The same on every node of every site, so that they all assign a sticky client alike.
     pub(crate) seed: u64,
     pub(crate) responses: Arc<WindowedCounter>,
@@ -98,15 +110,27 @@ impl Catalog {
     /// The catalog of `config`, with the counters of this one.
     #[must_use]
     pub fn compile(&self, config: &Config) -> Self {
-        let mut next =
-            Self { rejected: Arc::clone(&self.rejected), ..Self::new(Arc::clone(&self.geoip)) };
+        self.compile_with(config, &BTreeMap::new())
+    }
+
+    /// Like [`Self::compile`], with the SOA serial of each zone.
+    pub(crate) fn compile_with(&self, config: &Config, serials: &BTreeMap<String, u32>) -> Self {
+        let mut next = Self {
+            challenges: Arc::clone(&self.challenges),
+            rejected: Arc::clone(&self.rejected),
+            ..Self::new(Arc::clone(&self.geoip))
+        };
         for resource in config.dns_zones.iter().filter(|it| it.spec.enabled) {
             let before = self.zones.iter().find(|it| it.resource.uid == resource.uid);
-            let Some(zone) = Zone::new(resource, before.map(|it| Arc::clone(&it.responses))) else {
+            let serial = serials.get(&resource.name).copied().unwrap_or(1);
+            let Some(zone) =
+                Zone::new(resource, serial, before.map(|it| Arc::clone(&it.responses)))
+            else {
                 continue;
             };
             let index = next.zones.len();
             next.zones.push(zone);
+            resource.spec.records.iter().for_each(|it| next.records.insert(it));
             next.node(index, &resource.spec.domain).is_apex = true;
             for server in resource.spec.name_servers.iter().filter(|it| !it.addresses.is_empty()) {
                 next.node(index, &server.host).addresses.clone_from(&server.addresses);
@@ -186,14 +210,15 @@ impl Catalog {
         }
     }
 
-    fn region(&mut self, before: &Self, resource: &Arc<Resource<RegionSpec>>) -> CompiledRegion {
+    fn region(&mut self, before: &Self, resource: &Arc<Resource<RegionSpec>>) -> Region {
         let entry = self.regions.entry(resource.name.clone()).or_insert_with(|| {
             let known =
                 before.regions.get(&resource.name).filter(|it| Arc::ptr_eq(&it.0, resource));
             // The leader removes expired networks from the resource, which recompiles it.
-            known
-                .cloned()
-                .unwrap_or_else(|| (Arc::clone(resource), CompiledRegion::new(&resource.spec, 0)))
+            known.cloned().unwrap_or_else(|| {
+                let all = CompiledRegion::new(&resource.spec, 0);
+                (Arc::clone(resource), Region { all, unroutable: unroutable_part(&resource.spec) })
+            })
         });
         entry.1.clone()
     }
@@ -202,6 +227,7 @@ impl Catalog {
 impl Zone {
     fn new(
         resource: &Arc<Resource<DnsZoneSpec>>,
+        serial: u32,
         responses: Option<Arc<Responses>>,
     ) -> Option<Self> {
         let spec = &resource.spec;
@@ -213,11 +239,10 @@ impl Zone {
         let contact =
             Name::from_labels([user].into_iter().chain(domain.split('.')).map(str::as_bytes));
         let primary = name(&spec.name_servers.first()?.host)?;
-        // There are no zone transfers, so the serial is constant, and equal at all sites.
         let soa = SOA::new(
             primary,
             contact.unwrap_or_else(|_| apex.clone()),
-            1,
+            serial,
             7_200,
             900,
             1_209_600,
@@ -236,6 +261,7 @@ impl Zone {
         }
         Some(Self {
             resource: Arc::clone(resource),
+            serial,
             // RFC 2308 §3: its TTL is the time for which negative responses are cached.
             soa: Record::from_rdata(apex, spec.negative_ttl_s, RData::SOA(soa)),
             name_servers,
@@ -266,4 +292,9 @@ pub(crate) fn key<'a>(labels: impl Iterator<Item = &'a [u8]>) -> smallvec::Small
     // Lengths are below 64, and so below the letters.
     key.make_ascii_lowercase();
     key
+}
+
+/// A key, followed by the keys of its parents.
+pub(crate) fn suffixes(key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::successors(Some(key), |rest| rest.get(1 + usize::from(*rest.first()?)..))
 }

@@ -13,14 +13,18 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod challenges;
+mod digest;
 mod health;
 mod link;
 mod listen;
 mod plane;
 mod rate_limit;
+mod records;
 mod respond;
 mod rtt;
 mod select;
+mod subnet;
 #[cfg(test)]
 mod testing;
 

@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! client ── Request: virtual servers of interest ──► server      JSON after a four-byte length,
-//!        ◄─ Report: health, load, round-trip times ─             twice a second
+//!        ◄─ Report: health, load, round-trip times,              twice a second
+//!           digests and ACME orders ────────────────
 //! ```
-//! Invariant: a site is trusted by the fingerprint of its CA, and can only read this state. Unknown fields are ignored, so
-//! sites can run different versions.
+//! Invariant: a site is trusted by the fingerprint of its CA, and cannot change the configuration. Unknown fields are
+//! ignored, so sites can run different versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,12 +14,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ballast_model::ChallengeType;
+use ballast_model::issuance::Challenge;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::challenges::OrderReport;
+use crate::digest::Digests;
 
 mod client;
+mod pages;
 mod server;
 
 pub(crate) use client::{Link, LinkSettings};
@@ -40,6 +48,13 @@ pub trait LocalNode: Send + Sync + 'static {
 
     /// Turns the sampling of handshakes on or off, and returns the clients and round-trip times in µs since the last call.
     fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)>;
+
+    /// Has the data plane respond to these ACME challenges of other locations. The channel completes once it does, and
+    /// closes if the call must be repeated.
+    fn serve_challenges(
+        &self,
+        challenges: Vec<(ChallengeType, Challenge)>,
+    ) -> oneshot::Receiver<()>;
 }
 
 /// The node's certificate for mTLS.
@@ -56,6 +71,11 @@ pub struct Credentials {
 pub(crate) struct Request {
     pub(crate) virtual_servers: BTreeSet<String>,
     pub(crate) wants_rtts: bool,
+    /// Asks for the digests of the resources after this key.
+    pub(crate) digests_after: Option<String>,
+    /// This cluster's digests. Those of a location with the same total need not be fetched.
+    #[serde(skip)]
+    pub(crate) own_digests: Arc<Digests>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -68,6 +88,9 @@ pub(crate) struct Report {
     pub(crate) connections: u64,
     pub(crate) drained: bool,
     rtts: Vec<(u64, u32)>,
+    /// Older versions report neither digests nor orders.
+    digests: Option<pages::Page>,
+    orders: Option<OrderReport>,
 }
 
 impl Credentials {

@@ -10,13 +10,16 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use ballast_balance::PoolMap;
 use ballast_geoip::Geoip;
+use ballast_model::config::Table;
 use ballast_model::gslb::{
-    DnsExplainRequest, DnsExplanation, DnsZoneStatus, GlobalNameStatus, GlobalSiteStatus,
-    GlobalTargetStatus, GslbStatus, SiteLink,
+    ChallengeDelivery, DnsExplainRequest, DnsExplanation, DnsZoneStatus, GlobalNameStatus,
+    GlobalSiteStatus, GlobalTargetStatus, GslbStatus, SiteLink,
 };
-use ballast_model::{Config, GlobalMethod, GlobalSiteSpec, NodeRole};
+use ballast_model::{Config, GlobalMethod, GlobalSiteSpec, NodeRole, RegionSpec, Snapshot};
 
 use crate::catalog::{Catalog, GlobalName, Zone};
+use crate::challenges::Exchange;
+use crate::digest::{Content, hash};
 use crate::health::{SiteView, TargetHealth};
 use crate::link::{Credentials, Link, LinkSettings, LocalNode, Reporter, Request, Server};
 use crate::listen::{Inherited, Listener};
@@ -46,6 +49,10 @@ pub struct Gslb {
     options: GslbOptions,
     reporter: Arc<Reporter>,
     config: Config,
+    /// The tables that `content` was computed from. Unlike in `config`, the regions are as declared.
+    declared: Config,
+    content: Content,
+    exchange: Exchange,
     view: GslbView,
     links: BTreeMap<String, Link>,
     server: Option<Server>,
@@ -70,6 +77,8 @@ pub struct GslbView {
 struct Observed {
     sites: Vec<GlobalSiteStatus>,
     listener_errors: BTreeMap<SocketAddr, String>,
+    /// By the ID of the order.
+    deliveries: BTreeMap<u64, ChallengeDelivery>,
 }
 
 impl Gslb {
@@ -80,6 +89,9 @@ impl Gslb {
             reporter: Arc::new(Reporter::new(node, options.node_id)),
             options,
             config: Config::default(),
+            declared: Config::default(),
+            content: Content::default(),
+            exchange: Exchange::default(),
             view: GslbView { catalog, observed: Arc::default() },
             links: BTreeMap::new(),
             server: None,
@@ -108,9 +120,18 @@ impl Gslb {
     }
 
     /// Follows the configuration and the health of the sites. `is_ready` says that the first probes are done. Needs a tokio
-    /// runtime.
-    pub fn update(&mut self, config: &Config, pools: &PoolMap, is_ready: bool, now_ms: u64) {
-        let catalog = match self.is_changed(config) {
+    /// runtime. The regions in `snapshot` are resolved to networks, and `declared_regions` are not.
+    pub fn update(
+        &mut self,
+        snapshot: &Snapshot,
+        declared_regions: &Table<RegionSpec>,
+        pools: &PoolMap,
+        is_ready: bool,
+        now_ms: u64,
+    ) {
+        let config = &snapshot.state.config;
+        let catalog = match self.update_content(config, declared_regions) || self.is_changed(config)
+        {
             true => self.configure(config),
             false => self.view.catalog.load_full(),
         };
@@ -146,7 +167,8 @@ impl Gslb {
             unused.0.clear();
         }
         let sites = sites.into_values().map(|it| it.status).collect();
-        self.view.observed.store(Arc::new(Observed { sites, listener_errors }));
+        let deliveries = self.share_orders(snapshot, now_ms);
+        self.view.observed.store(Arc::new(Observed { sites, listener_errors, deliveries }));
     }
 
     /// Takes the sockets of the previous process. The next update uses them.
@@ -179,6 +201,65 @@ impl Gslb {
             .collect()
     }
 
+    /// Returns whether a digest has changed.
+    fn update_content(&mut self, config: &Config, regions: &Table<RegionSpec>) -> bool {
+        let known = &self.declared;
+        let is_same = !self.is_changed(config)
+            && known.regions.is_same(regions)
+            && known.pools.is_same(&config.pools)
+            && known.monitors.is_same(&config.monitors);
+        if is_same || !(Self::is_used(config) || Self::is_used(known)) {
+            return false;
+        }
+        let Config { dns_zones, global_names, global_sites, pools, monitors, .. } = config.clone();
+        self.declared = Config {
+            dns_zones,
+            global_names,
+            global_sites,
+            pools,
+            monitors,
+            regions: regions.clone(),
+            ..Config::default()
+        };
+        self.content = self.content.updated(&self.declared);
+        let digests = &self.content.digests;
+        self.reporter.digests.swap(Arc::clone(digests)).total != digests.total
+    }
+
+    /// Responds to the ACME challenges of all locations, and returns how far this cluster's have spread.
+    fn share_orders(
+        &mut self,
+        snapshot: &Snapshot,
+        now_ms: u64,
+    ) -> BTreeMap<u64, ChallengeDelivery> {
+        let others = self.config.global_sites.iter().filter(|it| !self.is_local(&it.spec));
+        let remote =
+            others.filter_map(|it| self.links.get(&it.name)).flat_map(Link::orders).collect();
+        let catalog = self.view.catalog.load();
+        let mut report = self.exchange.update(
+            (snapshot, now_ms),
+            remote,
+            &*self.reporter.node,
+            &catalog.challenges,
+        );
+        // The CA cannot resolve a global name before the responder listens.
+        report.served.retain(|_, _| self.is_warm);
+        let deliveries = report.open.iter().map(|order| {
+            let mut delivery = ChallengeDelivery {
+                is_served: report.served.contains_key(&order.id),
+                is_queued: self.exchange.is_queued(order.id),
+                ..ChallengeDelivery::default()
+            };
+            self.links
+                .iter()
+                .for_each(|(site, link)| link.check_delivery(site, order.id, &mut delivery));
+            (order.id, delivery)
+        });
+        let deliveries = deliveries.collect();
+        self.reporter.orders.store(Arc::new(report));
+        deliveries
+    }
+
     fn is_changed(&self, config: &Config) -> bool {
         let known = &self.config;
         !(known.dns_zones.is_same(&config.dns_zones)
@@ -199,7 +280,8 @@ impl Gslb {
                 Some(link) if link.settings == settings => link,
                 previous => Link::start(settings, &self.options.credentials, previous.as_ref()),
             };
-            let mut request = Request::default();
+            let mut request =
+                Request { own_digests: Arc::clone(&self.content.digests), ..Request::default() };
             for name in config.global_names.iter() {
                 let Some(target) = name.spec.targets.iter().find(|it| it.site == site.name) else {
                     continue;
@@ -213,7 +295,7 @@ impl Gslb {
         let is_drained =
             config.global_sites.iter().any(|it| self.is_local(&it.spec) && it.spec.drained);
         self.reporter.is_drained.store(is_drained, Relaxed);
-        let catalog = self.view.catalog.load().compile(config);
+        let catalog = self.view.catalog.load().compile_with(config, &self.content.serials);
         self.wanted_listeners = catalog.listeners();
         Arc::new(catalog)
     }
@@ -248,7 +330,11 @@ impl Gslb {
                 self.links.get_mut(&site.name).map(|it| it.view(&site.spec)).unwrap_or_default();
             view.status.site.clone_from(&site.name);
             view.status.drained |= site.spec.drained;
-            if self.is_local(&site.spec) && view.status.link == SiteLink::Connected {
+            let is_local = self.is_local(&site.spec);
+            if let Some(link) = self.links.get_mut(&site.name).filter(|_| !is_local) {
+                link.compare(&self.content.digests, &mut view.status);
+            }
+            if is_local && view.status.link == SiteLink::Connected {
                 view.status.link = SiteLink::Local;
             }
             views.insert(site.name.clone(), view);
@@ -312,7 +398,7 @@ fn log_changes(name: &GlobalName, before: &[TargetHealth]) {
     for ((old, new), target) in before.iter().zip(health.iter()).zip(targets) {
         if old.state != new.state {
             let (name, site, state) = (&name.resource.name, &target.site, new.state.as_str());
-            tracing::info!(name, site, state, "the state of a global name's site changed");
+            tracing::info!(name, site, state, "the state of a global name's location changed");
         }
     }
 }
@@ -335,6 +421,11 @@ impl GslbView {
         })
     }
 
+    /// How far the challenges of one of this cluster's ACME orders have spread.
+    pub fn challenge_delivery(&self, order_url: &str) -> ChallengeDelivery {
+        self.observed.load().deliveries.get(&hash(order_url)).cloned().unwrap_or_default()
+    }
+
     /// What this node would respond for a global name, without counting it. None if it does not know the name.
     pub fn explain(&self, name: &str, request: &DnsExplainRequest) -> Option<DnsExplanation> {
         let catalog = self.catalog.load();
@@ -352,6 +443,7 @@ fn zone_status(zone: &Zone, observed: &Observed) -> DnsZoneStatus {
         |address: &IpAddr| observed.listener_errors.get(&SocketAddr::new(*address, spec.port));
     DnsZoneStatus {
         zone: zone.resource.name.clone(),
+        serial: Some(zone.serial),
         error: spec.addresses.iter().find_map(error).cloned(),
         responses_total: counts([
             ("answer", &responses.answer),

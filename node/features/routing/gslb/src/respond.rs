@@ -6,13 +6,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use ballast_model::Cidr;
+use ballast_model::limits::DNS_ALIAS_MAX_COUNT;
 use hickory_proto::op::{Edns, Message, Metadata, OpCode, ResponseCode, emit_message_parts};
 use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsCode, EdnsOption};
-use hickory_proto::rr::{DNSClass, RData, Record, RecordType};
+use hickory_proto::rr::{DNSClass, Record, RecordType};
 use hickory_proto::serialize::binary::BinEncoder;
 use smallvec::SmallVec;
 
-use crate::catalog::{Catalog, GlobalName, Node, ZONE_TTL_S, Zone, key};
+use crate::catalog::{Catalog, GlobalName, Zone};
+
+mod domain;
 
 const HEADER_BYTES: usize = 12;
 const RESPONSE_BIT: u8 = 0x80;
@@ -89,10 +92,9 @@ impl Catalog {
             Ok(()) if query.is_limited => response.metadata.truncation = true,
             Ok(()) => {
                 // RFC 7871 §7.1.2: a source prefix of 0 hides the client.
-                let client = subnet
-                    .filter(|it| it.source_prefix() > 0)
-                    .map_or(query.source, ClientSubnet::addr);
-                self.look_up(&request, query, client.to_canonical(), &mut response);
+                let subnet =
+                    subnet.filter(|it| it.source_prefix() > 0).map(|it| it.addr().to_canonical());
+                self.look_up(&request, query, subnet, &mut response);
             }
         }
         encode(&request, response, query.is_udp, output);
@@ -102,72 +104,63 @@ impl Catalog {
         &'a self,
         request: &Message,
         query: &Query<'_>,
-        client: IpAddr,
+        subnet: Option<IpAddr>,
         response: &mut Response<'a>,
     ) {
         let question = &request.queries[0];
         let is_supported = question.query_class == DNSClass::IN
             && !matches!(question.query_type, RecordType::AXFR | RecordType::IXFR);
-        let found = self.closest(&key(question.name.iter())).filter(|(node, _)| {
-            let spec = &self.zones[node.zone].resource.spec;
+        let challenges = self.challenges.load();
+        let found = self.find(&question.name, &challenges).filter(|it| {
+            let spec = &self.zones[it.node.zone].resource.spec;
             is_supported
                 && spec.port == query.listener.port()
                 && spec.addresses.contains(&query.listener.ip())
         });
-        let Some((node, is_exact)) = found else {
+        let Some(mut domain) = found else {
             response.metadata.response_code = ResponseCode::Refused;
             return count(&self.rejected.refused);
         };
-        let zone = &self.zones[node.zone];
-        let name = if is_exact { &node.name } else { &node.wildcard };
-        // RFC 8482 §4.1: ANY gets a single record set.
-        let kind = match question.query_type {
-            RecordType::ANY if is_exact && node.is_apex => RecordType::SOA,
-            RecordType::ANY => RecordType::A,
-            kind => kind,
-        };
-        let record = |ttl_s, address: IpAddr| {
-            Record::from_rdata(question.name.clone(), ttl_s, RData::from(address))
-        };
-        let ipv6 = kind == RecordType::AAAA;
-        match (kind, name) {
-            (RecordType::A | RecordType::AAAA, Some(name)) => {
-                let Some(addresses) = self.select(name, client, ipv6, query.random) else {
+        let zone = &self.zones[domain.node.zone];
+        // RFC 1034 §4.3.2: aliases are followed within the zone, and the resolver follows the rest.
+        while let Some((entry, target)) = domain.alias() {
+            response.answers.push(domain.record(entry.ttl_s, entry.data.clone()));
+            let is_followed = !matches!(question.query_type, RecordType::CNAME | RecordType::ANY)
+                && response.answers.len() <= DNS_ALIAS_MAX_COUNT
+                && response.answers.iter().all(|it| it.name != *target);
+            match self.find(target, &challenges) {
+                Some(next) if is_followed && next.node.zone == domain.node.zone => domain = next,
+                _ => return response.finish(zone, false),
+            }
+        }
+        let alias_count = response.answers.len();
+        match (domain.record_type(question.query_type), domain.global_name()) {
+            (kind @ (RecordType::A | RecordType::AAAA), Some(name)) => {
+                let client = subnet
+                    .filter(|it| !name.ignores_subnet(*it))
+                    .unwrap_or(query.source.to_canonical());
+                let Some(addresses) =
+                    self.select(name, client, kind == RecordType::AAAA, query.random)
+                else {
+                    response.answers.clear();
                     response.metadata.response_code = ResponseCode::ServFail;
                     return count(&zone.responses.servfail);
                 };
+                response.is_client_specific = name.depends_on_client() && !addresses.is_empty();
+                let ttl_s = name.resource.spec.ttl_s;
                 response
                     .answers
-                    .extend(addresses.into_iter().map(|it| record(name.resource.spec.ttl_s, it)));
-                response.is_client_specific =
-                    name.depends_on_client() && !response.answers.is_empty();
+                    .extend(addresses.into_iter().map(|it| domain.record(ttl_s, it.into())));
             }
-            (_, None) if !is_exact => response.metadata.response_code = ResponseCode::NXDomain,
-            (RecordType::A | RecordType::AAAA, None) => {
-                let addresses = node.addresses.iter().filter(|it| it.is_ipv6() == ipv6);
-                response.answers.extend(addresses.map(|it| record(ZONE_TTL_S, *it)));
-            }
-            (RecordType::SOA, _) if is_exact && node.is_apex => {
-                response.answers.push(zone.soa.clone());
-            }
-            (RecordType::NS, _) if is_exact && node.is_apex => {
+            _ if !domain.exists() => response.metadata.response_code = ResponseCode::NXDomain,
+            (RecordType::SOA, _) if domain.is_apex() => response.answers.push(zone.soa.clone()),
+            (RecordType::NS, _) if domain.is_apex() => {
                 response.answers.extend(zone.name_servers.iter().cloned());
                 response.additionals = &zone.glue;
             }
-            _ => {}
+            (kind, _) => response.answers.extend(domain.fixed_records(kind)),
         }
-        response.finish(zone);
-    }
-
-    /// The longest existing domain that contains a name, and whether it is that name.
-    fn closest(&self, key: &[u8]) -> Option<(&Node, bool)> {
-        let mut rest = key;
-        loop {
-            if let Some(node) = self.nodes.get(rest) {
-                return Some((node, rest.len() == key.len()));
-            }
-            rest = rest.get(1 + usize::from(*rest.first()?)..)?;
-        }
+        response.finish(zone, response.answers.len() == alias_count);
     }
 
     /// None if the name has no address at all, so that resolvers try another server instead of caching that.
@@ -197,10 +190,10 @@ impl Catalog {
 }
 
 impl<'a> Response<'a> {
-    fn finish(&mut self, zone: &'a Zone) {
+    fn finish(&mut self, zone: &'a Zone, is_negative: bool) {
         self.metadata.authoritative = true;
-        self.authority = self.answers.is_empty().then_some(&zone.soa);
-        count(match (self.metadata.response_code, self.answers.is_empty()) {
+        self.authority = is_negative.then_some(&zone.soa);
+        count(match (self.metadata.response_code, is_negative) {
             (ResponseCode::NXDomain, _) => &zone.responses.nxdomain,
             (_, true) => &zone.responses.nodata,
             (_, false) => &zone.responses.answer,

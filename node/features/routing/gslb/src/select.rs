@@ -60,9 +60,11 @@ struct Selection<'a> {
 impl GlobalName {
     /// Whether different clients can get different responses for longer than one query.
     pub(crate) fn depends_on_client(&self) -> bool {
-        self.resource.spec.sticky
-            || self.uses_location()
-            || self.targets.iter().any(|it| !it.regions.is_empty())
+        self.resource.spec.sticky || self.ranks_by_client()
+    }
+
+    fn ranks_by_client(&self) -> bool {
+        self.uses_location() || self.targets.iter().any(|it| !it.regions.is_empty())
     }
 
     pub(crate) fn choose(&self, geoip: &Geoip, client: IpAddr, ipv6: bool, random: u64) -> Choice {
@@ -97,6 +99,7 @@ impl GlobalName {
         let choice = selection.choice(chosen);
         DnsExplanation {
             method: spec.method,
+            ignored_as_subnet: self.depends_on_client() && self.ignores_subnet(client),
             location: selection.location,
             site: chosen.map(|it| spec.targets[it.target].site.clone()),
             addresses: choice.addresses.to_vec(),
@@ -146,7 +149,8 @@ impl<'a> Selection<'a> {
             self.health[it.target].addresses.iter().any(|address| address.is_ipv6() == self.ipv6)
         };
         let mut best = candidates.iter().take_while(|it| it.rank == candidates[0].rank);
-        let is_offered = !self.ipv6 || best.any(has_family);
+        // RFC 7871 §7.4: resolvers cache an empty response for all clients, so it must not depend on the client.
+        let is_offered = !self.ipv6 || self.name.ranks_by_client() || best.any(has_family);
         candidates.retain(|it| is_offered && has_family(it));
         distribute(&mut candidates);
         explore(&mut candidates);
@@ -233,7 +237,7 @@ impl<'a> Selection<'a> {
     }
 
     fn region(&self, target: usize) -> Option<usize> {
-        self.name.targets[target].regions.iter().position(|it| it.contains(self.client))
+        self.name.targets[target].regions.iter().position(|it| it.all.contains(self.client))
     }
 
     fn distance_km(&self, target: usize) -> Option<u32> {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ballast_model::gslb::TargetState;
-use ballast_model::{AnyDraft, Edit, Kind, testing};
+use ballast_model::{AnyDraft, Config, Edit, Kind, testing};
 use serde_json::{Value, json};
 
 use crate::catalog::Catalog;
@@ -13,6 +13,25 @@ use crate::rtt::SharedRtts;
 
 /// `fields` are those of the global name `www`, at `www.shop.g.test`; `targets` adds to its three targets.
 pub(crate) fn catalog(fields: &Value, targets: [Value; 3]) -> Catalog {
+    compile(&config(fields, targets))
+}
+
+/// The configuration of [`catalog`] without additions.
+pub(crate) fn plain_config() -> Config {
+    config(&Value::Null, Default::default())
+}
+
+/// Sets `fields` in the spec of a resource, which is created if needed.
+pub(crate) fn patched(config: &Config, kind: Kind, name: &str, fields: &Value) -> Config {
+    let mut spec =
+        config.resource(kind, name).map_or_else(|| json!({}), |it| json!(it)["spec"].take());
+    spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    let draft = AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap();
+    let index = config.resource(kind, name).map_or(1, |it| it.revision()) + 1;
+    config.edited(&[Edit::put(draft, format!("{kind:?}-{name}"))], index, 0).unwrap()
+}
+
+pub(crate) fn config(fields: &Value, targets: [Value; 3]) -> Config {
     let put = |kind, name: &str, spec: Value| {
         Edit::put(
             AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap(),
@@ -30,7 +49,7 @@ pub(crate) fn catalog(fields: &Value, targets: [Value; 3]) -> Catalog {
         .collect();
     let servers =
         json!([{ "host": "ns.g.test", "addresses": ["192.0.2.53"] }, { "host": "ns.other.test" }]);
-    let config = testing::config([
+    testing::config([
         put(Kind::Pool, "p", json!({ "members": [] })),
         put(Kind::Region, "ten", json!({ "cidrs": ["10.0.0.0/8"] })),
         put(Kind::GlobalSite, "a", json!({})),
@@ -46,8 +65,11 @@ pub(crate) fn catalog(fields: &Value, targets: [Value; 3]) -> Catalog {
             "www",
             merge(json!({ "zone": "g", "domain": "www.shop.g.test", "targets": targets }), fields),
         ),
-    ]);
-    let catalog = Catalog::default().compile(&config);
+    ])
+}
+
+pub(crate) fn compile(config: &Config) -> Catalog {
+    let catalog = Catalog::default().compile(config);
     set_health(&catalog, |_| {});
     catalog
 }

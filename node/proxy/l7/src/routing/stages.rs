@@ -221,7 +221,10 @@ fn acme_response<'a>(inbound: &Inbound<'a, '_>) -> Option<&'a Respond> {
     let challenges = inbound.listener.challenges.as_deref()?;
     let Inbound { raw, head, .. } = inbound;
     let is_read = matches!(head.method, Method::Get | Method::Head);
-    challenges.response(head.target.of_head(raw)).filter(|_| is_read)
+    let (target, headers) =
+        (head.target.of_head(raw), HeadersRef { bytes: raw, fields: inbound.fields });
+    let host = || headers.get("host").unwrap_or_default();
+    challenges.response(target).filter(|_| is_read && challenges.allows_host(target, host()))
 }
 
 /// The redirect settings, if the client must use HTTPS. Behind trusted proxies, the client's original scheme counts.

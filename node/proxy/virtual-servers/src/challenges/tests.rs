@@ -150,3 +150,19 @@ async fn only_acme_tls_clients_get_the_challenge_certificate() {
     let (leaf, is_at_end) = asked(&challenges, "a.test", &["acme-tls/1", "http/1.1"]).await;
     assert!(!proves(&leaf) && !is_at_end);
 }
+
+#[test]
+fn token_of_another_location_is_served_only_for_its_name() {
+    let (mut store, state) = (ChallengeStore::default(), State::default());
+    store.update(&state);
+    let challenge =
+        Challenge { name: "a.test".to_owned(), key_authorization: "token.thumb".to_owned() };
+    store.set_remote(vec![(ChallengeType::Http01, challenge)]);
+    assert!(store.update(&state));
+    let (challenges, path) =
+        (store.of(Protocol::Http).unwrap(), b"/.well-known/acme-challenge/token");
+    assert!(challenges.response(path).is_some() && challenges.allows_host(path, b"A.test:80"));
+    assert!(!challenges.allows_host(path, b"b.test") && !challenges.allows_host(path, b""));
+    store.set_remote(Vec::new());
+    assert!(store.update(&state) && store.of(Protocol::Http).is_none());
+}

@@ -11,6 +11,7 @@ use std::time::Duration;
 use ballast_balance::{Observed, PoolMap};
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::{Priority, Snapshot, Transport};
+use ballast_virtual_servers::challenges::RemoteChallenges;
 use ballast_virtual_servers::pressure::SAMPLE_INTERVAL;
 use ballast_virtual_servers::{CertificateMap, Pressure, PressureGauge, ProviderMap};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -39,6 +40,10 @@ pub(super) enum PlaneRequest {
         done: oneshot::Sender<()>,
     },
     Settle,
+    ServeChallenges {
+        challenges: RemoteChallenges,
+        done: oneshot::Sender<()>,
+    },
     Cut(Arc<crate::connections::Cut>),
     Share {
         done: oneshot::Sender<HandoverSockets>,
@@ -127,6 +132,11 @@ impl Plane {
                             self.apply_newest().await;
                         }
                         let _ = done.send(self.control.share().await);
+                    }
+                    Some(PlaneRequest::ServeChallenges { challenges, done }) => {
+                        self.control.set_remote_challenges(challenges);
+                        self.apply(&Arc::clone(self.control.snapshot())).await;
+                        let _ = done.send(());
                     }
                     Some(PlaneRequest::Cut(cut)) => self.control.cut_some(&cut).await,
                     Some(PlaneRequest::Inherit { sockets }) => self.control.inherit(sockets),

@@ -9,10 +9,12 @@ use ballast_clock::now_ms;
 use ballast_gslb::LocalNode;
 use ballast_ha::{Forwarding, Ha, TrafficView};
 use ballast_model::bgp::RouteReason;
+use ballast_model::issuance::Challenge;
 use ballast_model::status::ServedBy;
-use ballast_model::{Action, Availability, Config, Kind, Spec, VirtualServerSpec};
+use ballast_model::{Action, Availability, ChallengeType, Config, Kind, Spec, VirtualServerSpec};
 use ballastd_traffic::Traffic;
 use ballastd_traffic::ha_view::View;
+use tokio::sync::oneshot;
 
 /// How often the lists that grow with the number of virtual servers are read.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
@@ -196,6 +198,13 @@ impl LocalNode for Serving {
 
     fn connection_count(&self) -> u64 {
         self.traffic.plane.totals().connections + self.state().kernel_flow_count
+    }
+
+    fn serve_challenges(
+        &self,
+        challenges: Vec<(ChallengeType, Challenge)>,
+    ) -> oneshot::Receiver<()> {
+        self.traffic.plane.serve_challenges(challenges)
     }
 
     fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_model::GlobalSiteSpec;
-use ballast_model::gslb::{GlobalSiteStatus, SiteLink};
+use ballast_model::gslb::{ChallengeDelivery, GlobalSiteStatus, SiteLink};
 use ballast_net::Channel;
 use rustls::{AlertDescription, CertificateError, Error};
 use rustls_pki_types::ServerName;
@@ -17,12 +17,17 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
 
+use super::pages::Download;
 use super::{ALPN, Credentials, FRAME_MAX_BYTES, POLL_INTERVAL, REPORT_LIFETIME, Report, Request};
+use crate::challenges::{self, SharedOrder};
+use crate::digest::{Comparison, Digests};
 use crate::health::{SiteView, spill_percent};
 use crate::rtt::SharedRtts;
 
 /// For the TCP and TLS handshakes together, across an ocean.
 const CONNECT_LIMIT: Duration = Duration::from_secs(3);
+/// A location's ACME orders outlast its last report by this long, so that a reconnection does not fail a validation.
+const ORDER_LIFETIME: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Failures in a row after which the attempts slow down to one in two seconds.
 const FAST_RETRY_COUNT: u32 = 20;
@@ -44,6 +49,7 @@ pub(crate) struct Link {
     started: Instant,
     /// A drain outlasts the link, so that shutting a drained site down cannot bring it clients.
     pub(crate) was_drained: bool,
+    comparison: Comparison,
     _tasks: JoinSet<()>,
 }
 
@@ -51,7 +57,14 @@ pub(crate) struct Link {
 struct HostState {
     /// The last report, with its time and the request that it responds to.
     report: Option<(Instant, Arc<Request>, Report)>,
+    digests: Option<Arc<Digests>>,
     error: Option<String>,
+}
+
+impl HostState {
+    fn report_within(&self, lifetime: Duration) -> Option<&Report> {
+        self.report.as_ref().filter(|it| it.0.elapsed() < lifetime).map(|it| &it.2)
+    }
 }
 
 struct Poller {
@@ -59,6 +72,7 @@ struct Poller {
     port: u16,
     request: watch::Receiver<Arc<Request>>,
     state: watch::Sender<HostState>,
+    download: Download,
     rtts: SharedRtts,
 }
 
@@ -82,13 +96,23 @@ impl Link {
                 port: settings.port,
                 request: request.subscribe(),
                 state,
+                download: Download::default(),
                 rtts: rtts.clone(),
             };
             tasks.spawn(poller.run(connector.clone()));
             receiver
         });
         let (hosts, was_drained) = (hosts.collect(), previous.is_some_and(|it| it.was_drained));
-        Self { settings, request, hosts, rtts, started: Instant::now(), was_drained, _tasks: tasks }
+        Self {
+            settings,
+            request,
+            hosts,
+            rtts,
+            started: Instant::now(),
+            was_drained,
+            comparison: Comparison::default(),
+            _tasks: tasks,
+        }
     }
 
     pub(crate) fn set_request(&self, request: Request) {
@@ -98,6 +122,40 @@ impl Link {
                 true
             }
         });
+    }
+
+    /// Adds to `status` how the location's configuration differs from `own`.
+    pub(crate) fn compare(&mut self, own: &Digests, status: &mut GlobalSiteStatus) {
+        let states = self.hosts.iter().map(watch::Receiver::borrow);
+        let current = states.filter(|it| it.report_within(REPORT_LIFETIME).is_some());
+        let theirs: Vec<_> = current.filter_map(|it| it.digests.clone()).collect();
+        status.compared = !theirs.is_empty();
+        status.differences = self.comparison.update(own, &theirs, Instant::now().into_std());
+    }
+
+    /// The location's open ACME orders, once for each node that reports them.
+    pub(crate) fn orders(&self) -> impl Iterator<Item = SharedOrder> {
+        let states = self.hosts.iter().map(watch::Receiver::borrow);
+        states
+            .filter_map(|it| Some(it.report_within(ORDER_LIFETIME)?.orders.as_ref()?.open.clone()))
+            .flatten()
+    }
+
+    /// Adds the location `site` to `delivery`, unless all its nodes respond to the challenges of an order.
+    pub(crate) fn check_delivery(
+        &self,
+        site: &str,
+        order_id: u64,
+        delivery: &mut ChallengeDelivery,
+    ) {
+        for state in self.hosts.iter().map(watch::Receiver::borrow) {
+            let orders = state.report_within(REPORT_LIFETIME).and_then(|it| it.orders.as_ref());
+            match orders.map(|it| it.served.get(&order_id)) {
+                Some(Some(true)) => {}
+                Some(None) => _ = delivery.pending.insert(site.to_owned()),
+                Some(Some(false)) | None => _ = delivery.unable.insert(site.to_owned()),
+            }
+        }
     }
 
     /// Sums up the current reports.
@@ -184,8 +242,10 @@ impl Poller {
         loop {
             let (request, next) =
                 (Arc::clone(&self.request.borrow_and_update()), Instant::now() + POLL_INTERVAL);
+            let paged =
+                Request { digests_after: self.download.cursor(), ..Request::clone(&request) };
             let exchange = async {
-                channel.send(&*request).await?;
+                channel.send(&paged).await?;
                 channel.receive::<Report>().await
             };
             let mut report = timeout(REPORT_LIFETIME, exchange).await???;
@@ -193,7 +253,12 @@ impl Poller {
             for (network, rtt_us) in std::mem::take(&mut report.rtts) {
                 self.rtts.write().set(network, rtt_us, now_s);
             }
+            self.download.receive(report.digests.take(), &request.own_digests)?;
+            if let Some(orders) = &mut report.orders {
+                challenges::limit(&mut orders.open);
+            }
             self.state.send_replace(HostState {
+                digests: self.download.complete.clone(),
                 report: Some((Instant::now(), request, report)),
                 error: None,
             });
@@ -222,13 +287,13 @@ fn connector(
 fn describe(error: &io::Error, port: u16) -> String {
     match (error.get_ref().and_then(|it| it.downcast_ref()), error.kind()) {
         (Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)), _) => {
-            "its CA does not match ca_fingerprints; compare with `ballastctl cluster status` at that site".to_owned()
+            "its CA does not match ca_fingerprints; compare with `ballastctl cluster status` at that location".to_owned()
         }
         (Some(Error::AlertReceived(AlertDescription::UnknownCA)), _) => {
-            "it does not trust this cluster; add a global site with this cluster's CA fingerprint there".to_owned()
+            "it does not trust this cluster; add a location with this cluster's CA fingerprint there".to_owned()
         }
         (_, io::ErrorKind::ConnectionRefused) => {
-            format!("connection to port {port} refused; a running cluster listens once it has a global site with its own CA fingerprint")
+            format!("connection to port {port} refused; a running cluster listens once it has a location with its own CA fingerprint")
         }
         (_, io::ErrorKind::TimedOut) => format!("no response on port {port}"),
         _ => error.to_string(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use ballast_net::{Channel, Listener};
 use rustls::ServerConfig;
 use socket2::{Socket, Type};
@@ -16,7 +17,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use super::pages::Page;
 use super::{ALPN, Credentials, FRAME_MAX_BYTES, LocalNode, Report, Request};
+use crate::challenges::OrderReport;
+use crate::digest::Digests;
 use crate::listen::{Evicting, Inherited};
 use crate::rtt::{SharedRtts, network_of};
 
@@ -30,9 +34,11 @@ const SAMPLING_S: u64 = 60;
 
 /// The source of this node's reports.
 pub(crate) struct Reporter {
-    node: Arc<dyn LocalNode>,
+    pub(crate) node: Arc<dyn LocalNode>,
     node_id: u64,
     pub(crate) is_drained: AtomicBool,
+    pub(crate) digests: ArcSwap<Digests>,
+    pub(crate) orders: ArcSwap<OrderReport>,
     rtts: SharedRtts,
     samples_until_s: AtomicU64,
 }
@@ -47,8 +53,16 @@ pub(crate) struct Server {
 
 impl Reporter {
     pub(crate) fn new(node: Arc<dyn LocalNode>, node_id: u64) -> Self {
-        let (is_drained, samples_until_s) = Default::default();
-        Self { node, node_id, is_drained, rtts: SharedRtts::default(), samples_until_s }
+        let (is_drained, digests, orders, samples_until_s) = Default::default();
+        Self {
+            node,
+            node_id,
+            is_drained,
+            digests,
+            orders,
+            rtts: SharedRtts::default(),
+            samples_until_s,
+        }
     }
 
     /// Takes the data plane's samples, and has it take more only while a site wants them.
@@ -85,6 +99,8 @@ impl Reporter {
                 .collect(),
             connections: self.node.connection_count(),
             drained: self.is_drained.load(Relaxed),
+            digests: Some(Page::of(&self.digests.load(), request.digests_after.as_deref())),
+            orders: Some(OrderReport::clone(&self.orders.load())),
             rtts: self
                 .rtts
                 .read()

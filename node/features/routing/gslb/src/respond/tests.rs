@@ -1,10 +1,12 @@
+use ballast_model::Kind;
 use ballast_model::gslb::TargetState;
 use hickory_proto::op::Query as Question;
 use hickory_proto::rr::Name;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{catalog, set_health};
+use crate::records::Records;
+use crate::testing::{catalog, compile, config, patched, plain_config, set_health};
 
 const WWW: &str = "www.shop.g.test.";
 
@@ -187,4 +189,114 @@ fn long_and_rate_limited_responses_are_truncated_and_other_listeners_refuse() {
         outcome(Query { listener: ([192, 0, 2, 54], 53).into(), ..query(&bytes) }),
         Some((false, 0))
     );
+}
+
+#[test]
+fn whether_a_record_type_exists_does_not_depend_on_the_client() {
+    let catalog = catalog(&json!({}), [json!({ "regions": ["ten"] }), Value::Null, Value::Null]);
+    for (state, expected) in [(TargetState::Up, &["2001:db8::2"][..]), (TargetState::Drained, &[])]
+    {
+        set_health(&catalog, |health| {
+            health[1].state = state;
+            health[1].addresses.push("2001:db8::2".parse().unwrap());
+        });
+        for subnet in [[10, 1, 1, 0], [23, 1, 1, 0]] {
+            let response = ask(&catalog, &with_subnet(request(WWW, RecordType::AAAA), subnet, 24));
+            assert_eq!(answers(&response), expected);
+            assert_eq!(client_subnet(&response).unwrap().scope_prefix() == 0, expected.is_empty());
+        }
+    }
+}
+
+#[test]
+fn an_unroutable_subnet_stands_for_the_resolver_unless_a_region_lists_it() {
+    let config = patched(
+        &plain_config(),
+        Kind::Region,
+        "resolver",
+        &json!({ "cidrs": ["198.51.100.0/24"] }),
+    );
+    let config = patched(&config, Kind::Region, "all", &json!({ "cidrs": ["0.0.0.0/0", "::/0"] }));
+    let targets = [("a", "ten"), ("b", "resolver"), ("c", "all")]
+        .map(|(site, region)| json!({ "site": site, "pool": "p", "regions": [region] }));
+    let catalog =
+        compile(&patched(&config, Kind::GlobalName, "www", &json!({ "targets": targets })));
+    for (subnets, expected) in [
+        ("10.1.1.0", "192.0.2.1"),
+        (
+            "192.168.1.0 172.16.0.0 100.64.0.0 127.0.0.0 169.254.0.0 0.0.0.0 240.0.0.0 fd00:: fe80:: ::",
+            "192.0.2.2",
+        ),
+        ("23.1.1.0 172.32.0.0 2a00::", "192.0.2.3"),
+    ] {
+        for subnet in subnets.split(' ') {
+            let (mut message, mut edns) = (request(WWW, RecordType::A), Edns::new());
+            edns.options_mut().insert(EdnsOption::Subnet(ClientSubnet::new(
+                subnet.parse().unwrap(),
+                24,
+                0,
+            )));
+            message.set_edns(edns);
+            let response = ask(&catalog, &message);
+            assert_eq!(answers(&response), [expected], "{subnet}");
+            assert_ne!(client_subnet(&response).unwrap().scope_prefix(), 0);
+        }
+    }
+}
+
+#[test]
+fn records_are_served_and_aliases_are_followed_within_the_zone() {
+    use RecordType::{A, AAAA, CAA, CNAME, TXT};
+    use ResponseCode::{NXDomain, NoError};
+    let long = "x".repeat(300);
+    let record = |(domain, kind, value): (&str, &str, &str)| json!({ "domain": format!("{domain}.g.test"), "type": kind, "value": value });
+    let records = [
+        ("a.b", "txt", &*long),
+        ("www.shop", "caa", "128 issue \"ca.test; policy=ev\""),
+        ("in", "cname", "www.shop.g.test"),
+        ("*.out", "cname", "other.test"),
+        ("dangling", "cname", "none.g.test"),
+        ("*.loop", "cname", "x.loop.g.test"),
+    ];
+    let config = config(&json!({ "domain": "*.shop.g.test", "sticky": true }), Default::default());
+    let catalog =
+        compile(&patched(&config, Kind::DnsZone, "g", &json!({ "records": records.map(record) })));
+    let mut challenges = Records::default();
+    for domain in ["_acme-challenge.x.out", "_acme-challenge.x.shop", "_acme-challenge.new"] {
+        challenges
+            .insert(&serde_json::from_str(&record((domain, "txt", "proof")).to_string()).unwrap());
+    }
+    catalog.challenges.store(challenges.into());
+    for (name, kind, code, expected, has_soa) in [
+        ("A.b", TXT, NoError, &[&*long][..], false),
+        ("a.b", A, NoError, &[], true),
+        ("b", TXT, NoError, &[], true),
+        ("c.b", TXT, NXDomain, &[], true),
+        ("www.shop", CAA, NoError, &["128 issue \"ca.test; policy=ev\""], false),
+        ("www.shop", A, NoError, &["192.0.2.1"], false),
+        ("in", A, NoError, &[WWW, "192.0.2.1"], false),
+        ("in", AAAA, NoError, &[WWW], true),
+        ("in", CNAME, NoError, &[WWW], false),
+        ("x.out", A, NoError, &["other.test."], false),
+        ("dangling", A, NXDomain, &["none.g.test."], true),
+        ("x.loop", A, NoError, &["x.loop.g.test."], false),
+        ("_acme-challenge.x.out", TXT, NoError, &["proof"], false),
+        ("x.shop", A, NoError, &["192.0.2.1"], false),
+        ("new", A, NoError, &[], true),
+    ] {
+        let response = ask(
+            &catalog,
+            &with_subnet(request(&format!("{name}.g.test."), kind), [23, 0, 0, 0], 24),
+        );
+        assert_eq!(answers(&response), expected, "{name} {kind}");
+        assert_eq!(
+            (response.metadata.response_code, !response.authorities.is_empty()),
+            (code, has_soa),
+            "{name} {kind}"
+        );
+        assert_eq!(
+            client_subnet(&response).unwrap().scope_prefix() > 0,
+            expected.contains(&"192.0.2.1")
+        );
+    }
 }

@@ -12,6 +12,7 @@ mod certificate;
 mod cluster;
 mod completion;
 mod connections;
+mod context;
 mod convert;
 mod delete;
 mod events;
@@ -25,6 +26,7 @@ mod history;
 mod identity_provider;
 mod import;
 mod incident;
+mod locations;
 mod login;
 mod logout;
 mod manual;
@@ -60,6 +62,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::connection;
+use crate::contexts::{Selection, Target};
 use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::output::{self, Format, Output};
@@ -71,6 +74,7 @@ Environment:
   BALLAST_TOKEN           API token to use instead of signing in
   BALLAST_CA_FINGERPRINT  SHA-256 fingerprint of the cluster CA, as printed by `ballastd init`
   BALLAST_CA_CERT         CA certificate to use instead of the fingerprint: a PEM file or PEM text
+  BALLAST_CONTEXT         named context to use instead of the variables above
   NO_COLOR                disable colored output
 
 Exit codes:
@@ -95,6 +99,8 @@ pub(crate) struct Cli {
     /// Reason for the change, shown by `history`
     #[arg(short = 'm', long, global = true, value_name = "TEXT")]
     note: Option<String>,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
 }
 
 #[derive(Debug, Subcommand)]
@@ -124,6 +130,8 @@ enum Command {
     Completion(completion::Completion),
     Confirm(unconfirmed::Confirm),
     Connections(connections::Connections),
+    #[command(subcommand)]
+    Context(context::Contexts),
     Delete(delete::Delete),
     Diff(history::Diff),
     Events(events::Events),
@@ -193,6 +201,11 @@ pub(crate) struct Context {
 }
 
 impl Context {
+    /// The named context that the command runs in, if any.
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.environment.context.as_deref()
+    }
+
     /// The cluster, as whoever is signed in.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         let client = connection::client(&self.environment)?;
@@ -216,7 +229,7 @@ impl Cli {
             match (argument.as_str(), attached) {
                 ("--", _) => break,
                 ("-o" | "--output", _) => format = arguments.next(),
-                ("-m" | "--note", _) => drop(arguments.next()),
+                ("-m" | "--note" | "--context", _) => drop(arguments.next()),
                 (_, Some(value)) => format = Some(value.trim_start_matches('=').to_owned()),
                 (word, None) if command.is_none() && !word.starts_with('-') => {
                     command = Some(word.to_owned());
@@ -229,9 +242,20 @@ impl Cli {
     }
 
     /// Does what is asked for.
-    pub(crate) async fn run(self) -> Result<(), Failure> {
+    pub(crate) async fn run(self, target: Target) -> Result<(), Failure> {
         let output = Output::new(self.output);
-        let environment = Environment::of_process();
+        let environment = match target {
+            Target::One(environment) => environment,
+            Target::Several(environments) => {
+                let context = |environment| Context {
+                    output: output.part(),
+                    environment,
+                    note: self.note.clone(),
+                };
+                let contexts: Vec<_> = environments.into_iter().map(context).collect();
+                return locations::run(self.command, &contexts, output).await;
+            }
+        };
         let context = Context { output, environment, note: self.note };
         match self.command {
             Command::Apply(command) => command.run(&context).await,
@@ -248,6 +272,7 @@ impl Cli {
             Command::Cluster(command) => command.run(&context).await,
             Command::Completion(command) => command.run(&context),
             Command::Confirm(command) => command.run(&context).await,
+            Command::Context(command) => command.run(&context).await,
             Command::Delete(command) => command.run(&context).await,
             Command::Diff(command) => command.run(&context).await.map_err(history::advised),
             Command::Events(command) => command.run(&context).await,

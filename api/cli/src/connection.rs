@@ -8,6 +8,7 @@ use std::path::Path;
 use ballast_client::{Client, Trust};
 use ballast_model::pem::{self, Content, text_of};
 
+use crate::contexts;
 use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::settings::{Settings, StoredTrust};
@@ -29,6 +30,11 @@ pub(crate) fn client(environment: &Environment) -> Result<Client, Failure> {
         Some(path) => Settings::load(path)?,
         None => None,
     };
+    if stored.is_none()
+        && let Some(failure) = contexts::not_signed_in(environment)
+    {
+        return Err(failure);
+    }
     let access = access(environment, stored.as_ref())?;
     open(&access.url, access.trust.to_trust(), Some(&access.bearer))
 }

@@ -15,6 +15,10 @@ pub(crate) struct Environment {
     pub(crate) ca_cert: Option<PathBuf>,
     /// Where the settings are kept; none without a home.
     pub(crate) settings_path: Option<PathBuf>,
+    /// The named context, from `BALLAST_CONTEXT` or the command line.
+    pub(crate) context: Option<String>,
+    /// The directory with a settings file for each named context.
+    pub(crate) contexts_dir: Option<PathBuf>,
 }
 
 impl Environment {
@@ -23,12 +27,15 @@ impl Environment {
     pub(crate) fn of_process() -> Self {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let text = |name: &str| trimmed(&set(name)?);
+        let settings_path = settings_path(set("XDG_CONFIG_HOME"), set("HOME"));
         Self {
             url: text("BALLAST_URL").map(|url| url.trim_end_matches('/').to_owned()),
             token: text("BALLAST_TOKEN"),
             ca_fingerprint: text("BALLAST_CA_FINGERPRINT"),
             ca_cert: text("BALLAST_CA_CERT").map(PathBuf::from),
-            settings_path: settings_path(set("XDG_CONFIG_HOME"), set("HOME")),
+            context: text("BALLAST_CONTEXT"),
+            contexts_dir: settings_path.as_ref().map(|path| path.with_file_name("contexts")),
+            settings_path,
         }
     }
 }

@@ -173,6 +173,20 @@ impl Failure {
         format!("ballastctl: {text}{}", hint.unwrap_or_default())
     }
 
+    /// The same for a command that ran in a named context. Without the option, a suggested command would go to another
+    /// cluster.
+    pub(crate) fn render_in(&self, context: Option<&str>) -> String {
+        let text = self.render();
+        let Some(name) = context.filter(|_| !text.contains("--context")) else { return text };
+        let text = text.replace("`ballastctl ", &format!("`ballastctl --context {name} "));
+        match self.hint().is_some_and(|hint| hint.contains("BALLAST_")) {
+            true => format!(
+                "{text}\n  note: contexts ignore these variables; to change this one, run `ballastctl login URL --context {name}`"
+            ),
+            false => text,
+        }
+    }
+
     fn hint(&self) -> Option<String> {
         match self {
             Self::Advised { hint, .. } => Some(hint.clone()),

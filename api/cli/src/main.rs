@@ -7,6 +7,7 @@
 
 mod command;
 mod connection;
+mod contexts;
 mod declaration;
 mod environment;
 mod failure;
@@ -24,6 +25,8 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use crate::command::Cli;
+use crate::contexts::Target;
+use crate::environment::Environment;
 use crate::failure::Failure;
 
 fn main() -> ExitCode {
@@ -43,7 +46,12 @@ fn main() -> ExitCode {
         }
     };
     let error_output = cli.error_output();
-    let result = run(cli);
+    let target = cli.selection.target(Environment::of_process());
+    let context = match &target {
+        Ok(Target::One(environment)) => environment.context.clone(),
+        _ => None,
+    };
+    let result = target.and_then(|target| run(cli, target));
     if ballast_client::tolerant::has_skipped() {
         output::note(
             "note: the server is newer than this ballastctl. Unknown settings are left out or shown with their \
@@ -56,7 +64,7 @@ fn main() -> ExitCode {
         Err(Failure::Differs) => ExitCode::from(failure::DIFFERS),
         Err(failure) => {
             error_output.failure(&failure);
-            output::note(&failure.render());
+            output::note(&failure.render_in(context.as_deref()));
             exit_code(failure.exit_code())
         }
     }
@@ -68,10 +76,10 @@ fn exit_code(code: u8) -> ExitCode {
     ExitCode::from(if is_detailed && code == failure::USAGE { failure::FAILED } else { code })
 }
 
-fn run(cli: Cli) -> Result<(), Failure> {
+fn run(cli: Cli, target: Target) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|source| Failure::io("cannot start the async runtime", source))?;
-    runtime.block_on(cli.run())
+    runtime.block_on(cli.run(target))
 }

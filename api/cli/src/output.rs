@@ -1,5 +1,6 @@
 //! Where answers go: tables or JSON on standard output, notes on standard error.
 
+use std::cell::RefCell;
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -7,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use clap::ValueEnum;
 use comfy_table::{Cell, Color, ContentArrangement, Table as Grid, presets};
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::failure::Failure;
 use crate::text::{safe, safe_json};
@@ -15,6 +17,11 @@ use ballast_model::json::references;
 
 /// Whether anything was written to standard output.
 static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    /// The document that was last given to a [part](Output::part).
+    static PART: RefCell<Option<Value>> = const { RefCell::new(None) };
+}
 
 /// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -34,6 +41,7 @@ pub(crate) struct Output {
     format: Format,
     is_terminal: bool,
     colours: bool,
+    is_part: bool,
 }
 
 /// How a text is meant, where colours are shown.
@@ -67,7 +75,13 @@ impl Output {
         let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let is_terminal = std::io::stdout().is_terminal() && !is_dumb;
-        Self { format, is_terminal, colours: is_terminal && !is_set("NO_COLOR") }
+        Self { format, is_terminal, colours: is_terminal && !is_set("NO_COLOR"), is_part: false }
+    }
+
+    /// The output for one of several contexts. Its document is kept for [`take_part`] instead of being printed. It ignores
+    /// a closed pipe, which must not stop a change halfway through the locations.
+    pub(crate) fn part(self) -> Self {
+        Self { is_part: true, ..self }
     }
 
     /// Whether programs read it.
@@ -91,7 +105,6 @@ impl Output {
     }
 
     /// Prints lines that are safe to print.
-    #[expect(clippy::unused_self, reason = "printing is what an output is for")]
     pub(crate) fn print(self, text: &str) -> Result<(), Failure> {
         HAS_PRINTED.store(true, Relaxed);
         let mut stdout = std::io::stdout().lock();
@@ -100,6 +113,7 @@ impl Output {
             .and_then(|()| if text.ends_with('\n') { Ok(()) } else { stdout.write_all(b"\n") })
             .and_then(|()| stdout.flush())
             .map_err(Failure::Output)
+            .or_else(|it| if self.is_part && it.is_closed_pipe() { Ok(()) } else { Err(it) })
     }
 
     /// Refuses a terminal, which bytes that are no text would disturb.
@@ -121,6 +135,12 @@ impl Output {
 
     /// Prints a document.
     pub(crate) fn json(self, value: &impl Serialize) -> Result<(), Failure> {
+        if self.is_part {
+            PART.set(Some(
+                serde_json::to_value(value).map_err(|error| Failure::Output(error.into()))?,
+            ));
+            return Ok(());
+        }
         if self.is_yaml() {
             return self.print(&yaml_of(value)?);
         }
@@ -148,6 +168,11 @@ impl Output {
             text.map_err(|error| Failure::Output(error.into()))?,
         )))
     }
+}
+
+/// Takes the document of the command that has just run with an [`Output::part`].
+pub(crate) fn take_part() -> Option<Value> {
+    PART.take()
 }
 
 fn yaml_of(value: &impl Serialize) -> Result<String, Failure> {

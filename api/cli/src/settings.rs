@@ -71,6 +71,7 @@ impl Settings {
     /// What is stored at `path`; none where nobody is signed in.
     pub(crate) fn load(path: &Path) -> Result<Option<Self>, Failure> {
         let text = match std::fs::read_to_string(path) {
+            Ok(text) if text.is_empty() => return Ok(None),
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(Failure::unreadable(path, &error)),
@@ -106,6 +107,16 @@ impl Settings {
         file.as_file().sync_all().map_err(failed)?;
         file.persist(path).map_err(|error| failed(error.error))?;
         Ok(())
+    }
+
+    /// Empties the file at `path`, if there is one.
+    pub(crate) fn clear(path: &Path) -> Result<(), Failure> {
+        match std::fs::File::options().write(true).truncate(true).open(path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(Failure::io(format!("cannot write {}", path.display()), error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Removes what is stored at `path`, if anything.

@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ballast_api::{Api, Applied, NodeView, TailFeed};
@@ -24,6 +25,8 @@ use tokio_util::sync::CancellationToken;
 
 #[path = "ctl/import.rs"]
 mod import;
+#[path = "ctl/locations.rs"]
+mod locations;
 #[path = "ctl/manual.rs"]
 mod manual;
 #[path = "ctl/mistakes.rs"]
@@ -35,8 +38,8 @@ mod pipelines;
 
 const PASSWORD: &str = "correct horse battery";
 
-/// A node that carries every configuration out at once.
-struct View(std::sync::OnceLock<Store>, broadcast::Sender<EventBody>);
+/// A node that carries every configuration out at once, unless the flag says that it is stuck.
+struct View(std::sync::OnceLock<Store>, broadcast::Sender<EventBody>, AtomicBool);
 
 /// What is served while somebody watches; then the node ends.
 struct OneRecord(Option<String>);
@@ -95,7 +98,7 @@ impl NodeView for View {
 
     fn wait_applied(&self, _index: u64, _timeout: Duration) -> BoxFuture<'static, Applied> {
         Box::pin(std::future::ready(Applied {
-            applied: true,
+            applied: !self.2.load(Ordering::Relaxed),
             errors: Vec::new(),
             refused: Vec::new(),
         }))
@@ -151,6 +154,7 @@ struct Cluster {
     server: tokio::task::JoinHandle<Result<(), ballast_api::ServeError>>,
     api: Api,
     store: Store,
+    view: Arc<View>,
 }
 
 impl Cluster {
@@ -170,7 +174,11 @@ impl Cluster {
         let fingerprint = identity::init(&state, &options).unwrap().ca_fingerprint_sha256;
         let identity = identity::load(&state).unwrap();
         let tls = tls(&identity);
-        let view = Arc::new(View(std::sync::OnceLock::new(), broadcast::channel(4).0));
+        let view = Arc::new(View(
+            std::sync::OnceLock::new(),
+            broadcast::channel(4).0,
+            AtomicBool::new(false),
+        ));
         let peer_routes = ballast_api::peer_router(Arc::<View>::clone(&view), &without_node());
         let config = StoreConfig {
             identity,
@@ -184,11 +192,12 @@ impl Cluster {
         let made = watch.wait_for(|snapshot| !snapshot.state.cluster.uid.is_empty());
         tokio::time::timeout(Duration::from_secs(20), made).await.unwrap().unwrap();
         let shutdown = CancellationToken::new();
-        let api = Api::start(store.clone(), view, without_node(), shutdown.clone());
+        let api =
+            Api::start(store.clone(), Arc::<View>::clone(&view), without_node(), shutdown.clone());
         let url = format!("https://{}", listener.local_addr().unwrap());
         let serving = ballast_api::serve(vec![listener], tls, api.router(), shutdown.clone());
         let server = tokio::spawn(serving);
-        Self { url, fingerprint, home, shutdown, server, api, store }
+        Self { url, fingerprint, home, shutdown, server, api, store, view }
     }
 
     async fn ctl(&self, arguments: &[&str]) -> Output {
@@ -198,7 +207,13 @@ impl Cluster {
     async fn ctl_with(&self, variables: &[(&str, &str)], arguments: &[&str]) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ballastctl"));
         command.args(arguments).env("XDG_CONFIG_HOME", self.home.path().join("config"));
-        for name in ["BALLAST_URL", "BALLAST_TOKEN", "BALLAST_CA_FINGERPRINT", "BALLAST_CA_CERT"] {
+        for name in [
+            "BALLAST_CONTEXT",
+            "BALLAST_URL",
+            "BALLAST_TOKEN",
+            "BALLAST_CA_FINGERPRINT",
+            "BALLAST_CA_CERT",
+        ] {
             command.env_remove(name);
         }
         command

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::unconfirmed::{duration_ms, reminder};
 use super::{Context, carried_out, label, write_options};
+use crate::contexts;
 use crate::declaration::Declaration;
 use crate::failure::Failure;
 use crate::output::note;
@@ -19,14 +20,15 @@ use crate::prompt;
 use crate::text::safe;
 
 /// Apply configuration files atomically
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct Apply {
-    /// YAML or JSON files in the format of `export`, or directories to read recursively; - for standard input
+    /// YAML or JSON files in the format of `export`, or directories to read recursively; - for standard input.
+    /// `{context}` in a path stands for the name of the context
     #[arg(short, long = "file", value_name = "FILE", required = true, num_args = 1..)]
-    files: Vec<PathBuf>,
+    pub(super) files: Vec<PathBuf>,
     /// Show the changes without applying them
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Delete resources that are not in the files; affects only the kinds that the files list
     #[arg(long)]
     prune: bool,
@@ -41,9 +43,10 @@ pub(crate) struct Apply {
     #[arg(long, value_name = "N", default_value_t = 50, requires = "prune")]
     #[arg(value_parser = super::between(0_u8, 100))]
     delete_max_percent: u8,
-    /// Apply only if nothing has changed since this index, as printed by a dry run
-    #[arg(long, value_name = "INDEX")]
-    if_index: Option<u64>,
+    /// Apply only if nothing has changed since this index, as printed by a dry run. For several contexts, list
+    /// CONTEXT=INDEX for each, separated by commas
+    #[arg(long, value_name = "INDEX", value_delimiter = ',', value_parser = index_of_context)]
+    if_index: Vec<(Option<String>, u64)>,
     /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 90s, 5m or 1h
     #[arg(long, value_name = "TIME", value_parser = duration_ms, conflicts_with = "dry_run")]
     confirm_within: Option<u64>,
@@ -64,21 +67,81 @@ impl Apply {
         Self { dry_run: true, confirm_within: None, ..self }
     }
 
+    /// The same for one step of a rollout, which continues only after this location's nodes have applied the change.
+    pub(super) fn for_one_of_several(&self, context: &Context) -> Result<Self, Failure> {
+        if self.if_index.iter().any(|(name, _)| name.is_none()) {
+            let why =
+                "each cluster has its own index; write --if-index CONTEXT=INDEX,CONTEXT=INDEX";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        self.options(context)?;
+        Ok(Self { wait: !self.dry_run, ..self.clone() })
+    }
+
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let declaration = Declaration::read(&self.files)?;
+        self.send(&self.read(context)?, context).await
+    }
+
+    pub(super) fn read(&self, context: &Context) -> Result<Declaration, Failure> {
+        let declaration = Declaration::read(&contexts::expand(&self.files, context.name())?)?;
         for text in declaration.notes() {
             note(&format!("warning: {}", safe(text)));
         }
-        let made = self.make(&declaration, context).await;
+        Ok(declaration)
+    }
+
+    pub(super) async fn send(
+        &self,
+        declaration: &Declaration,
+        context: &Context,
+    ) -> Result<(), Failure> {
+        let made = self.make(declaration, context).await;
         made.map_err(|failure| declaration.explained(failure))
     }
 
-    async fn make(self, declaration: &Declaration, context: &Context) -> Result<(), Failure> {
+    /// Fails if the cluster would refuse the change. It changes and prints nothing.
+    pub(super) async fn check(
+        &self,
+        declaration: &Declaration,
+        context: &Context,
+    ) -> Result<(), Failure> {
+        let mut options = self.options(context)?;
+        (options.write, options.confirm_within_ms) = (write_options(false), None);
+        options.write.dry_run = true;
+        let planned = context.client()?.apply_with(declaration, &options).await;
+        let plan = planned.map_err(|error| declaration.explained(error.into()))?.value.plan;
+        // A dry run only warns about this.
+        match plan.diagnostics.iter().find(|it| it.code == "too_many_deletions") {
+            Some(excess) => Err(Failure::Unfinished(format!(
+                "{}; if this is intended, pass --delete-max-percent 100",
+                excess.message
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The value of `--if-index` for this context.
+    fn expected_index(&self, context: &Context) -> Result<Option<u64>, Failure> {
+        let mut own = self
+            .if_index
+            .iter()
+            .filter(|(name, _)| name.is_none() || name.as_deref() == context.name());
+        match (own.next(), own.next()) {
+            (Some((_, index)), None) => Ok(Some(*index)),
+            _ if self.if_index.is_empty() => Ok(None),
+            _ => Err(Failure::Usage(format!(
+                "--if-index must have exactly one index for {}",
+                context.name().unwrap_or("this cluster")
+            ))),
+        }
+    }
+
+    fn options(&self, context: &Context) -> Result<ApplyOptions, Failure> {
         let mut options = ApplyOptions::default();
         options.plan = PlanOptions { prune: self.prune, label: self.label.clone() };
         options.write = write_options(self.wait);
         options.write.dry_run = self.dry_run;
-        options.if_index = self.if_index;
+        options.if_index = self.expected_index(context)?;
         options.allow_empty = self.allow_empty;
         options.delete_max_percent =
             Some(self.delete_max_percent).filter(|percent| self.prune && *percent < 100);
@@ -87,6 +150,11 @@ impl Apply {
             return Err(Failure::Usage(why.to_owned()));
         }
         options.confirm_within_ms = self.confirm_within;
+        Ok(options)
+    }
+
+    async fn make(&self, declaration: &Declaration, context: &Context) -> Result<(), Failure> {
+        let mut options = self.options(context)?;
         let client = context.client()?;
         // Before the change, so that nobody comes too late who goes by it.
         let mut asked_at_ms = now_ms();
@@ -146,7 +214,8 @@ impl Apply {
                 true => outcome(report, self.dry_run, is_everywhere),
                 false => outcome_of_change(report, self.dry_run, is_everywhere),
             };
-            let reminder = until_ms.map(|until_ms| reminder(Some(report.index), until_ms));
+            let reminder =
+                until_ms.map(|until_ms| reminder(context.name(), Some(report.index), until_ms));
             let reminder = reminder.map(|text| format!("\n{text}")).unwrap_or_default();
             output.print(&format!("{text}{outcome}{reminder}"))?;
         }
@@ -171,6 +240,13 @@ impl Apply {
             && problem.message_key.is_none()
             && problem.detail.contains("delete_max_percent")
     }
+}
+
+/// Parses `INDEX` or `CONTEXT=INDEX`.
+fn index_of_context(text: &str) -> Result<(Option<String>, u64), String> {
+    let (name, index) = text.split_once('=').unzip();
+    let index = index.unwrap_or(text).parse().map_err(|_| "expected INDEX or CONTEXT=INDEX")?;
+    Ok((name.map(contexts::name).transpose()?, index))
 }
 
 fn read(report: &Value) -> Result<ApplyReport, ClientError> {

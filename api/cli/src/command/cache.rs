@@ -9,7 +9,7 @@ use crate::output::{Table, note};
 use crate::text::safe;
 
 /// Purge and inspect the HTTP cache
-#[derive(Debug, Subcommand)]
+#[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Cache {
     /// Remove responses from a virtual server's cache on all nodes; fails if a node does not confirm
     #[command(group(ArgGroup::new("what").required(true).multiple(true)))]
@@ -28,6 +28,9 @@ pub(crate) enum Cache {
         /// Remove all responses
         #[arg(long, group = "what", conflicts_with_all = ["url", "prefix", "tag"])]
         all: bool,
+        /// Mark the responses as expired instead of removing them, so that they can be revalidated or served stale
+        #[arg(long)]
+        soft: bool,
     },
     /// Show the size and hit ratio of a virtual server's cache on each node
     Stats {
@@ -40,15 +43,16 @@ impl Cache {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, output) = (context.client()?, context.output);
         match self {
-            Self::Purge { virtual_server, url, prefix, tag, all } => {
+            Self::Purge { virtual_server, url, prefix, tag, all, soft } => {
                 let mut request = PurgeRequest::default();
                 (request.urls, request.prefixes, request.tags, request.all) =
                     (url, prefix, tag, all);
+                request.soft = soft;
                 let report = client.purge_cache(&virtual_server, &request).await?;
                 if output.is_json() {
                     return output.json(&report);
                 }
-                let mut table = Table::new(&["NODE", "PURGED"]);
+                let mut table = Table::new(&["NODE", if soft { "EXPIRED" } else { "PURGED" }]);
                 for (node, count) in report.nodes {
                     table.row(vec![node.into(), count.to_string().into()]);
                 }
@@ -78,19 +82,17 @@ impl Cache {
 }
 
 fn render(report: &CacheReport, colours: bool) -> String {
-    let mut table = Table::new(&[
-        "NODE",
-        "ENTRIES",
-        "MEMORY",
-        "NODE LIMIT",
-        "REQUESTS",
-        "HIT RATIO",
-        "EVICTIONS",
-    ]);
+    let mut headings =
+        vec!["NODE", "ENTRIES", "MEMORY", "NODE LIMIT", "REQUESTS", "HIT RATIO", "EVICTIONS"];
+    let has_disk = report.nodes.values().any(|stats| stats.disk_max_bytes > 0);
+    if has_disk {
+        headings.extend(["DISK ENTRIES", "DISK", "DISK LIMIT"]);
+    }
+    let mut table = Table::new(&headings);
     let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
     for (node, stats) in &report.nodes {
         let ratio = hit_ratio(&stats.requests).map(|ratio| format!("{:.1}%", ratio * 100.0));
-        table.row(vec![
+        let mut row = vec![
             node.as_str().into(),
             stats.entry_count.to_string().into(),
             mib(stats.used_bytes).into(),
@@ -98,7 +100,17 @@ fn render(report: &CacheReport, colours: bool) -> String {
             stats.requests.values().sum::<u64>().to_string().into(),
             ratio.unwrap_or_default().into(),
             stats.eviction_count.to_string().into(),
-        ]);
+        ];
+        if has_disk {
+            let limit =
+                if stats.disk_max_bytes > 0 { mib(stats.disk_max_bytes) } else { "off".to_owned() };
+            row.extend([
+                stats.disk_entry_count.into(),
+                mib(stats.disk_used_bytes).into(),
+                limit.into(),
+            ]);
+        }
+        table.row(row);
     }
     table.render(colours)
 }

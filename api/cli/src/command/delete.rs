@@ -46,7 +46,7 @@ impl Delete {
             None => client.delete(self.kind, name, &options).await?,
             Some(within_ms) => {
                 let until_ms = now_ms().saturating_add(within_ms);
-                sentence = format!("{sentence}; {}", reminder(None, until_ms));
+                sentence = format!("{sentence}; {}", reminder(context.name(), None, until_ms));
                 client.delete_provisionally(self.kind, name, &options, within_ms).await?
             }
         };

@@ -235,7 +235,7 @@ impl Rollback {
             let is_everywhere = self.wait && written.not_applied.is_empty();
             output.print(&format!("{text}{}", outcome(report, self.dry_run, is_everywhere)))?;
             if let Some(until_ms) = until_ms.filter(|_| report.applied) {
-                output.print(&reminder(Some(report.index), until_ms))?;
+                output.print(&reminder(context.name(), Some(report.index), until_ms))?;
             }
         }
         carried_out(&written.not_applied)

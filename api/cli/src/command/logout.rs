@@ -21,7 +21,11 @@ impl Logout {
         };
         let stored = Settings::load(path);
         // Forgotten first: whatever the server says, this machine keeps nothing.
-        Settings::remove(path)?;
+        match context.name() {
+            // The name stays, so that `--all-contexts` fails instead of leaving the location out.
+            Some(_) => Settings::clear(path)?,
+            None => Settings::remove(path)?,
+        }
         let Some(settings) = stored? else {
             output::note("not signed in");
             return Ok(());

@@ -33,7 +33,7 @@ enum Level {
 }
 
 impl Status {
-    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+    pub(crate) async fn run(&self, context: &Context) -> Result<(), Failure> {
         let status = context.client()?.status().await?;
         if context.output.is_json() {
             context.output.json(&status)?;

@@ -13,7 +13,7 @@ use crate::times;
 pub(crate) struct Confirm {
     /// Index of the change; required if several changes await confirmation
     #[arg(value_name = "INDEX")]
-    change: Option<u64>,
+    pub(super) change: Option<u64>,
 }
 
 /// Roll back an unconfirmed change made with --confirm-within
@@ -21,11 +21,11 @@ pub(crate) struct Confirm {
 pub(crate) struct Undo {
     /// Index of the change; required if several changes await confirmation
     #[arg(value_name = "INDEX")]
-    change: Option<u64>,
+    pub(super) change: Option<u64>,
 }
 
 impl Confirm {
-    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+    pub(crate) async fn run(&self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
         let change = waiting(&client, self.change).await?;
         let written = client.confirm(change).await?;
@@ -34,7 +34,7 @@ impl Confirm {
 }
 
 impl Undo {
-    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+    pub(crate) async fn run(&self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
         let change = waiting(&client, self.change).await?;
         let written = client.undo(change).await?;
@@ -77,9 +77,13 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
 }
 
 /// Tells the user how to confirm a change before it is rolled back at `until_ms`.
-pub(super) fn reminder(change: Option<u64>, until_ms: u64) -> String {
+pub(super) fn reminder(context: Option<&str>, change: Option<u64>, until_ms: u64) -> String {
     let change = change.map(|change| format!(" {change}")).unwrap_or_default();
-    format!("will be rolled back at {} unless you run: ballastctl confirm{change}", utc(until_ms))
+    let option = context.map(|name| format!(" --context {name}")).unwrap_or_default();
+    format!(
+        "will be rolled back at {} unless you run: ballastctl confirm{change}{option}",
+        utc(until_ms)
+    )
 }
 
 /// Parses a duration such as `90s`, `5m` or `1h` into ms.

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::Context;
+use crate::contexts;
 use crate::declaration::Declaration;
 use crate::failure::Failure;
 use crate::output::note;
@@ -17,7 +18,7 @@ use crate::text::safe;
 pub(crate) struct Validate {
     /// Files or directories, as for `apply`; - for standard input
     #[arg(short, long = "file", value_name = "FILE", required = true, num_args = 1..)]
-    files: Vec<PathBuf>,
+    pub(super) files: Vec<PathBuf>,
     /// Treat a missing !file as a warning, like an unset variable
     #[arg(long)]
     allow_missing_files: bool,
@@ -27,8 +28,9 @@ pub(crate) struct Validate {
 }
 
 impl Validate {
-    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let checked = Declaration::read_to_check(&self.files, self.allow_missing_files)?.check()?;
+    pub(crate) fn run(&self, context: &Context) -> Result<(), Failure> {
+        let files = contexts::expand(&self.files, context.name())?;
+        let checked = Declaration::read_to_check(&files, self.allow_missing_files)?.check()?;
         let fails = self.strict && !checked.warnings.is_empty();
         if context.output.is_json() {
             context.output.json(

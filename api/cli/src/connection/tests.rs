@@ -17,8 +17,7 @@ fn environment(url: Option<&str>, token: Option<&str>, fingerprint: Option<&str>
         url: url.map(str::to_owned),
         token: token.map(str::to_owned),
         ca_fingerprint: fingerprint.map(|digit| digit.repeat(64)),
-        ca_cert: None,
-        settings_path: None,
+        ..Environment::default()
     }
 }
 

@@ -42,7 +42,7 @@ impl Attempt {
             delay_s = delay_s.min(RETRY_S << doublings.min(16));
         }
         self.ended_at.is_some_and(|at| {
-            at.elapsed().as_secs() >= delay_s.into() || self.region.spec.sources != spec.sources
+            at.elapsed().as_secs() >= u64::from(delay_s) || self.region.spec.sources != spec.sources
         })
     }
 }

@@ -194,7 +194,7 @@ async fn members_get_the_real_country_and_the_cache_keeps_countries_apart() -> R
     geoip::load(&mut site.cluster.nodes[0], &[database]).await?;
     wait_writable(&[site.cluster.client().clone()]).await?;
     site.spec["http"]["filters"] =
-        json!({"cache": {"default_ttl": [{"statuses": [200], "ttl_s": 600}]}});
+        json!({"cache": {"default_ttl": [{"statuses": ["200"], "ttl_s": 600}]}});
     site.set_policy(rules).await?;
     for (client, country, is_hit) in [
         ("192.0.2.1", "DE", false),

@@ -75,7 +75,7 @@ async fn a_challenge_on_one_path_has_its_own_page_and_hides_its_cookie_on_all_pa
         |challenge| json!([{"name": "login", "when": login, "filters": {"challenge": challenge}}]);
     ensure!(site.set_policy(rules(json!({"page": "no placeholder"}))).await.is_err());
     let challenge = json!({"page": "<h1>Shop {data} ${request_id}</h1>${challenge}"});
-    let cache = json!({"cache": {"default_ttl": [{"statuses": [200], "ttl_s": 600}]}});
+    let cache = json!({"cache": {"default_ttl": [{"statuses": ["200"], "ttl_s": 600}]}});
     site.spec["http"]["filters"] = cache.clone();
     site.set_policy(rules(challenge.clone())).await?;
     let shop = json!({"domains": ["shop.test"], "virtual_servers": ["site"], "pool": "web", "filters": cache,

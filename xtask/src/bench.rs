@@ -21,7 +21,11 @@ pub(crate) fn run(
     if name == "console" {
         setup::browser()?;
     }
-    let peers = if matches!(name, "l7" | "waf" | "mesh") { setup::peers::current()? } else { None };
+    let peers = match name {
+        "l7" | "waf" | "mesh" => setup::peers::current()?,
+        "cache" => Some(setup::peers::caches()?),
+        _ => None,
+    };
     build::packages(Profile::Release, &build::RELEASE_PACKAGES)?;
     let ballastd = Profile::Release.folder().join("ballastd");
     let mut perf = build::program(Profile::Release, "ballast-perf");

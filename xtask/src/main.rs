@@ -141,10 +141,10 @@ enum Task {
         #[arg(long)]
         generated: bool,
     },
-    /// Measure: l4, l7, waf, autopilot, mesh, dns, routing, kubernetes, propagation, idle, failover, saturation, scale, sites, write, console or profile.
+    /// Measure: l4, l7, cache, waf, autopilot, mesh, dns, routing, kubernetes, propagation, idle, failover, saturation, scale, sites, write, console or profile.
     Bench {
         /// Which benchmark.
-        #[arg(value_parser = ["l4", "l7", "waf", "autopilot", "mesh", "dns", "routing", "kubernetes", "propagation", "idle", "failover", "saturation", "scale", "sites", "write", "console", "profile"])]
+        #[arg(value_parser = ["l4", "l7", "cache", "waf", "autopilot", "mesh", "dns", "routing", "kubernetes", "propagation", "idle", "failover", "saturation", "scale", "sites", "write", "console", "profile"])]
         name: String,
         /// How many alternated rounds (or measurements, where there is no peer).
         #[arg(long)]

@@ -19,6 +19,7 @@ use crate::report::{Bar, Report};
 use crate::statistics::median;
 
 mod baseline;
+pub(crate) mod cache;
 mod certificate;
 mod chores;
 mod content;

@@ -60,6 +60,8 @@ enum Bench {
     L7(l7::L7Options),
     /// Packets that the kernel forwards, beside nftables and HAProxy.
     L4(l4::L4Options),
+    /// Cache hits beside nginx and Varnish, and what the disk tier keeps after SIGKILL.
+    Cache(l7::cache::CacheOptions),
     /// The WAF with CRS, beside nginx with libmodsecurity.
     Waf(Options),
     /// The adaptive algorithm beside HAProxy, and the digital twin against reality.
@@ -132,6 +134,10 @@ async fn measure(bench: Bench) -> Result<bool> {
         Bench::L7(options) => {
             let rounds = options.common.rounds.unwrap_or(6);
             (options.common.clone(), l7::run(&options, rounds).await?)
+        }
+        Bench::Cache(options) => {
+            let rounds = options.common.rounds.unwrap_or(2);
+            (options.common.clone(), l7::cache::run(&options, rounds).await?)
         }
         Bench::L4(options) => {
             let rounds = options.common.rounds.unwrap_or(5);

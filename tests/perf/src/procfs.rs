@@ -76,6 +76,15 @@ impl ThreadTimes {
     }
 }
 
+/// A child of the process `parent`.
+pub(crate) fn child_of(parent: u32) -> Option<u32> {
+    fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let status = fs::read_to_string(entry.path().join("status")).ok()?;
+        (field(&status, "PPid:") == u64::from(parent)).then_some(pid)
+    })
+}
+
 /// For how long a CPU has had nothing to do, or was not there because others on the host had it, in µs.
 pub(crate) fn idle_us(cpu: usize) -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;

@@ -38,6 +38,17 @@ pub(crate) fn current() -> Result<Option<PathBuf>> {
     Ok(Some(root))
 }
 
+/// Returns the root of the current nginx and Varnish, which Debian packages as Vinyl Cache. They are unpacked separately,
+/// because Varnish depends on a C compiler.
+pub(crate) fn caches() -> Result<PathBuf> {
+    let root = workspace::tools_dir()?.join("cache-peers-1");
+    if !root.is_dir() {
+        download(&root, &["sid"], &["nginx", "vinyl-cache"])?;
+    }
+    eprintln!("  peers: {} (delete this directory to update them)", root.display());
+    Ok(root)
+}
+
 /// Where [`install_trixie`] unpacks. Change the name with its packages.
 pub(crate) fn trixie_dir() -> Result<PathBuf> {
     Ok(workspace::tools_dir()?.join("trixie-1"))

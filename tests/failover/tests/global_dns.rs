@@ -317,3 +317,36 @@ async fn sites_are_selected_by_distance_region_load_and_measured_latency() -> Re
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_client_of_a_resolver_does_not_turn_off_ipv6_for_the_others() -> Result<()> {
+    let sites = Sites::start().await?;
+    sites.configure(&[]).await?;
+    let (resolver, _unbound) = sites.unbound()?;
+    let member = |address: Value| json!({ "address": address, "port": 80 });
+    let [fra, iad] = [0, 1].map(|site| member(json!(sites.host(site).ip())));
+    let targets = SITES.map(|site| json!({ "site": site, "pool": site, "regions": [site] }));
+    let configuration = json!({
+        "regions": [
+            { "name": "fra", "spec": { "cidrs": ["198.51.100.0/24"] } },
+            { "name": "iad", "spec": { "cidrs": ["203.0.113.0/24", format!("{}/32", resolver.ip())] } },
+        ],
+        "pools": [
+            { "name": "fra", "spec": { "members": [fra] } },
+            { "name": "iad", "spec": { "members": [iad, member(json!("2001:db8::1"))] } },
+        ],
+        "global_names": [{ "name": "www", "spec": { "zone": "g", "domain": "www.g.test", "targets": targets } }],
+    });
+    for (site, cluster) in sites.clusters.iter().enumerate() {
+        cluster.apply(&configuration).await?;
+        sites.expect(sites.host(site), "www.g.test +subnet=203.0.113.0/24", 1).await?;
+    }
+    sites.expect(&resolver, "www.g.test +subnet=192.168.77.0/24", 1).await?;
+    sites.expect(&resolver, "www.g.test +subnet=198.51.100.0/24", 0).await?;
+    for subnet in ["198.51.100.0/24", "203.0.113.0/24"] {
+        let response =
+            sites.dig(&resolver, &format!("www.g.test AAAA +subnet={subnet} +short")).await?;
+        ensure!(response.trim() == "2001:db8::1", "{subnet}: {response}");
+    }
+    Ok(())
+}

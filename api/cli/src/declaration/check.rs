@@ -53,8 +53,15 @@ impl Declaration {
         let is_stored = |error: &FieldError| {
             error.code == "required" && STORED_SECRETS.iter().any(|it| error.pointer.ends_with(it))
         };
+        // Like a referenced resource, the DNS zone of a certificate's name may already be in the cluster.
+        let lacks_zone = |error: &FieldError| {
+            let cause = error.message_key.as_ref().and_then(|key| key.parameters.get("cause"));
+            let mut causes = cause.into_iter().flat_map(ballast_model::Message::all_in);
+            causes.any(|it| it.key.is_some_and(|key| key.id == "acme_account.outside_zones"))
+        };
         errors.retain(|it| {
             it.code != "unknown_reference"
+                && !lacks_zone(it)
                 && !is_stored(it)
                 && !self.unresolved.contains(&it.pointer)
         });

@@ -26,7 +26,8 @@ const PENDING_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the tls-alpn-01 orders of other locations.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(6 * 60);
 
-/// Returns a hint for a failed validation if some locations do not respond. The CA may not reach those, so the order goes on.
+/// Returns a hint for a failed validation if some locations do not respond. The order continues, because
+/// the CA may not reach those.
 pub(super) async fn until_delivered(context: &Context, order: &Order) -> Option<Message> {
     let started = Instant::now();
     let mut turn_started = started;

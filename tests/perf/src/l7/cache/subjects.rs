@@ -66,8 +66,8 @@ pub(super) async fn nginx(lab: &Lab, origin: &Origin, row: &Row) -> Result<(Cach
     // It keeps every file open, and without a master process it does not raise the limit itself.
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
-    // Without sendfile, a small file takes fewer system calls.
-    let sendfile = if row.needs_disk() { "sendfile on; tcp_nopush on;" } else { "" };
+    // Without sendfile, a small file takes fewer system calls. With tcp_nopush, 64 KiB responses stall for 40 ms.
+    let sendfile = if row.needs_disk() { "sendfile on;" } else { "" };
     let slices = match row.range_bytes {
         Some(_) => {
             "slice 1m; proxy_cache_key $uri$slice_range; proxy_set_header Range $slice_range;"

@@ -155,9 +155,6 @@ fn follow(shared: &Shared, store: &Store) -> TaskGroup {
     group.spawn("XDP attach coordination", |stop| {
         ballastd_traffic::attach_turn::coordinate(traffic, ha.clone(), store.clone(), stop)
     });
-    group.spawn("cache purge forwarding", |stop| {
-        ballastd_traffic::purges::forward(Arc::clone(&traffic.filters.purges), store.clone(), stop)
-    });
     group.spawn("configuration watch", |stop| {
         ballastd_traffic::follow(Arc::clone(traffic), ha.clone(), store.watch(), stop)
     });

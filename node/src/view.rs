@@ -14,7 +14,6 @@ use ballast_clock::now_ms;
 use ballast_ha::Ha;
 use ballast_model::NodeRole;
 use ballast_model::backup::KeptBackups;
-use ballast_model::cache::{CacheStats, PurgeRequest};
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::ha::{HaTransition, MoveReport};
@@ -428,14 +427,6 @@ impl NodeView for View {
 
     fn rule_hits(&self, query: &RuleHitsQuery) -> NodeRuleHits {
         self.traffic.as_ref().map(|traffic| traffic.rule_hits(query)).unwrap_or_default()
-    }
-
-    fn cache_stats(&self, virtual_server: &str) -> CacheStats {
-        self.traffic.as_ref().map(|it| it.filters.cache.stats(virtual_server)).unwrap_or_default()
-    }
-
-    fn purge_cache(&self, virtual_server: &str, request: &PurgeRequest) -> u64 {
-        self.traffic.as_ref().map_or(0, |it| it.filters.cache.purge(virtual_server, request))
     }
 
     fn token_uses(&self) -> Option<&TokenUses> {

@@ -497,7 +497,7 @@ groups:
           severity: critical
         annotations:
           summary: "No node announces {{ $labels.address }} with BGP"
-          description: "Clients cannot reach the address at this site. `ballastctl bgp status` shows why."
+          description: "Clients cannot reach the address at this location. `ballastctl bgp status` shows why."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastaddressunannounced"
       # Routers can refuse a node for a minute or two after an error.
       - alert: BallastBgpSessionDown
@@ -557,7 +557,7 @@ groups:
           summary: "Sidecars of mesh service {{ $labels.service }} are not connected to the cluster"
           description: "They get no changes, and stop working when their certificates expire. Check their logs and the mesh port."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshsidecarsdisconnected"
-      # It outlasts a failover inside a site.
+      # It outlasts a failover inside a location.
       - alert: BallastGlobalNameDown
         expr: |-
           max by (job, cluster, name) (ballast_gslb_target_up) == 0
@@ -565,10 +565,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "All sites of global name {{ $labels.name }} are down"
-          description: "`ballastctl gslb status` shows why each site is down."
+          summary: "All locations of global name {{ $labels.name }} are down"
+          description: "`ballastctl gslb status` shows why each location is down."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastglobalnamedown"
-      # Other sites serve the clients meanwhile.
+      # Other locations serve the clients meanwhile.
       - alert: BallastGlobalSiteDown
         expr: |-
           max by (job, cluster, name, site) (ballast_gslb_target_up) == 0
@@ -576,7 +576,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Site {{ $labels.site }} of global name {{ $labels.name }} is down"
+          summary: "Location {{ $labels.site }} of global name {{ $labels.name }} is down"
           description: "`ballastctl gslb status` shows why."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastglobalsitedown"
       # A port that was just released is taken within a second.

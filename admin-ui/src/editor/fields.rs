@@ -78,10 +78,14 @@ pub(super) fn below(parent: Signal<String>, field: &'static Field) -> Signal<Str
 
 /// Renders a field for as long as it applies, given the values of its siblings.
 pub(super) fn one(place: Place, parent: Signal<String>) -> AnyView {
-    // New pages belong in the filter, so the older list is shown only while it has entries.
-    if place.field.name == "error_pages" && matches!(place.field.shape, Shape::List(_)) {
+    // These are older names of other settings, so they are shown only while they are in use.
+    if place.field.name == "ignore_cookies"
+        || (place.field.name == "error_pages" && matches!(place.field.shape, Shape::List(_)))
+    {
         let is_used = Memo::new(move |_| {
-            place.state.read(place.at, |it| it.is_some_and(|it| it.get(0).is_some()))
+            place.state.read(place.at, |it| {
+                it.is_some_and(|it| it.get(0).is_some() || it.as_bool() == Some(true))
+            })
         });
         return view! { <Show when=move || is_used.get()>{control(place)}</Show> }.into_any();
     }

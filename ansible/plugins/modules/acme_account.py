@@ -46,7 +46,9 @@ options:
     type: str
   dns:
     description:
-      - How DNS records are published. Required for the C(dns-01) challenge, and not allowed for the others.
+      - >-
+        How records are published at a DNS provider. The C(dns-01) challenge requires this or C(use_dns_zones), and
+        the others allow neither.
       - Settings for publishing the DNS records of the C(dns-01) challenge.
     type: dict
     suboptions:
@@ -83,6 +85,13 @@ options:
   terms_of_service_agreed:
     description:
       - Whether you agree to the CA's terms of service. Most CAs require this to create an account.
+      - The default is C(false).
+    type: bool
+  use_dns_zones:
+    description:
+      - >-
+        Whether the cluster's own DNS zones complete the C(dns-01) challenge for the names in them. Only other names
+        then need C(dns).
       - The default is C(false).
     type: bool
 """

@@ -23,7 +23,7 @@ options:
     description:
       - >-
         Addresses to listen on (1 to 16): floating addresses, or those of the nodes. Addresses that a node does not
-        have are harmless, so all sites can use the same list.
+        have are harmless, so all locations can use the same list.
       - Required unless it is already set.
     type: list
     elements: str
@@ -78,6 +78,40 @@ options:
         address share the highest limit.
       - The default is C(1000).
     type: int
+  records:
+    description:
+      - TXT, CAA and CNAME records (up to 1,024). Addresses come from global names.
+    type: list
+    elements: dict
+    suboptions:
+      domain:
+        description:
+          - Full domain name inside the zone, such as C(docs.gslb.example.com). It can start with C(*.).
+        type: str
+        required: true
+      ttl_s:
+        description:
+          - >-
+            How long resolvers cache the record, in seconds (0 to 1 day). Records of one domain and type share their
+            lowest TTL.
+          - The default is C(300).
+        type: int
+      type:
+        description:
+          - Type of the record.
+        type: str
+        choices:
+          - txt
+          - caa
+          - cname
+        required: true
+      value:
+        description:
+          - >-
+            For C(txt), the text without surrounding quotes (1 to 4,096 bytes). For C(caa), the flags, tag and value,
+            such as C(0 issue "letsencrypt.org"). For C(cname), the full domain name of the target.
+        type: str
+        required: true
 """
 
 EXAMPLES = r"""

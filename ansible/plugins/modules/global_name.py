@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: global_name
 short_description: Manage global names
 description:
-  - A DNS name that resolves to the addresses of the best healthy site (global server load balancing, GSLB).
+  - A DNS name that resolves to the addresses of the best healthy location (global server load balancing, GSLB).
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -26,12 +26,14 @@ options:
     type: str
   fallback_addresses:
     description:
-      - Addresses to return while all sites are down (up to 16). If empty, the addresses of all sites are returned.
+      - >-
+        Addresses to return while all locations are down (up to 16). If empty, the addresses of all locations are
+        returned.
     type: list
     elements: str
   method:
     description:
-      - How a site is selected.
+      - How a location is selected.
       - The default is C(failover).
     type: str
     choices:
@@ -42,13 +44,13 @@ options:
   sticky:
     description:
       - >-
-        Whether a client network keeps its site while traffic is split between sites. If false, each query is assigned
-        at random.
+        Whether a client network keeps its location while traffic is split between locations. If false, each query is
+        assigned at random.
       - The default is C(false).
     type: bool
   targets:
     description:
-      - The sites that can be selected, most preferred first (1 to 16).
+      - The locations that can be selected, most preferred first (1 to 16).
       - Required unless it is already set.
     type: list
     elements: dict
@@ -56,38 +58,38 @@ options:
       pool:
         description:
           - >-
-            Name of a pool whose members are the site's public addresses. Its monitors probe the site, and responses
-            contain the members that are up.
+            Name of a pool whose members are the location's public addresses. Its monitors probe the location, and
+            responses contain the members that are up.
         type: str
         required: true
       regions:
         description:
           - >-
-            Regions whose clients prefer this site, with any method (up to 16). Other clients prefer the sites without
-            regions.
+            Regions whose clients prefer this location, with any method (up to 16). Other clients prefer the locations
+            without regions.
         type: list
         elements: str
       site:
         description:
-          - Name of the global site.
+          - Name of the location.
         type: str
         required: true
       virtual_server:
         description:
           - >-
-            Name of the virtual server in the site's own cluster. If set, the site is down while it reports that this
-            virtual server cannot serve.
+            Name of the virtual server in the location's own cluster. If set, the location is down while it reports
+            that this virtual server cannot serve.
         type: str
       weight:
         description:
           - >-
-            Relative share, for the method C(weighted) (0 to 1,000). With 0, the site is used only while the others
-            are down.
+            Relative share, for the method C(weighted) (0 to 1,000). With 0, the location is used only while the
+            others are down.
           - The default is C(1).
         type: int
   ttl_s:
     description:
-      - How long resolvers cache a response, in seconds (0 to 1 day). Clients can use a dead site for this long.
+      - How long resolvers cache a response, in seconds (0 to 1 day). Clients can use a dead location for this long.
       - The default is C(30).
     type: int
   zone:
@@ -98,7 +100,7 @@ options:
 """
 
 EXAMPLES = r"""
-- name: Resolve a name to the first healthy site
+- name: Resolve a name to the first healthy location
   ballast.lb.global_name:
     name: www
     zone: gslb

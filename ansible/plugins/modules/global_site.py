@@ -10,8 +10,8 @@ module: global_site
 short_description: Manage global sites
 description:
   - >-
-    A location that global names can send clients to: this cluster, another Ballast cluster, or a third party such as
-    a cloud region or a CDN.
+    A location (C(global_sites) in the API) that global names can send clients to: this cluster, another Ballast
+    cluster, or a third party such as a cloud region or a CDN.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -24,34 +24,34 @@ options:
   ca_fingerprints:
     description:
       - >-
-        SHA-256 fingerprints of the site's cluster CA (up to 2). C(ballastctl cluster status) shows it there. List a
-        second one during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third
+        SHA-256 fingerprints of the location's cluster CA (up to 2). C(ballastctl cluster status) shows it there. List
+        a second one during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third
         party.
     type: list
     elements: str
   connection_capacity:
     description:
       - >-
-        Number of open client connections at which the site is full (1 to 4,294,967,295). From 80% on, a growing share
-        of its clients spills over to other sites. Requires C(ca_fingerprints).
+        Number of open client connections at which the location is full (1 to 4,294,967,295). From 80% on, a growing
+        share of its clients spills over to other locations. Requires C(ca_fingerprints).
     type: int
   drained:
     description:
       - >-
-        Whether the site gets clients only while no other site is up. If a cluster drains its own site, all sites
-        follow.
+        Whether the location gets clients only while no other location is up. If a cluster drains its own location,
+        all locations follow.
       - The default is C(false).
     type: bool
   hosts:
     description:
       - >-
-        IP addresses or host names of all traffic nodes of the site (up to 16). Other sites request health and load
-        from each of them over mTLS. Required with C(ca_fingerprints).
+        IP addresses or host names of all traffic nodes of the location (up to 16). Other locations request health and
+        load from each of them over mTLS. Required with C(ca_fingerprints).
     type: list
     elements: str
   location:
     description:
-      - Coordinates of the site, for the methods C(distance) and C(latency).
+      - Coordinates of the location, for the methods C(distance) and C(latency).
       - A point on Earth.
     type: dict
     suboptions:
@@ -67,13 +67,13 @@ options:
         type: float
   port:
     description:
-      - TCP port on which the site's nodes accept those requests (1 to 65,535).
+      - TCP port on which the location's nodes accept those requests (1 to 65,535).
       - The default is C(7401).
     type: int
 """
 
 EXAMPLES = r"""
-- name: Define a cloud region as a site
+- name: Define a cloud region as a location
   ballast.lb.global_site:
     name: cloud
     location:

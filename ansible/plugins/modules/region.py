@@ -43,6 +43,45 @@ options:
         them up in its GeoIP databases.
     type: list
     elements: str
+  refresh_s:
+    description:
+      - Interval between refreshes of C(sources), in seconds (1 second to 30 days). If omitted, it is 1 hour.
+    type: int
+  sources:
+    description:
+      - >-
+        Files and URLs whose networks belong to the region (up to 8). They are loaded when you save the region, and
+        then refreshed. If a refresh fails, the last good list stays in effect.
+    type: list
+    elements: dict
+    suboptions:
+      ca_pem:
+        description:
+          - CA certificates that verify the server, in PEM format. If omitted, the system's CAs are used.
+        type: str
+      file:
+        description:
+          - >-
+            Absolute path of the list. It must exist on every node, below a directory that
+            C(filters.allowed_directories) in C(node.toml) lists.
+        type: str
+      json_fields:
+        description:
+          - >-
+            In a JSON list, the names of the fields that hold the networks, at any depth (up to 16). If empty, all
+            fields are searched.
+        type: list
+        elements: str
+      json_match:
+        description:
+          - >-
+            In a JSON list, selects the objects that have all these string values (up to 16), such as C(service:
+            CLOUDFRONT).
+        type: dict
+      url:
+        description:
+          - HTTP or HTTPS URL of the list. Set either this or C(file).
+        type: str
   temporary:
     description:
       - Networks that expire automatically (up to 100,000). See C(ballastctl region add).

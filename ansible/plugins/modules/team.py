@@ -65,7 +65,9 @@ options:
     suboptions:
       cache_max_bytes:
         description:
-          - Maximum cache memory on each node, in bytes (0 to 1 TiB). Beyond it, the team's own responses are evicted.
+          - >-
+            Maximum cache memory on each node, in bytes (0 to 1 TiB). Beyond it, the team's own responses are evicted.
+            The team may use the same fraction of the disk cache as of the memory cache.
         type: int
       listener_max_count:
         description:

@@ -236,6 +236,12 @@ options:
                 in steps of 20 KiB. It frees the member as soon as it has sent its response, and does not delay
                 clients that keep up. If omitted, the member waits for the client.
             type: int
+      client_address_header:
+        description:
+          - >-
+            Header in which trusted proxies send the client's address (1 to 64 bytes), such as C(CF-Connecting-IP),
+            C(True-Client-IP), C(X-Real-IP) or C(Forwarded) (RFC 7239). If omitted, it is C(X-Forwarded-For).
+        type: str
       client_half_close:
         description:
           - What happens to an HTTP/1.1 request in progress when the client half-closes the connection.
@@ -255,8 +261,8 @@ options:
       error_pages:
         description:
           - >-
-            Custom error pages for requests that fail before a member responds (up to 16). If no page matches the
-            status, the response is one line of text with the reason.
+            Older name for inline pages of the C(error_pages) filter (up to 16). These apply to Ballast's own errors,
+            even where a rule replaces or disables the filter.
         type: list
         elements: dict
         suboptions:
@@ -446,12 +452,11 @@ options:
                 type: str
           cache:
             description:
-              - Caches responses in memory (RFC 9111).
+              - Caches responses in memory and on disk (RFC 9111).
               - >-
-                A shared HTTP cache (RFC 9111) in each node's memory. It stores responses to C(GET) for as long as
-                C(Cache-Control) or C(Expires) allows. It never stores responses with C(private), C(no-store) or
-                C(Set-Cookie). Responses to authenticated requests need C(public) or C(s-maxage), unless
-                C(key.per_user) is set.
+                A shared HTTP cache (RFC 9111) on each node. It stores responses to C(GET) for as long as their
+                headers allow. Without C(overrides), it stores no response that is private or sets a cookie. Responses
+                to authenticated requests need C(public) or C(s-maxage), unless C(key.per_user) is set.
             type: dict
             suboptions:
               collapse_timeout_ms:
@@ -483,16 +488,16 @@ options:
               ignore_cookie_names:
                 description:
                   - >-
-                    Cookies that responses do not depend on (up to 32), such as those of analytics. C(default_ttl)
-                    applies to requests that have only these. A trailing C(*) matches any suffix, as in C(_ga*).
-                    Members still receive them.
+                    Cookies that responses do not depend on (up to 32), such as those of analytics. C(default_ttl) and
+                    C(overrides) apply to requests that have only these. A trailing C(*) matches any suffix, as in
+                    C(_ga*), and C(*) alone matches all cookies. If a response does depend on one, one user's page is
+                    served to others. Members still receive them.
                 type: list
                 elements: str
               ignore_cookies:
                 description:
-                  - >-
-                    Whether C(default_ttl) also applies to requests that have cookies. Enable it only if the responses
-                    do not depend on cookies: otherwise one user's page is served to others.
+                  - An alias for C(*) in C(ignore_cookie_names).
+                  - The default is C(false).
                 type: bool
               ignore_request_directives:
                 description:
@@ -533,6 +538,14 @@ options:
                         as in C(utm_*). Members still receive them.
                     type: list
                     elements: str
+                  parameters:
+                    description:
+                      - >-
+                        The only query parameters that count, in any order (up to 32). Others are removed from C(GET)
+                        and C(HEAD) requests, so that no response depends on them. A trailing C(*) matches any suffix.
+                        If the list is empty, all parameters count.
+                    type: list
+                    elements: str
                   per_user:
                     description:
                       - >-
@@ -541,10 +554,24 @@ options:
                         JWTs, the client certificate and C(Authorization).
                       - The default is C(false).
                     type: bool
+                  sort_parameters:
+                    description:
+                      - Whether URLs share a response if only the order of their query parameters differs.
+                      - The default is C(false).
+                    type: bool
               max_object_bytes:
                 description:
-                  - The largest response body that is stored, in bytes (1 KiB to 1 GiB). Larger ones are forwarded.
+                  - >-
+                    The largest response body that is stored in one piece, in bytes (1 KiB to 1 GiB). Larger ones are
+                    stored in slices, or forwarded.
                   - The default is C(8388608).
+                type: int
+              max_sliced_bytes:
+                description:
+                  - >-
+                    The largest response body that is stored in slices, in bytes (0 to 1,024 TiB). Each slice is
+                    fetched with a range request. 0 turns slicing off. The default is the size of the node's disk
+                    cache, which is 0 unless C(node.toml) sets it.
                 type: int
               min_uses:
                 description:
@@ -553,6 +580,51 @@ options:
                     out.
                   - The default is C(1).
                 type: int
+              overrides:
+                description:
+                  - Stores responses although their headers forbid it, or for another time than they state.
+                  - >-
+                    Replaces what members say about caching. It applies only to requests without credentials, and
+                    whose cookies are all ignored or in the key. Other requests never get a response that was stored
+                    this way.
+                type: dict
+                suboptions:
+                  ignore_no_store:
+                    description:
+                      - Whether to store responses that have C(no-store).
+                      - The default is C(false).
+                    type: bool
+                  ignore_private:
+                    description:
+                      - Whether to store responses that have C(private).
+                      - The default is C(false).
+                    type: bool
+                  strip_set_cookie:
+                    description:
+                      - >-
+                        Whether to store responses that have C(Set-Cookie), without that header. Only the client whose
+                        request reached the member gets the cookies.
+                      - The default is C(false).
+                    type: bool
+                  ttl:
+                    description:
+                      - >-
+                        Lifetimes that replace the member's (up to 32), including C(no-cache) and C(max-age=0). The
+                        first entry that lists the status applies. Clients still get the member's headers.
+                    type: list
+                    elements: dict
+                    suboptions:
+                      statuses:
+                        description:
+                          - Status codes or ranges (1 to 32), such as C(200) or C(300-302).
+                        type: list
+                        elements: str
+                        required: true
+                      ttl_s:
+                        description:
+                          - The lifetime, in seconds (1 second to 365 days).
+                        type: int
+                        required: true
               stale_if_error_s:
                 description:
                   - >-
@@ -650,6 +722,13 @@ options:
                     With C(when: overload), the virtual server also counts as overloaded above this many requests per
                     second, on all nodes together (1 to 1,000,000).
                 type: int
+              page:
+                description:
+                  - >-
+                    Your own HTML page (up to 64 KiB). It must contain C(${challenge}) once, where the status text,
+                    progress bar and script go. It can load styles, images and fonts, but no scripts. If omitted, a
+                    neutral page is used.
+                type: str
               validity_s:
                 description:
                   - How long a passed challenge is valid, in seconds (1 minute to 30 days).
@@ -838,7 +917,8 @@ options:
                 description:
                   - >-
                     The pages (1 to 16). They apply to Ballast's own errors, including those of rules and other
-                    filters, and take precedence over C(http.error_pages).
+                    filters. In their content, C(${request_id}) and C(${block_id}) stand for the IDs of the request
+                    and of a WAF block.
                   - Required unless it is already set.
                 type: list
                 elements: dict
@@ -907,6 +987,32 @@ options:
                     get 403. If omitted, the service alone decides.
                 type: list
                 elements: str
+              cache:
+                description:
+                  - >-
+                    Reuses the service's decision to admit a request. If omitted, the service decides on every
+                    request.
+                  - >-
+                    Caches the 2xx responses of an authentication service. A decision is reused only for requests with
+                    the same client address, method, URL and headers. Denials and responses that set a cookie are
+                    never cached.
+                type: dict
+                suboptions:
+                  ignore_path:
+                    description:
+                      - >-
+                        Whether a decision also applies to other paths. Enable it only if the service gives a user the
+                        same access to every path that this filter protects. Requires C(user_from); decisions that
+                        name no user are then not cached.
+                      - The default is C(false).
+                    type: bool
+                  ttl_s:
+                    description:
+                      - >-
+                        How long a decision is reused, in seconds (1 to 3,600). A revoked session keeps working for up
+                        to this long. The service can shorten the time with C(Cache-Control).
+                      - The default is C(30).
+                    type: int
               copy_headers:
                 description:
                   - >-
@@ -1674,6 +1780,13 @@ options:
             Networks of trusted proxies in front of Ballast (up to 256). Their C(X-Forwarded-For),
             C(X-Forwarded-Proto) and C(X-Forwarded-Port) headers are honored. The last address that is not a trusted
             proxy becomes the client address in logs, policies, rate limits, hashing and persistence.
+        type: list
+        elements: str
+      trusted_proxy_regions:
+        description:
+          - >-
+            Regions whose networks are trusted like C(trusted_proxies) (up to 16), such as the published address list
+            of a CDN.
         type: list
         elements: str
       tunnel_idle_timeout_ms:

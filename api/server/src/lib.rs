@@ -50,7 +50,6 @@ pub use crate::http::peer::peer_router;
 pub use crate::http::serve::{ServeError, serve};
 use crate::observation::events;
 pub use crate::operations::alone::continue_alone;
-pub use crate::operations::cache::purge_on_peers;
 pub use crate::peers::protocol::peer_status;
 pub use crate::peers::wait::until_carried_out;
 

@@ -1,7 +1,6 @@
 //! The endpoints that act on the cluster: failover, membership and cache purges.
 
 pub(crate) mod alone;
-pub(crate) mod cache;
 pub(crate) mod cluster;
 pub(crate) mod ha;
 pub(crate) mod incident;

@@ -18,22 +18,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purge_reaches_every_node_or_fails() -> Result<()> {
     let lab = Lab::loopback()?;
-    let traffic = || NodeOptions { workers: 2, ..NodeOptions::new(NodeRole::Traffic) };
-    let nodes = [("a", traffic()), ("b", traffic()), ("c", NodeOptions::new(NodeRole::Witness))];
-    let mut cluster = Cluster::form(&lab, &nodes, |_| ()).await?;
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let (member, port) = (listener.local_addr()?, cluster.nodes[0].host().free_port()?);
-    let mut tasks = JoinSet::new();
-    tasks.spawn(serve(listener));
-    let config = json!({
-        "pools": [{"name": "web", "spec": {"members": [{"address": member.ip(), "port": member.port()}]}}],
-        "virtual_servers": [{"name": "shop", "spec": {
-            "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "pool": "web",
-            "http": {"filters": {
-                "cache": {}, "cache_purge": {"sources": ["127.0.0.0/8"], "all_nodes": true}}}}}],
-    });
-    cluster.apply(&config).await?;
-    let addresses = [0, 1].map(|node| SocketAddr::from((cluster.nodes[node].host().ip(), port)));
+    let (mut cluster, addresses, _member) = start(&lab).await?;
     for address in addresses {
         ensure!(!is_hit(address).await? && is_hit(address).await?);
     }
@@ -63,6 +48,76 @@ async fn a_purge_reaches_every_node_or_fails() -> Result<()> {
     let report = cluster.client().cache_stats("shop").await?;
     ensure!(report.nodes["a"].entry_count == 1 && report.unreachable.contains_key("b"));
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_disk_cache_survives_its_process_and_missed_purges_are_applied_first() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut cluster, [_, b], _member) = start(&lab).await?;
+    let path = cluster.nodes[1].config();
+    std::fs::write(
+        path,
+        std::fs::read_to_string(path)? + "\n[filters]\ncache_disk_max_bytes = 16777216\n",
+    )?;
+    cluster.nodes[1].restart(LIMIT).await?;
+    let stored = async |cluster: &Cluster| {
+        let is_written = async || {
+            (cluster.client().cache_stats("shop").await.ok()?.nodes.get("b")?.disk_entry_count == 1)
+                .then_some(())
+        };
+        wait_for_some("the response on disk", LIMIT, is_written).await
+    };
+    ensure!(!is_hit(b).await?);
+    cluster.nodes[1].upgrade(LIMIT).await?;
+    stored(&cluster).await?;
+    cluster.nodes[1].sigkill()?;
+    cluster.nodes[1].start()?;
+    cluster.nodes[1].wait_ready(LIMIT).await?;
+    stored(&cluster).await?;
+    ensure!(is_hit(b).await?);
+
+    let mut all = PurgeRequest::default();
+    all.all = true;
+    cluster.nodes[1].sigstop()?;
+    ensure!(cluster.client().purge_cache("shop", &all).await.is_err());
+    ensure!(serde_json::to_string(&cluster.status().await?)?.contains("cache_purge_pending"));
+    cluster.nodes[1].sigcont()?;
+    ensure!(!is_hit(b).await?, "a frozen node served a purged response");
+    wait_for_some("a hit", LIMIT, async || is_hit(b).await.ok()?.then_some(())).await?;
+    stored(&cluster).await?;
+
+    // Only the witness can tell b about this purge.
+    cluster.nodes[1].sigkill()?;
+    ensure!(cluster.client().purge_cache("shop", &all).await.is_err());
+    cluster.nodes[0].sigkill()?;
+    cluster.nodes[1].start()?;
+    let response = wait_for_some("a response", LIMIT, async || {
+        send(b, "GET").await.ok().filter(|it| it.ends_with("ok"))
+    })
+    .await?;
+    ensure!(response.contains("fwd=uri-miss"), "{response}");
+    Ok(())
+}
+
+/// Two traffic nodes and a witness, the addresses of their virtual server, and its member.
+async fn start(lab: &Lab) -> Result<(Cluster, [SocketAddr; 2], JoinSet<Result<()>>)> {
+    let traffic = || NodeOptions { workers: 2, ..NodeOptions::new(NodeRole::Traffic) };
+    let nodes = [("a", traffic()), ("b", traffic()), ("c", NodeOptions::new(NodeRole::Witness))];
+    let cluster = Cluster::form(lab, &nodes, |_| ()).await?;
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let (member, port) = (listener.local_addr()?, cluster.nodes[0].host().free_port()?);
+    let mut tasks = JoinSet::new();
+    tasks.spawn(serve(listener));
+    let config = json!({
+        "pools": [{"name": "web", "spec": {"members": [{"address": member.ip(), "port": member.port()}]}}],
+        "virtual_servers": [{"name": "shop", "spec": {
+            "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "pool": "web",
+            "http": {"filters": {
+                "cache": {}, "cache_purge": {"sources": ["127.0.0.0/8"], "all_nodes": true}}}}}],
+    });
+    cluster.apply(&config).await?;
+    let addresses = [0, 1].map(|node| SocketAddr::from((cluster.nodes[node].host().ip(), port)));
+    Ok((cluster, addresses, tasks))
 }
 
 async fn serve(listener: TcpListener) -> Result<()> {

@@ -15,4 +15,5 @@ OPTIONS = {
         "options": {"hmac_key": {"type": "str", "no_log": True}, "key_id": {"type": "str"}},
     },
     "terms_of_service_agreed": {"type": "bool"},
+    "use_dns_zones": {"type": "bool"},
 }

@@ -17,4 +17,14 @@ OPTIONS = {
     "negative_ttl_s": {"type": "int"},
     "port": {"type": "int"},
     "rate_limit_per_s": {"type": "int"},
+    "records": {
+        "type": "list",
+        "elements": "dict",
+        "options": {
+            "domain": {"type": "str", "required": True},
+            "ttl_s": {"type": "int"},
+            "type": {"type": "str", "choices": ["txt", "caa", "cname"], "required": True},
+            "value": {"type": "str", "required": True},
+        },
+    },
 }

@@ -9,6 +9,18 @@ OPTIONS = {
     "cidrs": {"type": "list", "elements": "str"},
     "continents": {"type": "list", "elements": "str"},
     "countries": {"type": "list", "elements": "str"},
+    "refresh_s": {"type": "int"},
+    "sources": {
+        "type": "list",
+        "elements": "dict",
+        "options": {
+            "ca_pem": {"type": "str"},
+            "file": {"type": "str"},
+            "json_fields": {"type": "list", "elements": "str"},
+            "json_match": {"type": "dict", "values": {"type": "str"}},
+            "url": {"type": "str"},
+        },
+    },
     "temporary": {
         "type": "list",
         "elements": "dict",

@@ -58,7 +58,10 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         }
     }
     if let Some(line) = scope.peek(&name("ignore_headers")) {
-        cx.unconverted(line.id, note!("The cache always obeys Cache-Control and Set-Cookie. Change these headers in the application."));
+        cx.unconverted(
+            line.id,
+            note!("To store responses despite these headers, set overrides in the cache filter."),
+        );
     }
     if let Some(line) = scope.take(cx, &name("cache_key"))
         && key(&pass.expand(cx, line.arg(0)), &mut filter).is_none()

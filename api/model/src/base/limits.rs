@@ -226,13 +226,21 @@ limits! {
         pub const NAME_SERVER_MAX_COUNT: usize = 8;
         /// Maximum TTL of a DNS record, in seconds.
         pub const DNS_TTL_MAX_S: u32 = 86_400;
-        /// Maximum global sites.
+        /// Maximum TXT, CAA and CNAME records per DNS zone.
+        pub const DNS_RECORD_MAX_COUNT: usize = 1_024;
+        /// Maximum length of a DNS record's value, in bytes.
+        pub const DNS_RECORD_MAX_BYTES: usize = 4_096;
+        /// Maximum size of all records of one domain and type, in bytes.
+        pub const DNS_RECORD_SET_MAX_BYTES: usize = 32_768;
+        /// Maximum CNAME records in a chain within a zone.
+        pub const DNS_ALIAS_MAX_COUNT: usize = 8;
+        /// Maximum locations.
         pub const GLOBAL_SITE_MAX_COUNT: usize = 32;
         /// Maximum global names.
         pub const GLOBAL_NAME_MAX_COUNT: usize = 1_000;
-        /// Maximum sites per global name.
+        /// Maximum locations per global name.
         pub const GLOBAL_TARGET_MAX_COUNT: usize = 16;
-        /// Maximum regions per site of a global name.
+        /// Maximum regions per location of a global name.
         pub const TARGET_REGION_MAX_COUNT: usize = 16;
         /// Maximum countries per region; the same limit applies to continents and to AS numbers.
         pub const REGION_SELECTOR_MAX_COUNT: usize = 1_000;

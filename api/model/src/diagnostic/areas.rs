@@ -2,10 +2,10 @@
 
 use super::phrase::Phrase;
 use super::{
-    AdaptiveProblem, AuditProblem, CertificateFault, CertificateProblem, CheckFailure,
-    ClusterProblem, Code, Declared, Diagnostic, HaFault, HaProblem, Hindrance, IdentityProblem,
-    IssuanceProblem, MemberProblem, MeshProblem, NotifierProblem, PacketProblem, RoutingProblem,
-    ServingProblem, Shortage, SiteProblem, TransitionReason,
+    AdaptiveProblem, AuditProblem, CacheProblem, CertificateFault, CertificateProblem,
+    CheckFailure, ClusterProblem, Code, Declared, Diagnostic, HaFault, HaProblem, Hindrance,
+    IdentityProblem, IssuanceProblem, MemberProblem, MeshProblem, NotifierProblem, PacketProblem,
+    RoutingProblem, ServingProblem, Shortage, SiteProblem, TransitionReason,
 };
 
 /// Codes that are about the same.
@@ -59,6 +59,7 @@ pub const AREAS: &[Area] = &[
         codes: &[Codes::of::<ServingProblem>(), Codes::of::<Shortage>()],
     },
     Area { title: "Sites", codes: &[Codes::of::<SiteProblem>()] },
+    Area { title: "Cache", codes: &[Codes::of::<CacheProblem>()] },
     Area { title: "Kernel modes", codes: &[Codes::of::<PacketProblem>()] },
     Area { title: "Certificates", codes: &[CERTIFICATES, Codes::of::<IssuanceProblem>()] },
     Area { title: "Identity providers", codes: &[Codes::of::<IdentityProblem>()] },

@@ -137,6 +137,7 @@ samples! {
     Diagnostic = Hindrance::NotAnswering {}.into();
     Heard = Self { address: "10.0.0.9".to_owned(), node: Sample::sample("lb2"), priority: 196, before_ms: 643 };
     Kind = Self::Policy;
+    crate::base::reason::DifferenceState = Self::Different;
     Loss = Self::NoAnswer { device: "eth0".to_owned(), is_ipv6: false };
     Mode = Self::Nat;
     NodeHindrance = Self { node: "lb1".to_owned(), cause: Sample::sample("cause") };

@@ -21,11 +21,24 @@ pub(super) fn warnings(draft: &AnyDraft) -> Vec<Warning> {
             message,
         ));
     };
-    if caches().any(|cache| cache.ignore_cookies && !cache.default_ttl.is_empty()) {
+    if caches().any(|cache| cache.ignores_all_cookies() && cache.has_overrides()) {
+        warn(message!(
+            "plan.cache_overrides_with_cookies",
+            "the cache has overrides and ignores all cookies, so pages of signed-in users are served to others; \
+             use this only on routes whose responses are the same for everyone"
+        ));
+    } else if caches().any(|cache| cache.ignores_all_cookies() && !cache.default_ttl.is_empty()) {
         warn(message!(
             "plan.cache_ignores_cookies",
             "the cache ignores cookies, so pages of signed-in users are served to others unless \
              members mark them private or a rule disables the cache for them"
+        ));
+    }
+    if caches().any(|cache| cache.overrides.strip_set_cookie) {
+        warn(message!(
+            "plan.cache_strips_cookies",
+            "the cache stores responses without their cookies, so later visitors get no session and share any token \
+             in the page; leave out the routes of sign-in pages and forms"
         ));
     }
     if caches().any(|cache| cache.key.ignore_host) {

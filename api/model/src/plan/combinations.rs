@@ -110,8 +110,9 @@ impl<'a> Relevant<'a> {
 /// With `ignore_cookies`, the cache has a more serious warning of its own.
 fn ignored_sessions(server: &VirtualServerSpec, rules: &Relevant<'_>) -> Option<Message> {
     let cache = server.http.filters.cache.as_deref().filter(|_| !rules.disables_cache)?;
-    let is_shared =
-        !cache.default_ttl.is_empty() && !cache.ignore_cookies && cache.key.cookies.is_empty();
+    let is_shared = !cache.default_ttl.is_empty()
+        && !cache.ignores_all_cookies()
+        && cache.key.cookies.is_empty();
     is_shared.then(|| {
         message!(
             "plan.cache_ignores_sessions",

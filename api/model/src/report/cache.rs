@@ -31,9 +31,13 @@ pub struct PurgeRequest {
     /// Tags from the responses' `Cache-Tag` or `Surrogate-Key` headers (up to 256), ignoring case.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    /// Whether to remove everything. Cannot be combined with the other fields.
+    /// Whether to remove everything. Cannot be combined with URLs, prefixes or tags.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
+    /// Whether to mark the responses as expired instead of removing them. They can then be revalidated, and be served
+    /// stale where that is allowed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub soft: bool,
 }
 
 impl PurgeRequest {
@@ -135,7 +139,16 @@ pub struct CacheStats {
     pub used_bytes: u64,
     /// The node's memory limit for all virtual servers together, in bytes.
     pub max_bytes: u64,
-    /// The number of responses that were evicted to free memory.
+    /// How many of the stored responses are on disk.
+    #[serde(default)]
+    pub disk_entry_count: u64,
+    /// The disk space that they use, in bytes.
+    #[serde(default)]
+    pub disk_used_bytes: u64,
+    /// The node's disk limit for all virtual servers together, in bytes. It is 0 if the node has no disk cache.
+    #[serde(default)]
+    pub disk_max_bytes: u64,
+    /// The number of responses and slices that were evicted to make room.
     pub eviction_count: u64,
     /// Requests by result: `hit`, `stale`, `revalidated`, `miss`, `expired` or `bypass`.
     pub requests: BTreeMap<String, u64>,

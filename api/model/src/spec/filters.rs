@@ -112,7 +112,7 @@ filters! {
     CachePurge, cache_purge: CachePurge;
     /// Serves files from a directory on the node.
     StaticFiles, static_files: StaticFiles;
-    /// Caches responses in memory (RFC 9111).
+    /// Caches responses in memory and on disk (RFC 9111).
     Cache, cache: Cache;
 }
 

@@ -68,7 +68,8 @@ pub struct Quotas {
     /// Maximum number of pool members. A host name counts as its `address_max_count`.
     #[field(range = 0..=10_000_000)]
     pub member_max_count: Option<u64>,
-    /// Maximum cache memory on each node, in bytes. Beyond it, the team's own responses are evicted.
+    /// Maximum cache memory on each node, in bytes. Beyond it, the team's own responses are evicted. The team may
+    /// use the same fraction of the disk cache as of the memory cache.
     #[field(range = 0..=1 << 40)]
     pub cache_max_bytes: Option<u64>,
     /// Maximum sum of the `limits.memory_max_bytes` of the team's scripts.

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::http::Request;
 use ballast_model::backup::KeptBackups;
-use ballast_model::cache::{CacheStats, PurgeRequest};
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::ha::{HaTransition, MoveReport};
@@ -161,16 +160,6 @@ pub trait NodeView: Send + Sync + 'static {
     /// This node's hit counts of policy rules.
     fn rule_hits(&self, _query: &RuleHitsQuery) -> NodeRuleHits {
         NodeRuleHits::default()
-    }
-
-    /// The statistics of a virtual server's cache on this node.
-    fn cache_stats(&self, _virtual_server: &str) -> CacheStats {
-        CacheStats::default()
-    }
-
-    /// Removes responses from this node's cache, and returns their number. It blocks while it scans the cache.
-    fn purge_cache(&self, _virtual_server: &str, _request: &PurgeRequest) -> u64 {
-        0
     }
 
     /// The latest lines of the node's own log, the newest last; empty where it keeps none.

@@ -67,7 +67,7 @@ pub fn with_note(call: &Call, subject: String) -> Answer<String> {
 }
 
 /// Records that the caller has purged `subject` from the cache.
-pub(crate) async fn purged(call: &Call, subject: &str) {
+pub async fn purged(call: &Call, subject: &str) {
     let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
     record(call, PURGE, subject, call.origin(), role).await;
 }

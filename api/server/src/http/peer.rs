@@ -52,7 +52,6 @@ pub fn peer_router(node: Arc<dyn NodeView>, features: &Features) -> Router {
         .merge(packets::peer::router())
         .merge(crate::observation::monitor_test::peer_router())
         .merge(crate::observation::requests::peer_router())
-        .merge(crate::operations::cache::peer_router())
         .with_state(Arc::clone(&node))
         .merge(
             Router::new()

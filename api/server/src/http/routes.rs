@@ -51,8 +51,6 @@ pub fn routes(features: &Features) -> Vec<Route> {
         ("support", vec![support::route()]),
         (Kind::VirtualServer.plural(), vec![server_test::route()]),
         (Kind::VirtualServer.plural(), vec![crate::configuration::conversion::route()]),
-        (Kind::VirtualServer.plural(), crate::operations::cache::routes(Kind::VirtualServer)),
-        (Kind::Site.plural(), crate::operations::cache::routes(Kind::Site)),
         ("sessions", of_sessions()),
         ("sign-in", identity::routes()),
         ("account", account::routes()),

@@ -9,6 +9,7 @@ use ballast_filters::{CacheStore, Services};
 use serde::Deserialize;
 
 const CACHE_BYTES: RangeInclusive<usize> = 1 << 20..=1 << 40;
+const DISK_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 50;
 /// Directories with the node's secrets, besides `state_dir`.
 const PROTECTED_DIRECTORIES: [&str; 2] = ["/etc/ballast", "/proc"];
 
@@ -17,6 +18,8 @@ const PROTECTED_DIRECTORIES: [&str; 2] = ["/etc/ballast", "/proc"];
 #[serde(deny_unknown_fields, default)]
 pub struct FiltersConfig {
     cache_max_bytes: usize,
+    cache_disk_max_bytes: u64,
+    cache_dir: PathBuf,
     allowed_directories: Vec<PathBuf>,
     // more keys
 }
@@ -25,6 +28,8 @@ impl Default for FiltersConfig {
     fn default() -> Self {
         Self {
             cache_max_bytes: CacheStore::DEFAULT_MAX_BYTES,
+            cache_disk_max_bytes: 0,
+            cache_dir: "cache".into(),
             allowed_directories: Vec::new(),
             // more defaults
         }
@@ -44,12 +49,30 @@ impl FiltersConfig {
             let (min, max) = CACHE_BYTES.into_inner();
             faults.push(format!("filters.cache_max_bytes: must be between {min} and {max}"));
         }
+        if self.cache_disk_max_bytes != 0 && !DISK_BYTES.contains(&self.cache_disk_max_bytes) {
+            let (min, max) = DISK_BYTES.into_inner();
+            faults.push(format!(
+                "filters.cache_disk_max_bytes: must be 0, or between {min} and {max}"
+            ));
+        }
+        if self.cache_dir.file_name().is_none()
+            || self.cache_dir.components().any(|it| it == Component::ParentDir)
+        {
+            faults.push("filters.cache_dir: must name a directory, without .. segments".to_owned());
+        }
+        if self.cache_disk_max_bytes == 0 && self.cache_dir != Self::default().cache_dir {
+            faults.push(
+                "filters.cache_dir: has no effect unless filters.cache_disk_max_bytes is set"
+                    .to_owned(),
+            );
+        }
         // more checks
         faults
     }
 
     /// Rejects allowed directories that would let the API's users download the node's secrets.
     pub fn directory_faults(&self, state_dir: &Path) -> Vec<String> {
+        let cache_dir = (self.cache_disk_max_bytes > 0).then(|| state_dir.join(&self.cache_dir));
         let faults = self.allowed_directories.iter().filter_map(|directory| {
             let key = format!("filters.allowed_directories: {}", directory.display());
             if !directory.is_absolute()
@@ -57,7 +80,11 @@ impl FiltersConfig {
             {
                 return Some(format!("{key} must be an absolute path without .. segments"));
             }
-            let mut protected = PROTECTED_DIRECTORIES.map(Path::new).into_iter().chain([state_dir]);
+            let mut protected = PROTECTED_DIRECTORIES
+                .map(Path::new)
+                .into_iter()
+                .chain([state_dir])
+                .chain(cache_dir.as_deref());
             let secrets = protected.find(|it| it.starts_with(directory))?.display();
             Some(format!("{key} must not include {secrets}, which holds the node's secrets"))
         });
@@ -71,9 +98,13 @@ impl FiltersConfig {
 
     /// Creates the state that all filters on this node share.
     #[allow(clippy::needless_update, reason = "only some services have settings")]
-    pub fn services(&self) -> Services {
+    pub fn services(&self, state_dir: &Path) -> Services {
+        let mut cache = CacheStore::new(self.cache_max_bytes);
+        if self.cache_disk_max_bytes > 0 {
+            cache = cache.with_disk(state_dir.join(&self.cache_dir), self.cache_disk_max_bytes);
+        }
         Services {
-            cache: Arc::new(CacheStore::new(self.cache_max_bytes)),
+            cache: Arc::new(cache),
             directories: self.directories(),
             // more services
             ..Services::default()

@@ -26,14 +26,29 @@ fn write_cache(metrics: &mut Metrics, services: &Services) {
             family.sample(&[("virtual_server", name), ("result", result)], count);
         }
     }
-    let descriptions =
-        [families::CACHE_ENTRIES, families::CACHE_BYTES, families::CACHE_EVICTIONS_TOTAL];
+    let descriptions = [
+        families::CACHE_ENTRIES,
+        families::CACHE_BYTES,
+        families::CACHE_EVICTIONS_TOTAL,
+        families::CACHE_DISK_ENTRIES,
+        families::CACHE_DISK_BYTES,
+    ];
     for (place, description) in descriptions.into_iter().enumerate() {
         let mut family = metrics.family(description);
         for (name, stats) in &all {
-            let values = [stats.entry_count, stats.used_bytes, stats.eviction_count];
+            let values = [
+                stats.entry_count,
+                stats.used_bytes,
+                stats.eviction_count,
+                stats.disk_entry_count,
+                stats.disk_used_bytes,
+            ];
             family.sample(&[("virtual_server", name)], values[place]);
         }
     }
     metrics.single(families::CACHE_MAX_BYTES, services.cache.max_bytes());
+    metrics.single(families::CACHE_DISK_MAX_BYTES, services.cache.disk_max_bytes());
+    let disk = services.cache.disk();
+    metrics.single(families::CACHE_DISK_READ_BYTES_TOTAL, disk.map_or(0, |it| it.read_bytes()));
+    metrics.single(families::CACHE_DISK_ERRORS_TOTAL, disk.map_or(0, |it| it.error_count()));
 }

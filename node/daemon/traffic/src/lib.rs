@@ -47,7 +47,6 @@ mod members;
 mod metrics;
 mod monitor_test;
 pub mod old_processes;
-pub mod purges;
 mod readiness;
 mod records;
 mod report;
@@ -122,7 +121,7 @@ impl Traffic {
         let (records, handlers) =
             Records::start(config, identity.node_id(), &rate_limits, inheritance.is_held)?;
         let pin_to_cpus = if config.pin_workers { machine::usable_cpus() } else { Vec::new() };
-        let filters = Arc::new(config.filters.services());
+        let filters = Arc::new(config.filters.services(&config.state_dir));
         let limits = Arc::clone(&rate_limits);
         let limiter: ballast_policy::ClusterLimiter =
             Arc::new(move |key, rate| limits.check_key(key, rate));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ballast_api::Features;
 use ballastd_acme::{Acme, Deliveries};
 use ballastd_autopilot::Autopilot;
+use ballastd_cache::Cache;
 use ballastd_config::NodeConfig;
 use ballastd_controllers::Controllers;
 use ballastd_mesh::{ServiceMesh, TrafficNode};
@@ -35,6 +36,10 @@ pub fn features(
         Box::new(Security { store: traffic.map(|it| Arc::clone(&it.filters.security)) }),
         Box::new(Autopilot::new(
             traffic.map(|it| it.plane.pools()),
+            config.map(|it| &*it.state_dir),
+        )),
+        Box::new(Cache::new(
+            traffic.map(|it| (&*it.filters, it.plane.applied())),
             config.map(|it| &*it.state_dir),
         )),
         Box::new(Controllers::default()),

@@ -3,7 +3,7 @@
 //! ```text
 //! request ─ lookup ─┬─ fresh ──────────────────────────► stored response
 //!                   ├─ stale-while-revalidate ─────────► stored response, and a refresh in the background
-//!                   ├─ another request is fetching it ─► wait, then look up again
+//!                   ├─ another request is fetching it ─► read its response while it arrives
 //!                   └─ forward ─┬─ 304 ────────────────► refreshed stored response
 //!                               ├─ error ──────────────► stored response, within stale-if-error
 //!                               └─ other ──────────────► the member's response, stored if it may be
@@ -12,45 +12,53 @@
 //! authenticated request only if the key contains all of the request's [identities](crate::Dependencies).
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use ballast_http::{Headers, RequestHead, Response};
 use ballast_model::spec::filters::cache::Cache;
-use tokio::time::{Instant, timeout_at};
 
-use self::entry::{Entry, Settings};
+use self::content::Content;
 use self::fetch::Fetch;
-use self::flight::{Joined, Landing};
 use self::key::Key;
 use self::partition::Partition;
 use self::request::{Handling, RequestFacts};
-use self::respond::{Forwarded, Status};
+use self::respond::{Forwarded, Reply, Status};
+use self::settings::Settings;
 use self::store::Lookup;
 use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
+mod content;
 pub(crate) mod control;
+mod disk;
 mod entry;
 mod fetch;
 mod fill;
 mod flight;
 mod hints;
 mod key;
+mod lease;
+mod miss;
 mod partition;
 mod purge;
 mod purge_filter;
 mod purge_queue;
+mod query;
 mod quota;
+mod ranges;
+mod reader;
 mod request;
 mod respond;
+mod settings;
 mod store;
+mod stream;
+mod targeted;
+mod vary;
 
+pub use disk::Disk as CacheDisk;
+pub use lease::PurgeLease;
 pub use partition::CacheResult;
 pub(crate) use purge_filter::PurgeFilter;
 pub use purge_queue::{PeerPurge, PurgeQueue};
 pub use store::CacheStore;
-
-/// How many times a request waits for other requests before it is forwarded itself.
-const WAIT_MAX_COUNT: usize = 3;
 
 /// Serves requests from the node's [`CacheStore`], and stores responses in it.
 #[derive(Debug)]
@@ -86,7 +94,7 @@ impl Filter for CacheFilter {
 
     fn new(settings: &Cache, environment: &Environment<'_>) -> Result<Self, String> {
         let store = Arc::clone(&environment.services.cache);
-        Ok(Self { settings: Arc::new(Settings::new(settings, store.max_bytes())), store })
+        Ok(Self { settings: Arc::new(Settings::new(settings, store.max_bytes())?), store })
     }
 
     fn depends_on(&self, _state: &State, _head: &RequestHead, _record: &mut Dependencies) {}
@@ -99,7 +107,7 @@ impl Filter for CacheFilter {
     ) -> Result<Flow, Rejection> {
         Ok(match self.begin(state, cx, head) {
             Begun::Done(flow) => flow,
-            Begun::Miss(fetch) => Box::pin(self.miss(state, cx, head, fetch)).await,
+            Begun::Miss(fetch) => Box::pin(miss::resolve(state, cx, head, fetch)).await,
         })
     }
 
@@ -112,7 +120,7 @@ impl Filter for CacheFilter {
         let forwarded = match state.pending.take() {
             None => return Ok(Flow::Continue),
             Some(Pending::Fetch(fetch)) => {
-                return Ok(Box::pin(self.receive(state, cx, response, fetch)).await);
+                return Box::pin(miss::receive(state, cx, response, fetch)).await;
             }
             Some(Pending::Bypass(forwarded)) => forwarded,
             Some(Pending::Invalidate(partition)) => {
@@ -133,13 +141,13 @@ impl Filter for CacheFilter {
 }
 
 impl CacheFilter {
-    /// Handles everything that needs no member. This is the whole path of a hit.
-    fn begin(&self, state: &mut State, cx: &Context<'_>, head: &RequestHead) -> Begun {
+    /// Handles everything that needs no waiting. This is the whole path of most hits.
+    fn begin(&self, state: &mut State, cx: &Context<'_>, head: &mut RequestHead) -> Begun {
         let partitions = self.store.partitions();
         let Some(partition) = partitions.get(&**cx.virtual_server) else {
             return Begun::Done(Flow::Continue);
         };
-        let facts = RequestFacts::read(&self.settings, cx, head);
+        let mut facts = RequestFacts::read(&self.settings, cx, head);
         if facts.handling != Handling::LookUp {
             cx.explain(|| "this request bypasses the cache".to_owned());
             if !cx.is_dry_run() {
@@ -152,6 +160,11 @@ impl CacheFilter {
             });
             return Begun::Done(Flow::Continue);
         }
+        let query = &self.settings.query;
+        // A query that a rule has written is left as it is.
+        if !query.allowed.is_empty() && head.query() == cx.client.request.query() {
+            query.remove_unlisted(&mut head.target);
+        }
         if facts.is_per_user && cx.is_dry_run() {
             // Credentials are not checked, so a lookup would show anyone which pages a user has requested.
             cx.explain(|| {
@@ -162,18 +175,29 @@ impl CacheFilter {
         let key = Key::new(&self.store, partition, &self.settings, cx, head, &facts);
         let found = self.store.look_up(&key, &head.headers, !cx.is_dry_run()).usable_for(&facts);
         let now_ms = cx.now_ms();
+        facts.trusted_since_ms = self.store.lease().trusted_since_ms(now_ms);
         if cx.is_dry_run() {
-            cx.explain(|| explanation(&found, &facts, now_ms));
+            cx.explain(|| {
+                explanation(&found, &facts, now_ms) + overrides_note(&self.settings, &facts)
+            });
         }
         if let Lookup::Match(entry) = &found
             && facts.accepts(entry, now_ms)
         {
+            let mut reply = Reply::new(entry, entry.content.length(), head, &facts);
             let status = Status::new(entry.result_at(now_ms));
             if !cx.is_dry_run() {
+                if let Some(range) = &reply.range {
+                    let Some(bytes) = reader::read_now(&self.store, partition, entry, range) else {
+                        return Begun::Miss(Box::new(Fetch::new(
+                            self, partition, key, head, facts,
+                        )));
+                    };
+                    reply.response.body = bytes.into();
+                }
                 state.record(partition, status.result);
             }
-            let response = respond::from_entry(&self.settings, entry, head, &facts, status, now_ms);
-            return Begun::Done(Flow::Respond(response));
+            return Begun::Done(Flow::Respond(reply.finish(&self.settings, status, now_ms)));
         }
         if cx.is_dry_run() {
             return Begun::Done(match facts.control.only_if_cached {
@@ -184,132 +208,17 @@ impl CacheFilter {
         Begun::Miss(Box::new(Fetch::new(self, partition, key, head, facts)))
     }
 
-    /// Serves a stale response, waits for another request, or prepares `head` to be forwarded.
-    async fn miss(
-        &self,
-        state: &mut State,
-        cx: &Context<'_>,
-        head: &mut RequestHead,
-        mut fetch: Box<Fetch>,
-    ) -> Flow {
-        let timeout = Duration::from_millis(self.settings.cache.collapse_timeout_ms.into());
-        let deadline = Instant::now() + timeout;
-        let (mut wait_count, mut landing) = (0, Landing::Retry);
-        // A new leader also looks again: the previous one may have finished since the last lookup.
-        loop {
-            fetch.look_up();
-            let now_ms = cx.now_ms();
-            if let Some(entry) = fetch.stored.clone() {
-                let is_accepted = fetch.facts.accepts(&entry, now_ms);
-                let refreshes = !is_accepted && fetch.may_refresh(&entry, now_ms);
-                let is_fallback = landing == Landing::Failed && entry.is_usable_on_error(now_ms);
-                if is_accepted || refreshes || is_fallback {
-                    let status = Status {
-                        is_collapsed: wait_count > 0,
-                        ..Status::new(entry.result_at(now_ms))
-                    };
-                    let flow = self.serve(state, &fetch, &entry, status, now_ms);
-                    if refreshes {
-                        fetch.run_in_background(cx);
-                    }
-                    return flow;
-                }
-            }
-            if fetch.facts.control.only_if_cached {
-                // RFC 9111 §5.2.1.7
-                let mut response = Response::new(504);
-                state.record(&fetch.partition, CacheResult::Miss);
-                Status::new(CacheResult::Miss).write(&self.settings, &mut response.head.headers);
-                return Flow::Respond(response);
-            }
-            fetch.count_use(now_ms);
-            let may_wait = landing == Landing::Retry && wait_count < WAIT_MAX_COUNT;
-            if !may_wait || timeout.is_zero() || !fetch.may_collapse(now_ms) {
-                break;
-            }
-            match fetch.join() {
-                Joined::Leader => {}
-                Joined::Alone => break,
-                Joined::Follower(waiter) => {
-                    wait_count += 1;
-                    landing = timeout_at(deadline, waiter.wait()).await.unwrap_or_else(|_| {
-                        fetch.stop_collapsing(cx.now_ms());
-                        Landing::TimedOut
-                    });
-                }
-            }
-        }
-        fetch.prepare(head, cx.now_ms());
-        state.result = Some(fetch.status().result);
-        state.pending = Some(Pending::Fetch(fetch));
-        Flow::Continue
-    }
-
-    /// Handles the response to a request that was looked up and forwarded.
-    async fn receive(
-        &self,
-        state: &mut State,
-        cx: &Context<'_>,
-        response: &mut Response,
-        mut fetch: Box<Fetch>,
-    ) -> Flow {
-        let (code, now_ms) = (response.head.status, cx.now_ms());
-        let member_status = cx.failure().is_none().then_some(code);
-        let mut status = Status { member_status, ..fetch.status() };
-        if fetch::is_error(code)
-            && let Some(entry) = fetch.stored.clone().filter(|it| it.is_usable_on_error(now_ms))
-        {
-            fetch.fail(now_ms);
-            let status = Status { result: CacheResult::Stale, ..status };
-            return self.serve(state, &fetch, &entry, status, now_ms);
-        }
-        if code == 304
-            && let Some(entry) = fetch.refresh(&response.head, now_ms)
-        {
-            let status = Status { result: CacheResult::Revalidated, ..status };
-            return self.serve(state, &fetch, &entry, status, now_ms);
-        }
-        state.record(&fetch.partition, status.result);
-        if member_status.is_none() {
-            fetch.fail(now_ms);
-        } else if code == 206 || code == 304 {
-            fetch.complete_in_background(cx, &response.head);
-        } else {
-            match fetch.start_fill(response, now_ms) {
-                Ok(fill) => {
-                    status.is_stored = true;
-                    response.body = fill.share(cx).await;
-                }
-                Err(detail) => status.detail = Some(detail),
-            }
-        }
-        status.write(&self.settings, &mut response.head.headers);
-        Flow::Continue
-    }
-
-    fn serve(
-        &self,
-        state: &mut State,
-        fetch: &Fetch,
-        entry: &Entry,
-        status: Status,
-        now_ms: u64,
-    ) -> Flow {
-        state.record(&fetch.partition, status.result);
-        let (request, facts) = (&fetch.request, &fetch.facts);
-        Flow::Respond(respond::from_entry(&self.settings, entry, request, facts, status, now_ms))
-    }
-
     /// Removes what a successful unsafe request has changed (RFC 9111 §4.4).
     fn invalidate(&self, partition: &Partition, request: &RequestHead, response: &Headers) {
-        let (host, ignored) =
-            (key::host_of(request.authority()), &self.settings.ignored_parameters);
-        self.store.invalidate(partition, &request.target, Some(host), ignored);
+        // The disk cache may not be loaded yet, and then no entry has registered these rules.
+        let _query = partition.register(&self.settings.query);
+        let host = key::host_of(request.authority());
+        self.store.invalidate(partition, &request.target, Some(host));
         for name in ["location", "content-location"] {
             let url = response.get_str(name).and_then(ballast_model::cache::split_url);
             let Some((authority, target)) = url else { continue };
             if authority.is_none_or(|it| key::host_of(it.as_bytes()).eq_ignore_ascii_case(host)) {
-                self.store.invalidate(partition, target.as_bytes(), Some(host), ignored);
+                self.store.invalidate(partition, target.as_bytes(), Some(host));
             }
         }
     }
@@ -322,8 +231,22 @@ impl State {
     }
 }
 
+fn overrides_note(settings: &Settings, facts: &RequestFacts) -> &'static str {
+    match (settings.has_overrides, facts.is_overridden) {
+        (false, _) => "",
+        (true, true) => "; the overrides apply",
+        (true, false) if facts.has_cookies => {
+            "; the overrides do not apply, because the request has cookies"
+        }
+        (true, false) => "; the overrides do not apply, because the request has credentials",
+    }
+}
+
 fn explanation(found: &Lookup, facts: &RequestFacts, now_ms: u64) -> String {
     match found {
+        Lookup::Match(entry) if facts.accepts(entry, now_ms) && matches!(entry.content, Content::Sliced(_)) => {
+            "hit: this node stores the response in slices, and fetches any that are missing from a member".to_owned()
+        }
         Lookup::Match(entry) if facts.accepts(entry, now_ms) => format!(
             "hit: this node serves a stored {} response (age {} s) without contacting a member",
             entry.status,

@@ -26,6 +26,7 @@ pub(crate) trait Running {
     fn select_upstream(&mut self, cx: &Context<'_>, selection: &mut Selection);
     fn response<'a>(&'a mut self, cx: &'a Context<'_>, response: &'a mut Response) -> Step<'a>;
     fn sees_late_errors(&self) -> bool;
+    fn accepts_purge(&self, cx: &Context<'_>) -> bool;
     fn log(&mut self, fields: &mut LogFields);
 }
 
@@ -70,6 +71,10 @@ impl<F: Filter> Running for (&F, F::State) {
                 flow => Ok(flow),
             }
         })
+    }
+
+    fn accepts_purge(&self, cx: &Context<'_>) -> bool {
+        self.0.accepts_purge(cx)
     }
 
     fn sees_late_errors(&self) -> bool {
@@ -141,6 +146,9 @@ impl<'a> Chain<'a> {
 
     /// Runs the request phases.
     pub async fn request(&mut self, cx: &Context<'_>, request: &mut Request) -> Outcome {
+        if cx.client.request.method == "PURGE" {
+            self.admit_purge(cx);
+        }
         for position in 0..self.filters.len() {
             if position > 0 && self.filters[position].0 == FilterName::Cache {
                 self.record_dependencies(cx, &request.head);
@@ -162,6 +170,21 @@ impl<'a> Chain<'a> {
             return outcome;
         }
         Outcome::Continue
+    }
+
+    /// A CMS plugin cannot solve a challenge, and CRS blocks its method. Neither filter has anything to protect here,
+    /// because the request is not forwarded.
+    fn admit_purge(&mut self, cx: &Context<'_>) {
+        if !self.filters.iter().any(|(_, filter)| filter.accepts_purge(cx)) {
+            return;
+        }
+        let skipped = self
+            .filters
+            .extract_if(.., |it| matches!(it.0, FilterName::Challenge | FilterName::Waf));
+        for (name, _) in skipped {
+            cx.current.set(Some(name));
+            cx.explain(|| "skipped: the client is in cache_purge.sources".to_owned());
+        }
     }
 
     fn record_dependencies(&mut self, cx: &Context<'_>, head: &RequestHead) {

@@ -169,7 +169,7 @@ impl ChallengeFilter {
             .with_header("Cache-Control", "no-store")
             .with_header("Content-Security-Policy", &self.content_policy)
             .with_header("X-Challenge", if bits == 0 { "cookie" } else { "proof-of-work" })
-            .with_body(crate::expand_ids(page.into(), &Headers::new(), ""));
+            .with_body(crate::expand_ids(page.into(), &Headers::new(), &cx.request_id()));
         // Otherwise a late response would overwrite the proof that another tab has just stored.
         if bits == 0 {
             response.with_header("Set-Cookie", format!("{COOKIE}{token}{attributes}"))

@@ -107,8 +107,33 @@ pub enum Need {
     Required,
 }
 
+/// Identifies a pool member.
+pub type MemberId = [u8; 16];
+
+/// A response, and the member that sent it.
+pub type Fetched = Result<(Response, Option<MemberId>), FetchError>;
+
+/// Sends subrequests to the pool of the client's request. Unlike a [`Context`], a body can own it.
+pub trait Fetcher {
+    /// Like [`Context::fetch`], with the response timeout of the client's request. If `preferred` is unavailable, the pool
+    /// balances as usual.
+    fn fetch(
+        &self,
+        head: RequestHead,
+        preferred: Option<MemberId>,
+    ) -> LocalBoxFuture<'static, Fetched>;
+
+    /// See [`Context::spawn`].
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>) -> bool;
+}
+
 /// The worker, as filters use it.
 pub trait Host {
+    /// See [`Context::fetcher`].
+    fn fetcher(&self) -> Option<Rc<dyn Fetcher>> {
+        None
+    }
+
     /// See [`Context::fetch`].
     fn fetch(
         &self,
@@ -168,6 +193,8 @@ pub struct Context<'a> {
     pub guard: Option<&'a Arc<ballast_security::Guard>>,
     /// Set in a site that protects paths.
     pub path_check: Option<PathCheck<'a>>,
+    /// Formats the request ID, which few requests need.
+    pub format_request_id: Option<&'a dyn Fn(&Client) -> String>,
     /// The client's JA4 fingerprint, if it was recorded.
     pub fingerprint: Option<Rc<str>>,
     /// How close the node is to its limits.
@@ -177,6 +204,7 @@ pub struct Context<'a> {
     host: &'a dyn Host,
     pub(crate) failure: Cell<Option<FailureReason>>,
     is_own_page: Cell<bool>,
+    keeps_response_body: Cell<bool>,
     pub(crate) has_request_body: Cell<bool>,
     /// The filter that is running.
     pub(crate) current: Cell<Option<FilterName>>,
@@ -203,12 +231,14 @@ impl<'a> Context<'a> {
             protocol: "HTTP/1.1",
             guard: None,
             path_check: None,
+            format_request_id: None,
             fingerprint: None,
             pressure_percent: 0,
             dependencies: RefCell::default(),
             host,
             failure: Cell::new(None),
             is_own_page: Cell::new(false),
+            keeps_response_body: Cell::new(false),
             has_request_body: Cell::new(false),
             current: Cell::new(None),
             notes: RefCell::default(),
@@ -236,6 +266,11 @@ impl<'a> Context<'a> {
         self.host.is_persistence_cookie(pair)
     }
 
+    /// The request ID, or an empty string if IDs are disabled.
+    pub fn request_id(&self) -> String {
+        self.format_request_id.map(|format| format(&self.client)).unwrap_or_default()
+    }
+
     /// Whether the request has a body.
     pub fn has_request_body(&self) -> bool {
         self.has_request_body.get()
@@ -256,6 +291,22 @@ impl<'a> Context<'a> {
         timeout_ms: u64,
     ) -> LocalBoxFuture<'static, Result<Response, FetchError>> {
         self.host.fetch(upstream, request, timeout_ms)
+    }
+
+    /// Sends subrequests after the phases have ended. Returns `None` in a dry run.
+    pub fn fetcher(&self) -> Option<Rc<dyn Fetcher>> {
+        self.host.fetcher()
+    }
+
+    /// Asks for the member's body to be received for as long as it is read, even after the client has left or has been sent
+    /// another response.
+    pub fn keep_response_body(&self) {
+        self.keeps_response_body.set(true);
+    }
+
+    /// Whether a filter has called [`Self::keep_response_body`].
+    pub fn keeps_response_body(&self) -> bool {
+        self.keeps_response_body.get()
     }
 
     /// Runs `task` on this worker, independently of the exchange. Returns false and drops the task if the worker has

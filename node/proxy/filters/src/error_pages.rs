@@ -186,7 +186,7 @@ impl Filter for ErrorPageSet {
         match content {
             Ok((content, content_type)) => {
                 let content_type = content_type.as_ref().unwrap_or(&page.content_type);
-                replace_body(response, content, content_type, "");
+                replace_body(response, content, content_type, &cx.request_id());
             }
             Err(error) => *state = Some(error),
         }

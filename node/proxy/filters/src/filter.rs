@@ -146,6 +146,12 @@ pub trait Filter: Debug + Send + Sync + Sized + 'static {
     /// The virtual server keeps its previous configuration, and the status shows the text.
     fn new(settings: &Self::Settings, environment: &Environment<'_>) -> Result<Self, String>;
 
+    /// Whether the request is a `PURGE` that this filter accepts. The filter must then never let it continue, because it
+    /// skips the WAF and the challenge.
+    fn accepts_purge(&self, _cx: &Context<'_>) -> bool {
+        false
+    }
+
     /// Sees the head that the member will get, after the rules have edited it. [`Context::client`] has the original.
     /// This is the only phase that `explain` runs, besides `select_upstream`.
     async fn request_head(

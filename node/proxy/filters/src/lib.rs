@@ -44,12 +44,13 @@ mod waf;
 pub use auth::{CredentialStore, DecisionCounters};
 pub use ballast_script::{ScriptStore, Tls};
 pub use buffer::{Buffered, Overflow};
-pub use cache::{CacheResult, CacheStore, PeerPurge, PurgeQueue};
+pub use cache::{CacheDisk, CacheResult, CacheStore, PeerPurge, PurgeLease, PurgeQueue};
 pub use chain::{Chain, Outcome};
 pub use challenge::remove_challenge_cookie;
 pub use compression::CompressionCounters;
 pub use context::{
-    Client, Context, Destination, FetchError, Host, Need, PathCheck, Reservation, Route, Upstream,
+    Client, Context, Destination, FetchError, Fetched, Fetcher, Host, MemberId, Need, PathCheck,
+    Reservation, Route, Upstream,
 };
 pub use dependencies::Dependencies;
 pub use error_pages::{ErrorPageSet, expand_ids};

@@ -34,10 +34,10 @@ pub(crate) struct TestHost {
     pub(crate) is_dry_run: Cell<bool>,
     pub(crate) destination: RefCell<Destination>,
     /// The pool and head of every forwarded request and subrequest.
-    pub(crate) sent: RefCell<Vec<(String, RequestHead)>>,
+    pub(crate) sent: Rc<RefCell<Vec<(String, RequestHead)>>>,
     pub(crate) is_trusted_proxy: Cell<bool>,
     limiter: RefCell<Limiter>,
-    member: RefCell<Member>,
+    member: Rc<RefCell<Member>>,
 }
 
 impl Default for TestHost {
@@ -48,15 +48,40 @@ impl Default for TestHost {
             has_memory: Cell::new(true),
             is_dry_run: Cell::new(false),
             destination: RefCell::new(Destination::Pool("default".into())),
-            sent: RefCell::default(),
+            sent: Rc::default(),
             is_trusted_proxy: Cell::new(false),
             limiter: RefCell::new(Limiter::new(64)),
-            member: RefCell::new(Rc::new(|_, _| Box::pin(async { Ok(Response::new(200)) }))),
+            member: Rc::new(RefCell::new(Rc::new(|_, _| {
+                Box::pin(async { Ok(Response::new(200)) })
+            }))),
         }
     }
 }
 
+impl crate::Fetcher for TestHost {
+    fn fetch(
+        &self,
+        head: RequestHead,
+        _: Option<crate::MemberId>,
+    ) -> LocalBoxFuture<'static, crate::Fetched> {
+        let fetched = Host::fetch(self, Upstream::Same, head.into(), 0);
+        Box::pin(async { Ok((fetched.await?, None)) })
+    }
+
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>) -> bool {
+        Host::spawn(self, task)
+    }
+}
+
 impl Host for TestHost {
+    fn fetcher(&self) -> Option<Rc<dyn crate::Fetcher>> {
+        Some(Rc::new(Self {
+            sent: Rc::clone(&self.sent),
+            member: Rc::clone(&self.member),
+            ..Self::default()
+        }))
+    }
+
     fn fetch(
         &self,
         upstream: Upstream<'_>,

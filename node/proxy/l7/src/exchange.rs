@@ -16,6 +16,7 @@ mod backlog;
 mod cgi;
 mod channel;
 mod connect;
+mod detached;
 mod download;
 mod failed_attempt;
 mod filtered_body;
@@ -158,9 +159,13 @@ impl<'a> Exchange<'a> {
         };
         let local = match response {
             Ok(response) => LocalResponse::of_rule(response),
-            Err((failure, headers)) => {
-                LocalResponse::error(self.session, request.grpc, failure, headers)
-            }
+            Err((failure, headers)) => LocalResponse::error(
+                self.session,
+                request.grpc,
+                failure,
+                headers,
+                &self.record.request_id_text(),
+            ),
         };
         self.respond(Reply::to(self.session, request), local, filters).await
     }

@@ -1,8 +1,10 @@
 //! The cache is invisible: each client gets what it would get without the cache.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 
 use crate::client::Version;
+use crate::member::LARGE;
 use crate::runner;
 use crate::scenario::{Request, Scenario};
 use crate::site::Bench;
@@ -51,4 +53,29 @@ async fn the_cache_is_invisible() -> Result<()> {
     let bench = Bench::start().await?;
     runner::check("cache", 0..150, |it| it.scenario(&["cache"]), async |it| holds(&bench, it).await)
         .await
+}
+
+#[tokio::test]
+async fn the_cache_is_invisible_with_a_disk_slices_and_overrides() -> Result<()> {
+    let mut bench = Bench::start().await?;
+    bench.has_disk_cache = true;
+    let extend = |mut scenario: Scenario| {
+        for cache in scenario.filters_mut().filter_map(|filters| filters.get_mut("cache")) {
+            cache["max_object_bytes"] = 1024.into();
+            cache["overrides"] = json!({"ttl": [{"statuses": ["200"], "ttl_s": 600}], "ignore_private": true, "strip_set_cookie": true});
+        }
+        // With a disk, a purge needs the control plane.
+        scenario.requests.retain(|request| request.method != "PURGE");
+        for request in &mut scenario.requests {
+            request.headers.insert(LARGE.into(), "1".into());
+        }
+        scenario
+    };
+    runner::check(
+        "disk-cache",
+        0..100,
+        |it| extend(it.scenario(&["cache"])),
+        async |it| holds(&bench, it).await,
+    )
+    .await
 }

@@ -24,6 +24,9 @@ pub(crate) const MODIFIED: &str = "Mon, 01 Jan 2024 00:00:00 GMT";
 /// The request header with which a client numbers its requests.
 pub(crate) const CASE: &str = "x-case";
 
+/// The request header that asks for a body of several slices.
+pub(crate) const LARGE: &str = "x-large";
+
 /// A request as a member got it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Received {
@@ -156,7 +159,10 @@ fn application(request: &Received) -> Response {
         "vary" => facts.push(request.header("x-lang")),
         _ => {}
     }
-    let mut body = format!("<p>{facts:?}</p>{}", "<p>the old text</p>".repeat(8)).into_bytes();
+    let is_large = request.headers.contains_key(LARGE);
+    let mut body =
+        format!("<p>{facts:?}</p>{}", "<p>the old text</p>".repeat(if is_large { 150 } else { 8 }))
+            .into_bytes();
     let is_zipped = kind == "zipped" && request.header("accept-encoding").contains("gzip");
     if is_zipped {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -171,6 +177,7 @@ fn application(request: &Received) -> Response {
         // Tests read it where a filter has replaced `ETag`.
         ("X-Original-Tag", &tag),
         ("ETag", &tag),
+        ("Accept-Ranges", if is_large { "bytes" } else { "" }),
         ("Last-Modified", MODIFIED),
         ("Cache-Control", control),
         ("Location", if status == 302 { &location } else { "" }),
@@ -197,11 +204,18 @@ fn application(request: &Received) -> Response {
         ("Content-Type", "text/html"),
         ("Content-Encoding", if is_zipped { "gzip" } else { "" }),
     ]);
-    let range = format!("bytes 5-40/{}", body.len());
+    let bounds = request.header("range").strip_prefix("bytes=").and_then(|it| it.split_once('-'));
+    let bounds =
+        bounds.and_then(|(first, last)| first.parse::<usize>().ok().zip(last.parse().ok()));
     let is_same = ["", &tag, MODIFIED].contains(&request.header("if-range"));
-    if is_read && is_same && request.header("range") == "bytes=5-40" {
+    if is_read
+        && is_same
+        && let Some((first, last)) = bounds
+        && let Some(part) = body.get(first..=last)
+    {
+        let range = format!("bytes {first}-{last}/{}", body.len());
         headers.push(("Content-Range", &range));
-        return response(206, &headers, body[5..=40].to_vec());
+        return response(206, &headers, part.to_vec());
     }
     response(status, &headers, body)
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, Result, ensure};
-use ballast_filters::Services;
 use ballast_filters::files::Directories;
+use ballast_filters::{CacheStore, Services};
 use ballast_l7::HttpHandlers;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::tail::TailFilter;
@@ -33,6 +33,7 @@ pub(crate) struct Bench {
     base: Config,
     files: tempfile::TempDir,
     request_count: AtomicU64,
+    pub(crate) has_disk_cache: bool,
 }
 
 /// A data plane that serves one scenario.
@@ -42,6 +43,8 @@ pub(crate) struct Site<'a> {
     client: Client,
     tail: TailReader,
     index: u64,
+    cache: Arc<CacheStore>,
+    _cache_directory: Option<tempfile::TempDir>,
 }
 
 /// A request, and all that it caused.
@@ -76,6 +79,7 @@ impl Bench {
             base,
             files,
             request_count: AtomicU64::new(0),
+            has_disk_cache: false,
         })
     }
 
@@ -104,7 +108,12 @@ impl Bench {
 
     async fn serve(&self, config: Config, version: Version) -> Result<Site<'_>> {
         let directories = Arc::new(Directories::new([self.files.path().to_owned()]));
-        let services = Arc::new(Services { directories, ..Services::default() });
+        let directory = self.has_disk_cache.then(tempfile::tempdir).transpose()?;
+        let cache = Arc::new(directory.iter().fold(CacheStore::default(), |cache, it| {
+            cache.with_disk(it.path().to_owned(), 64 << 20)
+        }));
+        let services =
+            Arc::new(Services { directories, cache: Arc::clone(&cache), ..Services::default() });
         let (limits, tail) = (Arc::new(RateLimits::new(&[7; 16], 1_024)), Tail::default());
         let shared = Arc::clone(&limits);
         services
@@ -123,7 +132,12 @@ impl Bench {
         let errors = plane.applied().wait_for(|it| it.index == 2).await?.errors.clone();
         let tail = tail.watch(TailFilter { rate_max_per_s: 10_000, ..TailFilter::default() })?;
         let client = Client::new(version, self.address, Some(self.ca.pem()));
-        let site = Site { bench: self, plane, client, tail, index: 2 };
+        if let Some(disk) = cache.disk() {
+            disk.open(Arc::clone(&cache), Box::new(|_| Vec::new()));
+            cache.lease().renew(u64::MAX, 0);
+        }
+        let site =
+            Site { bench: self, plane, client, tail, index: 2, cache, _cache_directory: directory };
         if !errors.is_empty() {
             site.stop().await;
             anyhow::bail!("the data plane refuses a valid configuration: {errors:?}");
@@ -147,6 +161,12 @@ impl Bench {
         let mut exchanges = Vec::new();
         for request in requests {
             exchanges.push(site.send(request).await);
+            if let Some(disk) = site.cache.disk() {
+                disk.settle().await;
+            }
+        }
+        if let Some(disk) = site.cache.disk() {
+            disk.close().await;
         }
         site.stop().await;
         exchanges.into_iter().collect()

@@ -13,9 +13,9 @@ const LIST_MAX_COUNT: usize = 32;
 /// The longest configurable lifetime: one year.
 const LIFETIME_MAX_S: u32 = 365 * 86_400;
 
-/// A shared HTTP cache (RFC 9111) in each node's memory. It stores responses to `GET` for as long as `Cache-Control` or
-/// `Expires` allows. It never stores responses with `private`, `no-store` or `Set-Cookie`. Responses to authenticated
-/// requests need `public` or `s-maxage`, unless `key.per_user` is set.
+/// A shared HTTP cache (RFC 9111) on each node. It stores responses to `GET` for as long as their headers allow. Without
+/// `overrides`, it stores no response that is private or sets a cookie. Responses to authenticated requests need
+/// `public` or `s-maxage`, unless `key.per_user` is set.
 #[settings(default)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -24,11 +24,15 @@ pub struct Cache {
     /// applies. If none does, the response is not stored.
     #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub default_ttl: Vec<CacheTtl>,
-    /// Whether `default_ttl` also applies to requests that have cookies. Enable it only if the responses do not depend
-    /// on cookies: otherwise one user's page is served to others.
+    /// Stores responses although their headers forbid it, or for another time than they state.
+    #[field(since = EDGE)]
+    pub overrides: CacheOverrides,
+    /// An alias for `*` in `ignore_cookie_names`.
+    #[schema(deprecated)]
     pub ignore_cookies: bool,
-    /// Cookies that responses do not depend on, such as those of analytics. `default_ttl` applies to requests that have
-    /// only these. A trailing `*` matches any suffix, as in `_ga*`. Members still receive them.
+    /// Cookies that responses do not depend on, such as those of analytics. `default_ttl` and `overrides` apply to requests
+    /// that have only these. A trailing `*` matches any suffix, as in `_ga*`, and `*` alone matches all cookies. If a
+    /// response does depend on one, one user's page is served to others. Members still receive them.
     #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub ignore_cookie_names: Vec<String>,
     /// Whether to ignore `no-cache`, `max-age` and similar directives in requests, so that clients cannot force a
@@ -37,9 +41,13 @@ pub struct Cache {
     /// What distinguishes stored responses, besides the URL, the pool and `Vary`.
     #[field(omit_default)]
     pub key: CacheKey,
-    /// The largest response body that is stored, in bytes. Larger ones are forwarded.
+    /// The largest response body that is stored in one piece, in bytes. Larger ones are stored in slices, or forwarded.
     #[field(default = 8 * 1024 * 1024, range = 1024..=1 << 30)]
     pub max_object_bytes: u32,
+    /// The largest response body that is stored in slices, in bytes. Each slice is fetched with a range request. 0 turns
+    /// slicing off. The default is the size of the node's disk cache, which is 0 unless `node.toml` sets it.
+    #[field(range = 0..=1 << 50, since = EDGE)]
+    pub max_sliced_bytes: Option<u64>,
     /// How many requests it takes until a response is stored. Use 2 to keep rarely used URLs out.
     #[field(default = 1, range = 1..=10)]
     pub min_uses: u8,
@@ -60,7 +68,26 @@ pub struct Cache {
     pub status_header: Option<String>,
 }
 
-/// The lifetime of responses that do not state their own.
+/// Replaces what members say about caching. It applies only to requests without credentials, and whose cookies are all
+/// ignored or in the key. Other requests never get a response that was stored this way.
+#[settings(default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CacheOverrides {
+    /// Lifetimes that replace the member's, including `no-cache` and `max-age=0`. The first entry that lists the status
+    /// applies. Clients still get the member's headers.
+    #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
+    pub ttl: Vec<CacheTtl>,
+    /// Whether to store responses that have `no-store`.
+    pub ignore_no_store: bool,
+    /// Whether to store responses that have `private`.
+    pub ignore_private: bool,
+    /// Whether to store responses that have `Set-Cookie`, without that header. Only the client whose request reached the
+    /// member gets the cookies.
+    pub strip_set_cookie: bool,
+}
+
+/// The lifetime of responses with certain statuses.
 #[settings]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -95,6 +122,13 @@ pub struct CacheKey {
     /// receive them.
     #[field(omit_default, count = 0..=LIST_MAX_COUNT)]
     pub ignore_parameters: Vec<String>,
+    /// The only query parameters that count, in any order. Others are removed from `GET` and `HEAD` requests, so that no
+    /// response depends on them. A trailing `*` matches any suffix. If the list is empty, all parameters count.
+    #[field(count = 0..=LIST_MAX_COUNT, since = EDGE)]
+    pub parameters: Vec<String>,
+    /// Whether URLs share a response if only the order of their query parameters differs.
+    #[field(since = EDGE)]
+    pub sort_parameters: bool,
     /// Whether all host names share stored responses. Enable it only if the responses do not depend on `Host`.
     pub ignore_host: bool,
 }
@@ -122,19 +156,34 @@ pub struct CachePurge {
     pub all_nodes: bool,
 }
 
+impl Cache {
+    /// Whether no cookie makes a request personal.
+    pub fn ignores_all_cookies(&self) -> bool {
+        self.ignore_cookies || self.ignore_cookie_names.iter().any(|name| name == "*")
+    }
+
+    /// Whether any override is set.
+    pub fn has_overrides(&self) -> bool {
+        self.overrides != CacheOverrides::default()
+    }
+}
+
 impl FilterSettings for Cache {
     fn validate(&self, errors: &mut FieldErrors) {
         errors.within("ignore_cookie_names", |errors| {
             for (i, pattern) in self.ignore_cookie_names.iter().enumerate().take(LIST_MAX_COUNT) {
                 let name = pattern.strip_suffix('*').unwrap_or(pattern);
-                syntax::cookie_name(errors, &i.to_string(), name);
+                if pattern != "*" {
+                    syntax::cookie_name(errors, &i.to_string(), name);
+                }
             }
         });
         errors.within("key", |errors| {
             type Check = fn(&mut FieldErrors, &str, &str);
-            let lists: [(_, _, Check); 3] = [
+            let lists: [(_, _, Check); 4] = [
                 ("headers", &self.key.headers, syntax::field_name),
                 ("cookies", &self.key.cookies, syntax::cookie_name),
+                ("parameters", &self.key.parameters, parameter_pattern),
                 ("ignore_parameters", &self.key.ignore_parameters, parameter_pattern),
             ];
             for (field, names, check) in lists {

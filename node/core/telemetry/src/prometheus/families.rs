@@ -122,6 +122,16 @@ families! {
         CACHE_EVICTIONS_TOTAL = Counter "ballast_cache_evictions_total" ["virtual_server"];
         /// The node's memory limit for the cache, `filters.cache_max_bytes`.
         CACHE_MAX_BYTES = Gauge "ballast_cache_max_bytes" [];
+        /// Cached responses that are on disk.
+        CACHE_DISK_ENTRIES = Gauge "ballast_cache_disk_entries" ["virtual_server"];
+        /// Disk space that cached responses use, in bytes.
+        CACHE_DISK_BYTES = Gauge "ballast_cache_disk_bytes" ["virtual_server"];
+        /// The size limit of the node's disk cache, in bytes. It is 0 if there is none.
+        CACHE_DISK_MAX_BYTES = Gauge "ballast_cache_disk_max_bytes" [];
+        /// Bytes that were served from the disk cache.
+        CACHE_DISK_READ_BYTES_TOTAL = Counter "ballast_cache_disk_read_bytes_total" [];
+        /// Reads and writes of the disk cache that failed, took too long or found corrupt data.
+        CACHE_DISK_ERRORS_TOTAL = Counter "ballast_cache_disk_errors_total" [];
     }
 
     "Security" {

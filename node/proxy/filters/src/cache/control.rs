@@ -1,6 +1,6 @@
 //! Parses `Cache-Control` (RFC 9111 §5.2) and the time values of HTTP.
 
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use ballast_http::Headers;
 
@@ -17,6 +17,7 @@ pub(super) struct CacheControl {
     pub(super) public: bool,
     /// Also `proxy-revalidate`.
     pub(super) must_revalidate: bool,
+    pub(super) must_understand: bool,
     pub(super) only_if_cached: bool,
     pub(super) max_age_ms: Option<u64>,
     pub(super) s_maxage_ms: Option<u64>,
@@ -30,23 +31,35 @@ impl CacheControl {
     pub(super) fn parse(headers: &Headers) -> Self {
         let mut control = Self::default();
         for line in headers.get_all("cache-control") {
-            // Restrictions count wherever they appear, so that a stray quote or semicolon cannot hide `private`.
-            for word in line.split(|byte| b",; \t\"=".contains(byte)) {
-                control.no_store |= word.eq_ignore_ascii_case(b"no-store");
-                control.no_cache |= word.eq_ignore_ascii_case(b"no-cache");
-                control.private |= word.eq_ignore_ascii_case(b"private");
-            }
+            control.add_restrictions(line);
             elements(line).for_each(|directive| control.add(directive));
         }
         control
     }
 
-    fn add(&mut self, directive: &[u8]) {
+    /// Restrictions count wherever they appear, so that a stray quote or semicolon cannot hide `private`.
+    pub(super) fn add_restrictions(&mut self, line: &[u8]) {
+        for word in line.split(|byte| b",; \t\"=".contains(byte)) {
+            self.no_store |= word.eq_ignore_ascii_case(b"no-store");
+            self.no_cache |= word.eq_ignore_ascii_case(b"no-cache");
+            self.private |= word.eq_ignore_ascii_case(b"private");
+        }
+    }
+
+    /// Adds the restrictions of another header.
+    pub(super) fn restrict(&mut self, other: &Self) {
+        self.no_store |= other.no_store;
+        self.no_cache |= other.no_cache;
+        self.private |= other.private;
+    }
+
+    pub(super) fn add(&mut self, directive: &[u8]) {
         let mut parts = directive.splitn(2, |byte| *byte == b'=');
         let (name, argument) = (parts.next().unwrap_or_default(), parts.next());
         let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
         self.public |= is("public");
         self.must_revalidate |= is("must-revalidate") || is("proxy-revalidate");
+        self.must_understand |= is("must-understand");
         self.only_if_cached |= is("only-if-cached");
         if is("max-stale") && argument.is_none() {
             self.max_stale_ms = Some(SECONDS_MAX * 1_000);
@@ -95,6 +108,19 @@ pub(super) fn seconds_as_ms(digits: &[u8]) -> Option<u64> {
 
 /// The date in the header `name`, in ms since the Unix epoch.
 pub(crate) fn date_ms(headers: &Headers, name: &str) -> Option<u64> {
-    let time = httpdate::parse_http_date(headers.get_str(name)?).ok()?;
+    let text = headers.get_str(name)?;
+    let time = httpdate::parse_http_date(text).ok().or_else(|| parse_leniently(text))?;
     Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs() * 1_000)
+}
+
+/// Ignores case (RFC 9111 §4.2), and a weekday that does not match the date.
+fn parse_leniently(date: &str) -> Option<SystemTime> {
+    let mut is_in_word = false;
+    let capitalize = |c: char| match std::mem::replace(&mut is_in_word, c.is_ascii_alphabetic()) {
+        true => c.to_ascii_lowercase(),
+        false => c.to_ascii_uppercase(),
+    };
+    let date = date.chars().map(capitalize).collect::<String>().replace("Gmt", "GMT");
+    let (days, rest) = (["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"], date.get(3..)?);
+    days.iter().find_map(|day| httpdate::parse_http_date(&format!("{day}{rest}")).ok())
 }

@@ -1,21 +1,23 @@
 //! A stored response, and the rules for what may be stored and for how long (RFC 9111 §3, §4.1, §4.2).
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use ballast_http::{Headers, ResponseHead};
 use ballast_model::spec::filters::cache::Cache;
-use bytes::Bytes;
 
+use super::content::Content;
 use super::control::{self, CacheControl};
-use super::key;
 use super::partition::CacheResult;
-use super::request::{RequestFacts, accepted_codings, coding_bit};
+use super::query::QueryRules;
+use super::request::RequestFacts;
+use super::settings::{Settings, ttl_ms};
+use super::targeted;
+use super::vary::Vary;
 
-/// Statuses that are stored with the member's lifetime. Others need an entry in `default_ttl`, because errors such as
-/// 400 often depend on parts of the request that are not in the key.
-const STATUSES: [u16; 12] = [200, 203, 204, 300, 301, 302, 303, 307, 308, 404, 410, 451];
+/// Statuses that are stored with the member's lifetime, besides 2xx. Others need a configured lifetime, because errors
+/// such as 400 often depend on parts of the request that are not in the key.
+const STATUSES: [u16; 9] = [300, 301, 302, 303, 307, 308, 404, 410, 451];
 
 /// Statuses that respond to a request's range or preconditions, and not to its URL.
 const NEVER_STORED: [u16; 4] = [206, 304, 412, 416];
@@ -35,51 +37,18 @@ pub(super) const OBSTACLES: [&str; 11] = [
     "x-accel-expires",
 ];
 
-/// The most header names in `Vary`.
-const VARY_MAX_COUNT: usize = 32;
+/// The headers by which responses are purged.
+pub(super) const TAG_HEADERS: [&str; 2] = ["cache-tag", "surrogate-key"];
 
-/// The filter's settings, with what is derived from them.
-#[derive(Debug)]
-pub(super) struct Settings {
-    pub(super) cache: Cache,
-    /// A hash of the settings that decide what is stored. It is part of the key, so that a response is never served
-    /// under settings that would not have stored it.
-    pub(super) fingerprint: u64,
-    pub(super) ignored_parameters: Arc<[String]>,
-    pub(super) shares_despite_cookies: bool,
-    pub(super) max_object_bytes: usize,
-}
-
-impl Settings {
-    pub(super) fn new(cache: &Cache, node_max_bytes: usize) -> Self {
-        let mut hasher = DefaultHasher::new();
-        (&cache.key, &cache.default_ttl, cache.ignore_cookies, &cache.ignore_cookie_names)
-            .hash(&mut hasher);
-        let keys = |name| cache.key.headers.iter().any(|it| it.eq_ignore_ascii_case(name));
-        Self {
-            cache: cache.clone(),
-            fingerprint: hasher.finish(),
-            ignored_parameters: cache.key.ignore_parameters.as_slice().into(),
-            shares_despite_cookies: cache.ignore_cookies || keys("cookie"),
-            // One response must not displace most of the cache.
-            max_object_bytes: (cache.max_object_bytes as usize).min(node_max_bytes / 4),
-        }
-    }
-
-    fn default_ttl_ms(&self, status: u16) -> Option<u64> {
-        let mut entries = self.cache.default_ttl.iter();
-        let entry = entries.find(|it| it.statuses.iter().any(|range| range.contains(status)))?;
-        Some(u64::from(entry.ttl_s) * 1_000)
-    }
-}
-
-/// A stored response. It never changes: revalidation creates a new one with the same body.
-#[derive(Debug, Default)]
+/// A stored response, or a slice of one. It never changes: revalidation creates a new one with the same content.
+#[derive(Clone, Default)]
 pub(super) struct Entry {
     pub(super) status: u16,
     /// Without `Age`.
     pub(super) headers: Headers,
-    pub(super) body: Bytes,
+    pub(super) content: Content,
+    /// When a member last sent or confirmed it, in ms since the Unix epoch. It is 0 if that was before a restart.
+    pub(super) fetched_ms: u64,
     /// When its age was 0, in ms since the Unix epoch.
     pub(super) created_ms: u64,
     pub(super) lifetime: Lifetime,
@@ -87,7 +56,7 @@ pub(super) struct Entry {
     /// Whether a request with cookies is known to get a response that can replace this one.
     pub(super) admits_cookies: bool,
     /// What its key leaves out, for purging by URL.
-    pub(super) ignored_parameters: Arc<[String]>,
+    pub(super) query: Arc<QueryRules>,
 }
 
 /// How long a response is fresh, and how much longer it may be served stale.
@@ -95,8 +64,10 @@ pub(super) struct Entry {
 pub(super) struct Lifetime {
     pub(super) fresh_ms: u64,
     pub(super) while_revalidating_ms: u64,
-    on_error_ms: u64,
+    pub(super) on_error_ms: u64,
     pub(super) allows_max_stale: bool,
+    /// A soft purge has ended its freshness. This does not depend on a worker's clock, which can be slightly behind.
+    pub(super) is_purged: bool,
 }
 
 /// The request that a response was received for.
@@ -116,19 +87,35 @@ impl Entry {
         now_ms: u64,
     ) -> Result<Self, &'static str> {
         let ResponseHead { status, headers } = response;
-        let control = CacheControl::parse(headers);
+        let (standard, targeted) = (CacheControl::parse(headers), targeted::directives(headers));
+        let mut control = targeted.unwrap_or(standard);
+        // Here `no-store` is meant only for caches that do not know the status (RFC 9111 §5.2.2.3).
+        control.no_store &=
+            !(control.must_understand && (*status == 200 || STATUSES.contains(status)));
+        // A web server often adds a targeted header to all responses, including those that the application marks.
+        if origin.facts.is_personal {
+            control.restrict(&standard);
+        }
         let is_public = control.public || control.s_maxage_ms.is_some();
-        let default_ms = settings.default_ttl_ms(*status);
-        let is_known = STATUSES.contains(status) || default_ms.is_some();
+        let overrides = origin.facts.is_overridden.then_some(&settings.cache.overrides);
+        control.no_store &= !overrides.is_some_and(|it| it.ignore_no_store);
+        control.private &= !overrides.is_some_and(|it| it.ignore_private);
+        let strips_cookies = overrides.is_some_and(|it| it.strip_set_cookie);
+        let forced_ms = overrides.and_then(|it| ttl_ms(&it.ttl, *status));
+        let default_ms = ttl_ms(&settings.cache.default_ttl, *status);
+        let is_known = (200..300).contains(status)
+            || STATUSES.contains(status)
+            || forced_ms.or(default_ms).is_some();
+        let accel_ms = accel_expires_ms(headers, now_ms);
         let obstacles = [
             (control.no_store || origin.facts.control.no_store, "no-store"),
             (control.private, "private"),
-            (headers.contains("set-cookie"), "set-cookie"),
+            (headers.contains("set-cookie") && !strips_cookies, "set-cookie"),
             (origin.facts.needs_public && !is_public, "authenticated"),
             (!is_known || NEVER_STORED.contains(status), "status"),
             (is_stream(headers), "stream"),
             (is_unkeyed_redirect(settings, origin.facts, response), "redirect"),
-            (accel_expires_ms(headers, now_ms) == Some(0), "x-accel-expires"),
+            (forced_ms.or(accel_ms) == Some(0), "x-accel-expires"),
         ];
         if let Some((_, detail)) = obstacles.into_iter().find(|(applies, _)| *applies) {
             return Err(detail);
@@ -138,8 +125,15 @@ impl Entry {
         let unusable =
             if may_be_personal && default_ms.is_some() { "cookies" } else { "no-lifetime" };
         let default_ms = default_ms.filter(|_| !may_be_personal);
-        let lifetime =
-            Lifetime::of(&settings.cache, &control, headers, default_ms, now_ms).ok_or(unusable)?;
+        let fresh_ms = if forced_ms.is_some() {
+            (control.no_cache, control.must_revalidate, control.s_maxage_ms) = (false, false, None);
+            forced_ms
+        } else {
+            control.no_cache |= targeted.is_none() && has_pragma(headers);
+            let stated_ms = accel_ms.or(control.s_maxage_ms).or(control.max_age_ms);
+            stated_ms.or_else(|| expires_ms(headers, now_ms)).or(default_ms)
+        };
+        let lifetime = Lifetime::of(&settings.cache, &control, fresh_ms).ok_or(unusable)?;
         if lifetime.fresh_ms == 0 {
             let has_validator = headers.contains("etag") || headers.contains("last-modified");
             let is_useful =
@@ -150,8 +144,8 @@ impl Entry {
         }
         // With `Age`, another cache sent the response, and the transit time counts too (RFC 9111 §4.2.3).
         let created_ms = match headers.list("age").next().and_then(control::seconds_as_ms) {
-            Some(age_ms) => origin.sent_ms.saturating_sub(age_ms),
-            None => now_ms,
+            Some(age_ms) if forced_ms.is_none() => origin.sent_ms.saturating_sub(age_ms),
+            _ => now_ms,
         };
         let vary = Vary::new(headers, origin.headers).ok_or("vary")?;
         let mut stored = Headers::new();
@@ -160,6 +154,7 @@ impl Entry {
         for name in ["age", "trailer", "proxy-authenticate", "proxy-authentication-info"] {
             stored.remove(name);
         }
+        stored.remove("set-cookie");
         if !stored.contains("date") {
             let now = UNIX_EPOCH + Duration::from_millis(now_ms);
             stored.append("Date", httpdate::fmt_http_date(now));
@@ -168,12 +163,13 @@ impl Entry {
             status: *status,
             // The copy has no spare capacity.
             headers: stored.clone(),
-            body: Bytes::new(),
+            content: Content::Missing,
+            fetched_ms: now_ms,
             created_ms,
             lifetime,
             vary,
             admits_cookies: origin.facts.has_cookies || is_public,
-            ignored_parameters: Arc::clone(&settings.ignored_parameters),
+            query: Arc::clone(&settings.query),
         })
     }
 
@@ -191,13 +187,54 @@ impl Entry {
         ResponseHead { status: self.status, headers }
     }
 
+    /// An entry for one of its slices. It has what a purge needs to remove it together with the response.
+    pub(super) fn new_slice(&self) -> Self {
+        let tags = TAG_HEADERS
+            .iter()
+            .flat_map(|name| self.headers.get_all(name).map(move |it| (name, it)));
+        Self {
+            status: 206,
+            headers: tags.collect(),
+            query: Arc::clone(&self.query),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_slice(&self) -> bool {
+        self.status == 206
+    }
+
+    /// A copy that expires at `now_ms` at the latest, for a soft purge.
+    pub(super) fn expired(&self, now_ms: u64) -> Self {
+        // Requests do not collapse on a response whose lifetime is 0.
+        let fresh_ms = self.lifetime.fresh_ms.min(self.age_ms(now_ms).max(1));
+        Self { lifetime: Lifetime { fresh_ms, is_purged: true, ..self.lifetime }, ..self.clone() }
+    }
+
+    /// Whether its validators identify the exact bytes, so that parts of two responses can be joined (RFC 9110 §8.8.1).
+    pub(super) fn has_strong_validator(&self) -> bool {
+        let date_ms = |name| control::date_ms(&self.headers, name);
+        self.status == 200
+            && (self.headers.get("etag").is_some_and(|tag| !tag.starts_with(b"W/"))
+                || date_ms("last-modified").is_some_and(|it| Some(it) < date_ms("date")))
+    }
+
+    /// Whether a response with `headers` is the same version of the resource, in the same coding.
+    pub(super) fn is_same_version(&self, headers: &Headers) -> bool {
+        let is_same = |name| self.headers.get(name) == headers.get(name);
+        let has_strong_tag = headers.get("etag").is_some_and(|tag| !tag.starts_with(b"W/"));
+        is_same("etag")
+            && is_same("content-encoding")
+            && (has_strong_tag || is_same("last-modified"))
+    }
+
     pub(super) fn age_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.created_ms)
     }
 
     /// The result of serving it without revalidation.
     pub(super) fn result_at(&self, now_ms: u64) -> CacheResult {
-        if self.age_ms(now_ms) < self.lifetime.fresh_ms {
+        if self.age_ms(now_ms) < self.lifetime.fresh_ms && !self.lifetime.is_purged {
             CacheResult::Hit
         } else {
             CacheResult::Stale
@@ -212,34 +249,17 @@ impl Entry {
 
     /// The memory that it uses, without the body.
     pub(super) fn head_bytes(&self) -> usize {
-        let fields = self.vary.fields.iter();
-        let vary =
-            fields.map(|field| size_of::<VaryField>() + field.name.len() + field.values.len());
-        size_of::<Self>() + self.headers.capacity_bytes() + vary.sum::<usize>()
+        size_of::<Self>() + self.headers.capacity_bytes() + self.vary.names.len()
     }
 }
 
 impl Lifetime {
     /// Returns `None` if the response has no lifetime.
-    fn of(
-        cache: &Cache,
-        control: &CacheControl,
-        headers: &Headers,
-        default_ms: Option<u64>,
-        now_ms: u64,
-    ) -> Option<Self> {
-        let has_pragma = !headers.contains("cache-control")
-            && headers.list("pragma").any(|it| it.eq_ignore_ascii_case(b"no-cache"));
-        if control.no_cache || has_pragma {
+    fn of(cache: &Cache, control: &CacheControl, fresh_ms: Option<u64>) -> Option<Self> {
+        if control.no_cache {
             return Some(Self::default());
         }
-        let expires_ms = headers.contains("expires").then(|| {
-            // An invalid date is in the past (RFC 9111 §5.3).
-            let expires_ms = control::date_ms(headers, "expires").unwrap_or(0);
-            expires_ms.saturating_sub(control::date_ms(headers, "date").unwrap_or(now_ms))
-        });
-        let standard_ms = control.s_maxage_ms.or(control.max_age_ms).or(expires_ms);
-        let fresh_ms = accel_expires_ms(headers, now_ms).or(standard_ms).or(default_ms)?;
+        let fresh_ms = fresh_ms?;
         if control.must_revalidate {
             return Some(Self { fresh_ms, ..Self::default() });
         }
@@ -256,6 +276,7 @@ impl Lifetime {
                 .unwrap_or(configured_ms(cache.stale_while_revalidate_s)),
             on_error_ms: control.stale_if_error_ms.unwrap_or(configured_ms(cache.stale_if_error_s)),
             allows_max_stale,
+            is_purged: false,
         })
     }
 }
@@ -272,6 +293,19 @@ fn is_unkeyed_redirect(settings: &Settings, facts: &RequestFacts, response: &Res
     };
     is_redirect(response.status)
         && (facts.has_ignored_parameters || (settings.cache.key.ignore_host && names_host()))
+}
+
+fn has_pragma(headers: &Headers) -> bool {
+    !headers.contains("cache-control")
+        && headers.list("pragma").any(|it| it.eq_ignore_ascii_case(b"no-cache"))
+}
+
+fn expires_ms(headers: &Headers, now_ms: u64) -> Option<u64> {
+    headers.contains("expires").then(|| {
+        // An invalid date is in the past (RFC 9111 §5.3).
+        let expires_ms = control::date_ms(headers, "expires").unwrap_or(0);
+        expires_ms.saturating_sub(control::date_ms(headers, "date").unwrap_or(now_ms))
+    })
 }
 
 /// The lifetime in nginx's `X-Accel-Expires`: seconds, or `@` and a Unix time. It is 0 for `off` and invalid values.
@@ -292,70 +326,4 @@ fn is_stream(headers: &Headers) -> bool {
     ["text/event-stream", "multipart/x-mixed-replace"].iter().any(|known| {
         media_type.get(..known.len()).is_some_and(|it| it.eq_ignore_ascii_case(known.as_bytes()))
     })
-}
-
-/// The request headers that select a response, with their values (RFC 9111 §4.1).
-#[derive(Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Vary {
-    codings: Option<u8>,
-    fields: Box<[VaryField]>,
-}
-
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct VaryField {
-    name: Box<[u8]>,
-    /// Each followed by a line feed.
-    values: Box<[u8]>,
-}
-
-impl Vary {
-    /// Returns `None` if the response cannot be reused.
-    fn new(response: &Headers, request: &Headers) -> Option<Self> {
-        let accepted = accepted_codings(request);
-        let mut codings = None;
-        // An encoded response varies by `Accept-Encoding` even if the member forgets to say so.
-        for coding in response.list("content-encoding") {
-            if !coding.eq_ignore_ascii_case(b"identity") {
-                coding_bit(coding).filter(|bit| accepted & bit != 0)?;
-                codings = Some(accepted);
-            }
-        }
-        let mut fields = Vec::new();
-        for name in response.list("vary") {
-            if name == b"*" || !ballast_http::is_token(name) || fields.len() == VARY_MAX_COUNT {
-                return None;
-            } else if name.eq_ignore_ascii_case(b"accept-encoding") {
-                codings = Some(accepted);
-            } else {
-                fields.push(VaryField::new(name, request));
-            }
-        }
-        Some(Self { codings, fields: fields.into() })
-    }
-
-    /// The same headers with the values of another request.
-    pub(super) fn of_request(&self, request: &Headers) -> Self {
-        Self {
-            codings: self.codings.map(|_| accepted_codings(request)),
-            fields: self.fields.iter().map(|field| VaryField::new(&field.name, request)).collect(),
-        }
-    }
-
-    pub(super) fn matches(&self, request: &Headers) -> bool {
-        self.codings.is_none_or(|codings| codings == accepted_codings(request))
-            && self.fields.iter().all(|field| {
-                let mut values = key::values(request, &field.name);
-                let rest = values.try_fold(&*field.values, |rest, it| {
-                    rest.strip_prefix(it)?.strip_prefix(b"\n")
-                });
-                rest.is_some_and(<[u8]>::is_empty)
-            })
-    }
-}
-
-impl VaryField {
-    fn new(name: &[u8], request: &Headers) -> Self {
-        let values = key::values(request, name).flat_map(|value| value.iter().chain(b"\n"));
-        Self { name: name.into(), values: values.copied().collect() }
-    }
 }

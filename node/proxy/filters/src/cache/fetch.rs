@@ -2,28 +2,33 @@
 //!
 //! A [`Fetch`] owns everything that it needs, so it can continue in the background after its exchange has ended.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ballast_http::{Method, RequestHead, Response, ResponseHead};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::CacheFilter;
+use super::content::{Content, Slices};
 use super::control;
-use super::entry::{Entry, Origin, Settings};
+use super::entry::{Entry, Origin};
 use super::fill::Fill;
 use super::flight::{Flight, Joined};
 use super::key::Key;
 use super::partition::{CacheResult, Charge, Partition};
+use super::query::QueryRules;
 use super::request::RequestFacts;
 use super::respond::{Forwarded, Status};
+use super::settings::Settings;
 use super::store::{CacheStore, Lookup, Version};
+use super::stream::Stream;
+use super::vary::Vary;
 use crate::{Context, Upstream};
 
 /// How long a background fetch waits for the response head, in ms.
 const BACKGROUND_HEAD_TIMEOUT_MS: u64 = 60_000;
-/// How long it then waits for the whole body.
-const BACKGROUND_BODY_TIMEOUT: Duration = Duration::from_secs(120);
+/// The size of a slice, unless `max_object_bytes` is smaller.
+const SLICE_BYTES: usize = 1024 * 1024;
 
 /// The statuses that `stale-if-error` applies to (RFC 5861 §4).
 pub(super) fn is_error(status: u16) -> bool {
@@ -34,13 +39,16 @@ pub(super) struct Fetch {
     pub(super) settings: Arc<Settings>,
     pub(super) store: Arc<CacheStore>,
     pub(super) partition: Arc<Partition>,
-    key: Key,
+    pub(super) key: Key,
+    query: Arc<QueryRules>,
     /// The request as the member would get it without the cache.
     pub(super) request: RequestHead,
     pub(super) facts: RequestFacts,
     /// The stored response that matches the request.
     pub(super) stored: Option<Arc<Entry>>,
     has_other_variant: bool,
+    /// The `Vary` of a response that another request is receiving for this key.
+    pub(super) expected_vary: Option<Vary>,
     /// Identifies the expected response, as far as `Vary` is known.
     id: u64,
     /// `None` until the request has been counted toward `min_uses`.
@@ -72,6 +80,8 @@ impl Fetch {
             store: Arc::clone(&filter.store),
             partition: Arc::clone(partition),
             key,
+            query: partition.register(&filter.settings.query),
+            expected_vary: None,
             request: request.clone(),
             facts,
             stored: None,
@@ -85,12 +95,30 @@ impl Fetch {
         }
     }
 
+    /// A fetch for the same request, but for another entry.
+    pub(super) fn with_key(&self, key: Key) -> Box<Self> {
+        Box::new(Self {
+            settings: Arc::clone(&self.settings),
+            store: Arc::clone(&self.store),
+            partition: Arc::clone(&self.partition),
+            key,
+            query: Arc::clone(&self.query),
+            request: self.request.clone(),
+            stored: None,
+            expected_vary: None,
+            has_enough_uses: None,
+            flight: None,
+            ..*self
+        })
+    }
+
     pub(super) fn look_up(&mut self) {
+        self.version = self.store.version(&self.partition, &self.key);
         let headers = &self.request.headers;
         let found = self.store.look_up(&self.key, headers, false).usable_for(&self.facts);
         let vary = match &found {
             Lookup::Match(it) | Lookup::OtherVariant(it) => Some(it.vary.of_request(headers)),
-            Lookup::Nothing => None,
+            Lookup::Nothing => self.expected_vary.as_ref().map(|it| it.of_request(headers)),
         };
         self.id = self.store.hash((&self.key.bytes, vary));
         self.has_other_variant = matches!(found, Lookup::OtherVariant(_));
@@ -134,15 +162,24 @@ impl Fetch {
 
     pub(super) fn join(&mut self) -> Joined {
         let flights = self.store.flights(&self.key);
+        // A request that arrives after a purge must not read a response that was requested before it.
+        let id = self.store.hash((self.id, self.version));
         if !self.may_store() {
-            return flights.follow(self.id).map_or(Joined::Alone, Joined::Follower);
+            return flights.follow(id).map_or(Joined::Alone, Joined::Follower);
         }
-        match flights.lead(self.id) {
+        match flights.lead(id) {
             Ok(flight) => {
                 self.flight = Some(flight);
                 Joined::Leader
             }
             Err(waiter) => Joined::Follower(waiter),
+        }
+    }
+
+    /// Lets the followers read the response.
+    pub(super) fn share(&self, stream: &Arc<Stream>) {
+        if let Some(flight) = &self.flight {
+            flight.share(stream);
         }
     }
 
@@ -195,10 +232,10 @@ impl Fetch {
     /// Applies a 304 response. Returns the entry to serve, or `None` if the validators were the client's own.
     pub(super) fn refresh(&mut self, update: &ResponseHead, now_ms: u64) -> Option<Arc<Entry>> {
         let old = self.stored.clone().filter(|_| self.is_revalidating)?;
-        let (head, body) = (old.updated_head(&update.headers), old.body.clone());
+        let (head, content) = (old.updated_head(&update.headers), old.content.clone());
         let entry = match self.admit(&head, now_ms) {
             Ok(entry) => {
-                let entry = Arc::new(Entry { body, ..entry });
+                let entry = Arc::new(Entry { content, ..entry });
                 if let Some(charge) = self.store.charge_for(&self.partition, &self.key, &entry) {
                     self.insert(Arc::clone(&entry), charge, Some(&old));
                 }
@@ -209,7 +246,8 @@ impl Fetch {
                 self.give_up(now_ms);
                 let ResponseHead { status, mut headers } = head;
                 headers.remove("age");
-                Arc::new(Entry { status, headers, body, created_ms: now_ms, ..Entry::default() })
+                headers.remove("set-cookie");
+                Arc::new(Entry { status, headers, content, created_ms: now_ms, ..Entry::default() })
             }
         };
         self.flight = None;
@@ -233,8 +271,8 @@ impl Fetch {
         };
         let detail = match admitted {
             Ok(entry) => {
-                let charge = self.store.charge_for(&self.partition, &self.key, &entry);
-                return Fill::new(self, entry, charge, &mut response.body, now_ms).ok_or("memory");
+                let length = response.body.length();
+                return Fill::new(self, entry, &mut response.body, length).ok_or("memory");
             }
             Err(detail) => detail,
         };
@@ -248,6 +286,59 @@ impl Fetch {
         Err(detail)
     }
 
+    /// The entry for a response that is too large to be stored whole, if it can be stored in slices.
+    pub(super) fn sliced_entry(&self, response: &Response, now_ms: u64) -> Option<Arc<Entry>> {
+        let head = &response.head;
+        let length = match head.status {
+            200 if head
+                .headers
+                .list("accept-ranges")
+                .any(|it| it.eq_ignore_ascii_case(b"bytes")) =>
+            {
+                response.body.length()?
+            }
+            206 => total_length(head)?,
+            _ => return None,
+        };
+        let max_bytes = self.settings.cache.max_sliced_bytes.unwrap_or(self.store.disk_max_bytes());
+        let slice_bytes = self.max_object_bytes().min(SLICE_BYTES) as u64;
+        if !(self.max_object_bytes() as u64 + 1..=max_bytes).contains(&length)
+            || slice_bytes == 0
+            || !self.may_store()
+            || self.store.hints.is_uncacheable(self.slicing_hint_id(), now_ms)
+        {
+            return None;
+        }
+        let entry = self.judge(&as_whole(head), now_ms).ok().filter(Entry::has_strong_validator)?;
+        let content = match &self.stored {
+            Some(old)
+                if old.content.length() == Some(length) && old.is_same_version(&head.headers) =>
+            {
+                old.content.clone()
+            }
+            _ => Content::Sliced(Arc::new(Slices::new(
+                RandomState::new().hash_one(length),
+                length,
+                slice_bytes,
+            ))),
+        };
+        Some(Arc::new(Entry { content, ..entry }))
+    }
+
+    /// Forwards this URL's large responses for a while, because a range request has failed.
+    pub(super) fn stop_slicing(&self, now_ms: u64) {
+        self.store.hints.mark_uncacheable(self.slicing_hint_id(), now_ms);
+    }
+
+    fn slicing_hint_id(&self) -> u64 {
+        self.store.hash(&self.key.bytes)
+    }
+
+    /// Whether a 206 response to this request may be shared.
+    pub(super) fn admits_part(&self, head: &ResponseHead, now_ms: u64) -> bool {
+        self.judge(&as_whole(head), now_ms).is_ok()
+    }
+
     /// Handles a new response that cannot be stored. It outdates the stored one, unless it may be personal.
     pub(super) fn give_up(&mut self, now_ms: u64) {
         if let Some(entry) = self.stored.take().filter(|_| !self.facts.is_personal) {
@@ -258,7 +349,14 @@ impl Fetch {
 
     pub(super) fn insert(&self, entry: Arc<Entry>, charge: Charge, refreshes: Option<&Arc<Entry>>) {
         let request = (&self.key, &self.request.headers);
-        self.store.insert(request, (entry, charge), self.version, refreshes);
+        // A user's own responses are not written to disk.
+        self.store.insert(
+            request,
+            (entry, charge),
+            self.version,
+            refreshes,
+            !self.facts.is_per_user,
+        );
         self.store.hints.clear(self.hint_id());
     }
 
@@ -272,11 +370,9 @@ impl Fetch {
         if !self.may_store() || self.store.hints.is_uncacheable(self.hint_id(), now_ms) {
             return;
         }
-        let length = head.headers.get_str("content-range").and_then(|it| it.rsplit_once('/'));
-        let length = length.and_then(|(_, length)| control::number(length.as_bytes()));
-        let fits = length.is_some_and(|length| length <= self.max_object_bytes() as u64);
-        let whole = ResponseHead { status: 200, headers: head.headers.clone() };
-        if (fits || head.status == 304) && self.admit(&whole, now_ms).is_ok() {
+        let fits =
+            total_length(head).is_some_and(|length| length <= self.max_object_bytes() as u64);
+        if (fits || head.status == 304) && self.admit(&as_whole(head), now_ms).is_ok() {
             self.run_in_background(cx);
         } else {
             self.give_up(now_ms);
@@ -289,10 +385,7 @@ impl Fetch {
         if !self.may_store() || (self.flight.is_none() && !matches!(self.join(), Joined::Leader)) {
             return;
         }
-        let mut head = self.request.clone();
-        for name in ["range", "if-range", "if-none-match", "if-modified-since"] {
-            head.headers.remove(name);
-        }
+        let mut head = self.unconditional_request();
         self.prepare(&mut head, cx.now_ms());
         let fetched = cx.fetch(Upstream::Same, head.into(), BACKGROUND_HEAD_TIMEOUT_MS);
         let started = Instant::now();
@@ -306,8 +399,7 @@ impl Fetch {
                 }
                 Ok(mut response) if !is_error(response.head.status) => {
                     if let Ok(fill) = self.start_fill(&mut response, now_ms) {
-                        // A fill that times out is discarded.
-                        let _finished = timeout(BACKGROUND_BODY_TIMEOUT, fill.run()).await;
+                        fill.run().await;
                     }
                 }
                 Ok(_) | Err(_) => self.fail(now_ms),
@@ -315,10 +407,42 @@ impl Fetch {
         });
     }
 
+    /// The request without the client's range and validators.
+    pub(super) fn unconditional_request(&self) -> RequestHead {
+        let mut head = self.request.clone();
+        for name in ["range", "if-range", "if-none-match", "if-modified-since"] {
+            head.headers.remove(name);
+        }
+        head
+    }
+
+    /// Like [`Self::judge`], and counts a refusal.
     fn admit(&self, response: &ResponseHead, now_ms: u64) -> Result<Entry, &'static str> {
-        let origin =
-            Origin { headers: &self.request.headers, facts: &self.facts, sent_ms: self.sent_ms };
-        Entry::admit(&self.settings, origin, response, now_ms)
+        self.judge(response, now_ms)
             .inspect_err(|obstacle| self.partition.count_not_stored(obstacle))
     }
+
+    fn judge(&self, response: &ResponseHead, now_ms: u64) -> Result<Entry, &'static str> {
+        let origin =
+            Origin { headers: &self.request.headers, facts: &self.facts, sent_ms: self.sent_ms };
+        let entry = Entry::admit(&self.settings, origin, response, now_ms)?;
+        Ok(Entry { query: Arc::clone(&self.query), ..entry })
+    }
+}
+
+/// The length of the whole content, from a 206 response.
+fn total_length(head: &ResponseHead) -> Option<u64> {
+    let (_, length) = head.headers.get_str("content-range")?.rsplit_once('/')?;
+    control::number(length.as_bytes())
+}
+
+/// The head that the whole response would have.
+fn as_whole(head: &ResponseHead) -> ResponseHead {
+    let mut headers = head.headers.clone();
+    // These describe only the part.
+    for name in ["content-range", "content-digest", "content-md5"] {
+        headers.remove(name);
+    }
+    headers.set("Accept-Ranges", "bytes");
+    ResponseHead { status: 200, headers }
 }

@@ -1,224 +1,204 @@
-//! Receives a response body into the cache while the client reads it.
+//! Receives a body into the cache while clients read it.
 //!
-//! A task reads from the member at full speed, so a slow client delays nobody else. The client follows at its own pace
-//! from the same buffer. If the body turns out not to fit, the client gets the rest directly from the member.
+//! A task reads from the member at full speed, so a client that is slow or leaves affects nobody else.
 //!
-//! Invariant: only a complete body is stored, and the client gets every event of the member's body either way.
+//! Invariant: only a complete body is stored, and clients get every event of the member's body either way.
 
-use std::cell::RefCell;
+use std::cell::Cell;
 use std::future::poll_fn;
+use std::ops::Range;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use ballast_http::{Body, BodyError, BodyEvent, BodySource};
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use tokio::task::coop::consume_budget;
+use tokio::time::timeout;
 
+use super::content::{Blob, Buffer, Content, Copies};
 use super::entry::Entry;
 use super::fetch::Fetch;
 use super::partition::Charge;
+use super::stream::Stream;
 
-/// The most bytes that the client gets at a time.
-const CHUNK_BYTES: usize = 64 * 1024;
-/// The most events that are read before other tasks get a turn.
-const EVENT_MAX_COUNT: usize = 16;
+/// How often a fill checks that somebody reads it. This ends responses that trickle in forever.
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long one reader of a body that does not fit may keep the others waiting.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Task = LocalBoxFuture<'static, ()>;
 
 /// A fill in progress. Dropping it before the end discards the response.
-pub(super) struct Fill(Rc<RefCell<Shared>>);
-
-struct Shared {
+pub(super) struct Fill {
     source: Body,
-    /// `None` once the fill has ended.
-    job: Option<Job>,
-    /// What was received, once the fill has ended.
-    received: Bytes,
-    /// The event that ended the fill, if it is not part of `received`.
-    unread: Option<BodyEvent>,
-    reader: Option<Waker>,
-}
-
-struct Job {
-    fetch: Box<Fetch>,
-    entry: Entry,
-    entry_charge: Charge,
-    buffer: Buffer,
-    started_ms: u64,
-}
-
-/// A body with its memory, which stays charged until the last client has received it.
-struct Buffer {
-    bytes: Vec<u8>,
-    charge: Charge,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Ending {
-    Complete,
-    /// Too large, out of memory, or with trailers.
-    Uncacheable,
-    Interrupted,
+    stream: Arc<Stream>,
+    /// `None` once it is decided whether the response is stored.
+    pending: Option<(Box<Fetch>, Charge)>,
 }
 
 impl Fill {
-    /// Takes `body`, unless memory is short. `entry_charge` is `None` if it already was.
+    /// Takes `body`, unless memory is short. `length` is what the body must have, if that is known.
     pub(super) fn new(
         mut fetch: Box<Fetch>,
         entry: Entry,
-        entry_charge: Option<Charge>,
         body: &mut Body,
-        now_ms: u64,
+        length: Option<u64>,
     ) -> Option<Self> {
-        let mut buffer = Buffer { bytes: Vec::new(), charge: Charge::empty(&fetch.partition) };
-        let length = body.length().unwrap_or(0) as usize;
-        let Some(entry_charge) = entry_charge.filter(|_| buffer.grow(&fetch, length)) else {
-            fetch.give_up(now_ms);
+        let (store, partition) = (&fetch.store, &fetch.partition);
+        let memory = store.charge_for(partition, &fetch.key, &entry).and_then(|charge| {
+            Some((charge, Buffer::new(store, partition, length.unwrap_or(0) as usize)?))
+        });
+        let Some((charge, buffer)) = memory else {
+            fetch.give_up(entry.fetched_ms);
             return None;
         };
-        let job = Some(Job { fetch, entry, entry_charge, buffer, started_ms: now_ms });
-        let shared =
-            Shared { source: body.take(), job, received: Bytes::new(), unread: None, reader: None };
-        Some(Self(Rc::new(RefCell::new(shared))))
+        let stream = Stream::new(entry, length, buffer);
+        Some(Self { source: body.take(), stream, pending: Some((fetch, charge)) })
     }
 
-    /// Reads to the end.
-    pub(super) async fn run(self) {
-        poll_fn(|cx| self.0.borrow_mut().poll_fill(cx)).await;
-    }
-
-    /// Continues in a task, and returns the body for the client.
-    pub(super) async fn share(self, cx: &crate::Context<'_>) -> Body {
-        let length = self.0.borrow().source.length();
-        let reader = Reader { shared: Rc::clone(&self.0), offset: 0 };
+    /// Continues in a task, and returns the bytes in `range` for the client.
+    pub(super) fn share(mut self, range: Range<u64>, spawn: impl FnOnce(Task) -> bool) -> Body {
+        let body = self.stream.read(range).unwrap_or_default();
         // A small body has usually arrived with the head, and needs no task.
-        if poll_fn(|cx| Poll::Ready(self.0.borrow_mut().poll_fill(cx))).await.is_pending() {
-            // If the worker has too many tasks, the response is only forwarded.
-            let _is_running = cx.spawn(self.run());
+        if self.receive().now_or_never().is_some() && self.stream.lock().end.is_some() {
+            return body;
         }
-        Body::new(reader, length)
+        let slot = Rc::new(Cell::new(Some(self)));
+        let for_task = Rc::clone(&slot);
+        let is_spawned = spawn(Box::pin(async move {
+            if let Some(fill) = for_task.take() {
+                fill.run().await;
+            }
+        }));
+        if is_spawned {
+            return body;
+        }
+        // The worker has too many tasks. This client drives the fill, so no other client may depend on it.
+        let (task, length) = (slot.take().map(|fill| fill.finish().boxed_local()), body.length());
+        Body::new(Driven { body, task }, length)
+    }
+
+    /// Lets the waiting requests read the body, and receives it.
+    pub(super) async fn run(self) {
+        if let Some((fetch, _)) = &self.pending {
+            fetch.share(&self.stream);
+        }
+        self.finish().await;
+    }
+
+    async fn finish(mut self) {
+        let stream = Arc::clone(&self.stream);
+        let mut work = pin!(async {
+            self.receive().await;
+            self.relay().await;
+        });
+        while timeout(UNREAD_TIMEOUT, &mut work).await.is_err() && stream.lock().reader_count() > 0
+        {
+        }
+    }
+
+    /// Fills the buffer until the response is stored or cannot be. Cancel safe.
+    async fn receive(&mut self) {
+        while let Some((fetch, _)) = &self.pending {
+            let length = self.stream.length;
+            // The exchange may end as soon as the client has the last byte, so do not wait for `End`.
+            if length == Some(self.stream.lock().received_bytes) {
+                return self.store();
+            }
+            consume_budget().await;
+            let max_bytes = length.map_or_else(|| fetch.max_object_bytes(), |it| it as usize);
+            let append = |data: &Bytes| {
+                self.stream.update(|state| {
+                    let fits = state
+                        .buffer
+                        .as_mut()
+                        .is_some_and(|it| it.append(&fetch.store, data, max_bytes));
+                    state.received_bytes += if fits { data.len() as u64 } else { 0 };
+                    fits
+                })
+            };
+            match self.source.next_event().await {
+                Ok(BodyEvent::Data(data)) if append(&data) => {}
+                Ok(BodyEvent::End) if length.is_none() => self.store(),
+                Ok(_) if length.is_some() => self.discard(Err(BodyError::Incomplete)),
+                event => self.discard(event),
+            }
+        }
+    }
+
+    fn store(&mut self) {
+        let Some((fetch, charge)) = self.pending.take() else { return };
+        let bytes = self.stream.lock().freeze();
+        let blob = Blob::new(bytes.len() as u64, Copies { memory: Some(bytes), disk: None });
+        let entry = Entry { content: Content::Whole(blob), ..self.stream.entry.clone() };
+        fetch.insert(Arc::new(entry), charge, None);
+        self.pass_on(Ok(BodyEvent::End));
+    }
+
+    /// Stops storing because of `event`, which is an error, trailers, or data that does not fit.
+    fn discard(&mut self, event: Result<BodyEvent, BodyError>) {
+        if let Some((mut fetch, _)) = self.pending.take().filter(|_| event.is_ok()) {
+            fetch.give_up(self.stream.entry.fetched_ms);
+        }
+        self.stream.lock().is_closed = true;
+        self.pass_on(event);
+    }
+
+    /// Passes the rest of a body that is not stored to the clients that have begun to read it.
+    async fn relay(&mut self) {
+        let window_bytes = match &*self.stream.lock() {
+            state if state.reader_count() > 1 => state.received_bytes as usize,
+            _ => 0,
+        };
+        while self.stream.lock().end.is_none() {
+            consume_budget().await;
+            let room = poll_fn(|cx| self.stream.lock().poll_room(cx, window_bytes));
+            match timeout(STALL_TIMEOUT, room).await {
+                Ok(true) => {
+                    let event = self.source.next_event().await;
+                    self.pass_on(event);
+                }
+                Ok(false) => return,
+                Err(_) => self.stream.lock().drop_stalled_readers(),
+            }
+        }
+    }
+
+    fn pass_on(&self, event: Result<BodyEvent, BodyError>) {
+        self.stream.update(|state| {
+            state.freeze();
+            match event {
+                Ok(BodyEvent::Data(data)) => state.push(data),
+                Ok(BodyEvent::Trailers(trailers)) => state.trailers = Some(trailers),
+                Ok(BodyEvent::End) => state.end = Some(Ok(())),
+                Err(error) => state.end = Some(Err(error)),
+            }
+        });
     }
 }
 
 impl Drop for Fill {
     fn drop(&mut self) {
-        self.0.borrow_mut().end(Ending::Interrupted);
-    }
-}
-
-impl Shared {
-    fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        for _ in 0..EVENT_MAX_COUNT {
-            let Some(job) = &mut self.job else { return Poll::Ready(()) };
-            let length = self.source.length();
-            // The exchange may end as soon as the client has the last byte, so do not wait for `End`.
-            if length == Some(job.buffer.bytes.len() as u64) {
-                self.end(Ending::Complete);
-                continue;
-            }
-            match std::task::ready!(self.source.poll_event(cx)) {
-                Ok(BodyEvent::Data(data)) if job.append(&data) => self.wake_reader(),
-                Ok(BodyEvent::End) if length.is_none() => self.end(Ending::Complete),
-                // The source repeats these for the client.
-                Ok(BodyEvent::End) | Err(_) => self.end(Ending::Interrupted),
-                Ok(event) => {
-                    self.unread = Some(event);
-                    self.end(Ending::Uncacheable);
-                }
-            }
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    }
-
-    fn end(&mut self, ending: Ending) {
-        let Some(Job { mut fetch, entry, entry_charge, mut buffer, started_ms }) = self.job.take()
-        else {
-            return;
-        };
-        buffer.trim();
-        self.received = Bytes::from_owner(buffer);
-        match ending {
-            Ending::Complete => {
-                let entry = Entry { body: self.received.clone(), ..entry };
-                fetch.insert(Arc::new(entry), entry_charge, None);
-            }
-            Ending::Uncacheable => fetch.give_up(started_ms),
-            Ending::Interrupted => {}
-        }
-        self.wake_reader();
-    }
-
-    fn wake_reader(&mut self) {
-        if let Some(reader) = self.reader.take() {
-            reader.wake();
+        if self.stream.lock().end.is_none() {
+            self.discard(Err(BodyError::Incomplete));
         }
     }
 }
 
-impl Job {
-    /// Returns false if `data` does not fit.
-    fn append(&mut self, data: &[u8]) -> bool {
-        let (capacity, max_bytes) = (self.buffer.charge.bytes(), self.fetch.max_object_bytes());
-        let needed = self.buffer.bytes.len() + data.len();
-        let fits = needed <= capacity
-            || (needed <= max_bytes
-                && self.buffer.grow(&self.fetch, (capacity * 2).clamp(needed, max_bytes)));
-        if fits {
-            self.buffer.bytes.extend_from_slice(data);
-        }
-        fits
-    }
+/// A body that polls the fill that it reads from.
+struct Driven {
+    body: Body,
+    task: Option<Task>,
 }
 
-impl Buffer {
-    fn grow(&mut self, fetch: &Fetch, capacity: usize) -> bool {
-        let more_bytes = capacity - self.charge.bytes();
-        fetch.store.reserve(&mut self.charge, more_bytes)
-            && self.bytes.try_reserve_exact(capacity - self.bytes.len()).is_ok()
-    }
-
-    fn trim(&mut self) {
-        if self.bytes.capacity() > self.bytes.len() {
-            // `shrink_to_fit` may keep the larger allocation, which would no longer be charged.
-            self.bytes = self.bytes.as_slice().to_vec();
-        }
-        self.charge.shrink(self.charge.bytes() - self.bytes.len());
-    }
-}
-
-impl AsRef<[u8]> for Buffer {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-/// The client's view of a fill.
-struct Reader {
-    shared: Rc<RefCell<Shared>>,
-    offset: usize,
-}
-
-impl BodySource for Reader {
+impl BodySource for Driven {
     fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyEvent, BodyError>> {
-        let shared = &mut *self.shared.borrow_mut();
-        let available =
-            shared.job.as_ref().map_or(shared.received.len(), |it| it.buffer.bytes.len());
-        if self.offset < available {
-            let range = self.offset..available.min(self.offset + CHUNK_BYTES);
-            self.offset = range.end;
-            return Poll::Ready(Ok(BodyEvent::Data(match &shared.job {
-                Some(job) => Bytes::copy_from_slice(&job.buffer.bytes[range]),
-                None => shared.received.slice(range),
-            })));
-        }
-        if shared.job.is_some() {
-            shared.reader = Some(cx.waker().clone());
-            return Poll::Pending;
-        }
-        // Release the memory now: the rest of an oversized body can take long.
-        shared.received = Bytes::new();
-        match shared.unread.take() {
-            Some(event) => Poll::Ready(Ok(event)),
-            None => shared.source.poll_event(cx),
-        }
+        self.task.take_if(|task| task.as_mut().poll(cx).is_ready());
+        self.body.poll_event(cx)
     }
 }

@@ -1,15 +1,19 @@
-//! Request collapsing: one request fetches a response, and the others wait until it is stored.
+//! Request collapsing: one request fetches a response, and the others wait for its head.
 //!
-//! Followers never receive the leader's response directly. They look it up again, so they get only what may be stored.
+//! Followers get only a response that is being stored, and only if a lookup would have given it to them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
+use super::stream::Stream;
+
 /// How a wait ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub(super) enum Landing {
+    /// The response is being stored, and its body can be read while it arrives.
+    Streaming(Arc<Stream>),
     /// The response was stored, was uncacheable, or the leader left.
     Retry,
     /// The leader got an error.
@@ -26,7 +30,7 @@ pub(super) enum Joined {
 }
 
 /// The fetches in progress in one shard, by ID.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Flights(Mutex<HashMap<u64, watch::Receiver<Landing>>>);
 
 impl Flights {
@@ -51,7 +55,6 @@ impl Flights {
 }
 
 /// The leader's handle. Dropping it wakes the followers.
-#[derive(Debug)]
 pub(super) struct Flight {
     flights: Arc<Flights>,
     id: u64,
@@ -59,6 +62,10 @@ pub(super) struct Flight {
 }
 
 impl Flight {
+    pub(super) fn share(&self, stream: &Arc<Stream>) {
+        self.sender.send_replace(Landing::Streaming(Arc::clone(stream)));
+    }
+
     pub(super) fn fail(self) {
         self.sender.send_replace(Landing::Failed);
     }
@@ -76,6 +83,6 @@ impl Waiter {
     pub(super) async fn wait(mut self) -> Landing {
         // An error means that the leader has finished without failing.
         let _finished = self.0.changed().await;
-        *self.0.borrow()
+        self.0.borrow().clone()
     }
 }

@@ -1,20 +1,23 @@
 //! The cache key.
 //!
 //! ```text
-//! partition ID | client's target | 0 | client's host | 0 | everything else that selects the response
+//! partition ID | hash of the decoded target | client's host | 0 | client's target | 0 | all else that selects the response
 //! ```
-//! Keys are ordered, so all keys of a URL are adjacent. Fields after the host have a tag and a length, so no value can
-//! imitate another.
+//! Keys are ordered, so all keys of a URL are adjacent, however it is percent-encoded. Fields after the target have a tag
+//! and a length, so no value can imitate another. Values that can be secrets are hashed, because keys are stored on disk.
 
+use aws_lc_rs::digest::SHA256;
 use ballast_http::{Headers, RequestHead, is_same_to_applications};
 
-use super::entry::Settings;
 use super::partition::Partition;
+use super::query::decode;
 use super::request::RequestFacts;
+use super::settings::Settings;
 use super::store::CacheStore;
 use crate::{Context, Destination};
 
-const ID_BYTES: usize = size_of::<u64>();
+/// The partition ID and the hash, which are valid only in this process.
+const PREFIX_BYTES: usize = 2 * size_of::<u64>();
 
 /// Frameworks build URLs or choose handlers from these headers, without listing them in `Vary`. They are part of the
 /// key, so a client that forges one poisons only its own entry.
@@ -35,7 +38,7 @@ const ROUTING_HEADERS: [&[u8]; 14] = [
     b"x-rewrite-url",
 ];
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Key {
     pub(super) bytes: Vec<u8>,
     /// The hash of the partition and target, which selects the shard.
@@ -43,18 +46,27 @@ pub(super) struct Key {
 }
 
 impl Key {
-    /// The start that all keys for `target` share.
-    pub(super) fn of_target(
-        store: &CacheStore,
-        partition: &Partition,
-        target: &[u8],
-        ignored_parameters: &[String],
-    ) -> Self {
-        let mut bytes = Vec::with_capacity(target.len() + 120);
+    /// The start that all keys for `target` share. The query rules have been applied to it.
+    pub(super) fn of_target(store: &CacheStore, partition: &Partition, target: &[u8]) -> Self {
+        let url_hash = store.hash((partition.id, &*decode(target)));
+        let mut bytes = Vec::with_capacity(target.len() + 140);
         bytes.extend_from_slice(&partition.id.to_be_bytes());
-        push_target(&mut bytes, target, ignored_parameters);
-        bytes.push(0);
-        Self { url_hash: store.hash(&bytes[..]), bytes }
+        bytes.extend_from_slice(&url_hash.to_be_bytes());
+        Self { bytes, url_hash }
+    }
+
+    /// The key that has this [`portable`] part.
+    pub(super) fn restore(store: &CacheStore, partition: &Partition, portable: &[u8]) -> Self {
+        let target = portable.split(|byte| *byte == 0).nth(1).unwrap_or_default();
+        let mut key = Self::of_target(store, partition, target);
+        key.bytes.extend_from_slice(portable);
+        key
+    }
+
+    /// The key of a slice of this key's response.
+    pub(super) fn of_slice(&self, content_id: u64, index: u64) -> Self {
+        let parts = [&self.bytes[..], b"S", &content_id.to_be_bytes(), &index.to_be_bytes()];
+        Self { bytes: parts.concat(), url_hash: self.url_hash }
     }
 
     /// Appends the host. An empty one stands for all hosts.
@@ -72,25 +84,30 @@ impl Key {
         head: &RequestHead,
         facts: &RequestFacts,
     ) -> Self {
-        let (client, ignored) = (&cx.client.request, &settings.ignored_parameters);
-        let mut key = Self::of_target(store, partition, &client.target, ignored);
-        let authority = client.authority();
-        if settings.cache.key.ignore_host {
-            key.push_host(b"");
-        } else {
-            key.push_host(host_of(authority));
+        let (client, ignores_host) = (&cx.client.request, settings.cache.key.ignore_host);
+        let (target, authority) = (settings.query.of_client(&client.target), client.authority());
+        let mut key = Self::of_target(store, partition, &target);
+        key.push_host(if ignores_host { b"" } else { host_of(authority) });
+        key.bytes.extend_from_slice(&target);
+        key.bytes.push(0);
+        key.bytes.extend_from_slice(&settings.fingerprint);
+        key.bytes.extend_from_slice(&cx.client.local.port().to_be_bytes());
+        key.bytes.extend(
+            [cx.client.scheme == "https", facts.needs_public, facts.is_overridden].map(u8::from),
+        );
+        if !ignores_host {
             key.push(b'a', authority);
         }
-        key.bytes.extend_from_slice(&settings.fingerprint.to_be_bytes());
-        key.bytes.extend_from_slice(&cx.client.local.port().to_be_bytes());
-        key.bytes.extend([u8::from(cx.client.scheme == "https"), u8::from(facts.needs_public)]);
         if let Destination::Pool(pool) = &cx.destination {
             key.push(b'p', pool.as_bytes());
         }
+        key.push_routing_headers(&head.headers, authority);
+        let secrets_start = key.bytes.len();
         if head.target != client.target {
-            let mut target = Vec::new();
-            push_target(&mut target, &head.target, ignored);
-            key.push(b't', &target);
+            let rewritten = settings.query.of_member(&head.target);
+            if rewritten != target {
+                key.push(b't', &rewritten);
+            }
         }
         let record = cx.dependencies.borrow();
         if !record.choices().is_empty() {
@@ -99,8 +116,12 @@ impl Key {
         if facts.is_per_user {
             key.push(b'u', record.identities());
         }
-        key.push_routing_headers(&head.headers, authority);
         key.push_configured(settings, &head.headers, &client.headers);
+        if key.bytes.len() > secrets_start {
+            let hash: [u8; 24] = digest(&key.bytes[secrets_start..]);
+            key.bytes.truncate(secrets_start);
+            key.push(b'#', &hash);
+        }
         key
     }
 
@@ -151,8 +172,20 @@ impl Key {
 
 /// The target and host in a key.
 pub(super) fn url_of(key: &[u8]) -> (&[u8], &[u8]) {
-    let mut parts = key.get(ID_BYTES..).unwrap_or_default().split(|byte| *byte == 0);
-    (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
+    let mut parts = portable(key).split(|byte| *byte == 0);
+    let host = parts.next().unwrap_or_default();
+    (parts.next().unwrap_or_default(), host)
+}
+
+/// The part of a key that is the same in every process.
+pub(super) fn portable(key: &[u8]) -> &[u8] {
+    key.get(PREFIX_BYTES..).unwrap_or_default()
+}
+
+/// The first `N` bytes of a SHA-256 hash.
+pub(super) fn digest<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    let hash = aws_lc_rs::digest::digest(&SHA256, bytes);
+    std::array::from_fn(|i| hash.as_ref()[i])
 }
 
 /// An authority without its port and trailing dot.
@@ -170,20 +203,7 @@ pub(super) fn values<'a>(headers: &'a Headers, name: &[u8]) -> impl Iterator<Ite
     fields.map(|(_, value)| value)
 }
 
-/// Appends `target` without the query parameters that match `ignored`.
-pub(super) fn push_target(out: &mut Vec<u8>, target: &[u8], ignored: &[String]) {
-    let mark = if ignored.is_empty() { None } else { target.iter().position(|b| *b == b'?') };
-    let Some(mark) = mark else { return out.extend_from_slice(target) };
-    out.extend_from_slice(&target[..mark]);
-    let kept =
-        target[mark + 1..].split(|byte| *byte == b'&').filter(|pair| !is_ignored(pair, ignored));
-    for (i, pair) in kept.enumerate() {
-        out.push(if i == 0 { b'?' } else { b'&' });
-        out.extend_from_slice(pair);
-    }
-}
-
-/// Whether [`push_target`] leaves out a parameter of `query`.
+/// Whether `query` has one of the `ignored` parameters.
 pub(super) fn has_ignored(query: &[u8], ignored: &[String]) -> bool {
     query.split(|byte| *byte == b'&').any(|pair| is_ignored(pair, ignored))
 }
@@ -191,13 +211,16 @@ pub(super) fn has_ignored(query: &[u8], ignored: &[String]) -> bool {
 /// Whether the name of a `name=value` pair matches one of `patterns`.
 pub(super) fn is_ignored(pair: &[u8], patterns: &[String]) -> bool {
     // Some frameworks also split a query at a semicolon, which could hide a significant parameter.
-    !pair.contains(&b';')
-        && patterns.iter().any(|pattern| match pattern.strip_suffix('*') {
-            Some(prefix) => name_of(pair).starts_with(prefix.as_bytes()),
-            None => name_of(pair) == pattern.as_bytes(),
-        })
+    !pair.contains(&b';') && matches_name(name_of(pair), patterns)
 }
 
-fn name_of(pair: &[u8]) -> &[u8] {
+pub(super) fn matches_name(name: &[u8], patterns: &[String]) -> bool {
+    patterns.iter().any(|pattern| match pattern.strip_suffix('*') {
+        Some(prefix) => name.starts_with(prefix.as_bytes()),
+        None => name == pattern.as_bytes(),
+    })
+}
+
+pub(super) fn name_of(pair: &[u8]) -> &[u8] {
     pair.split(|byte| *byte == b'=').next().unwrap_or_default()
 }

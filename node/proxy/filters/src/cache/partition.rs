@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_model::cache::CacheStats;
 
 use super::entry::{Entry, OBSTACLES};
 use super::purge::Purge;
+use super::query::QueryRules;
 use super::quota::Quota;
 
 /// Threads count in separate cache lines, up to this many.
@@ -59,8 +60,12 @@ pub(super) struct Partition {
     pub(super) uid: String,
     pub(super) entry_count: AtomicU64,
     pub(super) eviction_count: AtomicU64,
-    used_bytes: AtomicUsize,
-    node_used_bytes: Arc<AtomicUsize>,
+    pub(super) disk_entry_count: AtomicU64,
+    pub(super) disk_bytes: AtomicU64,
+    pub(super) usage: Usage,
+    pub(super) node_usage: Arc<Usage>,
+    /// The query rules of its entries. They determine which keys a URL can have.
+    queries: Mutex<Vec<Weak<QueryRules>>>,
     results: [Stripe; STRIPE_COUNT],
     /// Responses that were not stored, in the order of [`OBSTACLES`].
     not_stored: [AtomicU64; OBSTACLES.len()],
@@ -68,6 +73,14 @@ pub(super) struct Partition {
     pub(super) quota: ArcSwapOption<Quota>,
     /// The shard and the last key that an eviction for the quota has passed.
     pub(super) hand: Mutex<(usize, Option<Arc<[u8]>>)>,
+}
+
+/// Memory in use.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    pub(super) bytes: AtomicUsize,
+    /// The part for keys and headers, which stay in memory while a body is on disk.
+    pub(super) head_bytes: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -82,14 +95,17 @@ struct Purges {
 }
 
 impl Partition {
-    pub(super) fn new(id: u64, uid: &str, node_used_bytes: &Arc<AtomicUsize>) -> Self {
+    pub(super) fn new(id: u64, uid: &str, node_usage: &Arc<Usage>) -> Self {
         Self {
             id,
             uid: uid.to_owned(),
             entry_count: AtomicU64::new(0),
             eviction_count: AtomicU64::new(0),
-            used_bytes: AtomicUsize::new(0),
-            node_used_bytes: Arc::clone(node_used_bytes),
+            disk_entry_count: AtomicU64::new(0),
+            disk_bytes: AtomicU64::new(0),
+            usage: Usage::default(),
+            node_usage: Arc::clone(node_usage),
+            queries: Mutex::default(),
             results: Default::default(),
             not_stored: Default::default(),
             purges: ArcSwap::default(),
@@ -109,13 +125,30 @@ impl Partition {
     }
 
     pub(super) fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Relaxed)
+        self.usage.bytes.load(Relaxed)
+    }
+
+    /// Registers the query rules of an entry, which must keep the returned copy.
+    pub(super) fn register(&self, query: &Arc<QueryRules>) -> Arc<QueryRules> {
+        let mut known = self.queries.lock().unwrap_or_else(PoisonError::into_inner);
+        known.retain(|it| it.strong_count() > 0);
+        known.iter().filter_map(Weak::upgrade).find(|it| it == query).unwrap_or_else(|| {
+            known.push(Arc::downgrade(query));
+            Arc::clone(query)
+        })
+    }
+
+    pub(super) fn queries(&self) -> Vec<Arc<QueryRules>> {
+        let known = self.queries.lock().unwrap_or_else(PoisonError::into_inner);
+        known.iter().filter_map(Weak::upgrade).collect()
     }
 
     pub(super) fn stats(&self) -> CacheStats {
         let mut stats = CacheStats::default();
         stats.entry_count = self.entry_count.load(Relaxed);
-        stats.used_bytes = self.used_bytes.load(Relaxed) as u64;
+        stats.used_bytes = self.used_bytes() as u64;
+        stats.disk_entry_count = self.disk_entry_count.load(Relaxed);
+        stats.disk_used_bytes = self.disk_bytes.load(Relaxed);
         stats.eviction_count = self.eviction_count.load(Relaxed);
         stats.requests = CacheResult::ALL.map(|it| (it.as_str().to_owned(), self.total(it))).into();
         let counts = OBSTACLES.iter().zip(&self.not_stored);
@@ -169,12 +202,12 @@ impl Charge {
 
     /// Adds `bytes`, unless the node would then use more than `max_bytes`.
     pub(super) fn try_grow(&mut self, bytes: usize, max_bytes: usize) -> bool {
-        let total = &self.partition.node_used_bytes;
+        let total = &self.partition.node_usage.bytes;
         let mut used = total.load(Relaxed);
         while used + bytes <= max_bytes {
             match total.compare_exchange_weak(used, used + bytes, Relaxed, Relaxed) {
                 Ok(_) => {
-                    self.partition.used_bytes.fetch_add(bytes, Relaxed);
+                    self.partition.usage.bytes.fetch_add(bytes, Relaxed);
                     self.bytes += bytes;
                     return true;
                 }
@@ -186,8 +219,8 @@ impl Charge {
 
     pub(super) fn shrink(&mut self, bytes: usize) {
         self.bytes -= bytes;
-        self.partition.used_bytes.fetch_sub(bytes, Relaxed);
-        self.partition.node_used_bytes.fetch_sub(bytes, Relaxed);
+        self.partition.usage.bytes.fetch_sub(bytes, Relaxed);
+        self.partition.node_usage.bytes.fetch_sub(bytes, Relaxed);
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -1,19 +1,20 @@
 //! Which responses a purge matches.
 
-use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use ballast_model::cache::{PurgeRequest, split_url};
-use percent_encoding::percent_decode;
 
-use super::entry::Entry;
+use super::entry::{Entry, TAG_HEADERS};
 use super::key;
+use super::query::decode;
 
 /// A compiled [`PurgeRequest`]. Targets are compared after percent-decoding, so that any spelling matches.
 #[derive(Debug, Default)]
 pub(super) struct Purge {
     is_all: bool,
-    urls: Vec<Url>,
+    pub(super) is_soft: bool,
+    /// By their decoded path.
+    urls: HashMap<Vec<u8>, Vec<Url>>,
     prefixes: Vec<Url>,
     /// In lowercase.
     tags: HashSet<Vec<u8>>,
@@ -32,12 +33,23 @@ impl Purge {
     }
 
     pub(super) fn new(request: &PurgeRequest) -> Self {
+        let mut urls = HashMap::<_, Vec<_>>::new();
+        for url in request.urls.iter().filter_map(|url| Url::parse(url)) {
+            urls.entry(path_of(&url.decoded).to_vec()).or_default().push(url);
+        }
         Self {
             is_all: request.all,
-            urls: request.urls.iter().filter_map(|url| Url::parse(url)).collect(),
+            is_soft: request.soft,
+            urls,
             prefixes: request.prefixes.iter().filter_map(|url| Url::parse(url)).collect(),
             tags: request.tags.iter().map(|tag| tag.as_bytes().to_ascii_lowercase()).collect(),
         }
+    }
+
+    /// The targets that it names, unless it can also match others.
+    pub(super) fn targets(&self) -> Option<impl Iterator<Item = &[u8]>> {
+        let is_exact = !self.is_all && self.prefixes.is_empty() && self.tags.is_empty();
+        is_exact.then(|| self.urls.values().flatten().map(|url| &url.target[..]))
     }
 
     pub(super) fn matches(&self, key: &[u8], entry: &Entry) -> bool {
@@ -50,21 +62,13 @@ impl Purge {
         let is_on_host = |url: &&Url| {
             host.is_empty() || url.host.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(host))
         };
-        let is_same = |url: &Url| {
-            if entry.ignored_parameters.is_empty() || !url.target.contains(&b'?') {
-                return url.decoded == *target;
-            }
-            let mut keyed = Vec::new();
-            key::push_target(&mut keyed, &url.target, &entry.ignored_parameters);
-            decode(&keyed) == target
-        };
-        self.urls.iter().filter(is_on_host).any(is_same)
+        let is_same = |url: &Url| decode(&entry.query.of_client(&url.target)) == target;
+        self.urls.get(path_of(&target)).into_iter().flatten().filter(is_on_host).any(is_same)
             || self.prefixes.iter().filter(is_on_host).any(|it| target.starts_with(&it.decoded))
     }
 
     fn matches_tag(&self, entry: &Entry) -> bool {
-        let lines =
-            entry.headers.get_all("cache-tag").chain(entry.headers.get_all("surrogate-key"));
+        let lines = TAG_HEADERS.iter().flat_map(|name| entry.headers.get_all(name));
         let mut tags = lines.flat_map(|line| line.split(|byte| b", \t".contains(byte)));
         !self.tags.is_empty() && tags.any(|tag| self.tags.contains(&tag.to_ascii_lowercase()))
     }
@@ -80,6 +84,6 @@ impl Url {
     }
 }
 
-fn decode(target: &[u8]) -> Cow<'_, [u8]> {
-    percent_decode(target).into()
+fn path_of(target: &[u8]) -> &[u8] {
+    target.split(|byte| *byte == b'?').next().unwrap_or_default()
 }

@@ -38,6 +38,7 @@ struct Scope<'a> {
     host: Option<&'a [u8]>,
     target: &'a [u8],
     is_prefix: bool,
+    is_soft: bool,
 }
 
 impl Filter for PurgeFilter {
@@ -56,6 +57,12 @@ impl Filter for PurgeFilter {
 
     fn depends_on(&self, (): &(), _head: &RequestHead, _record: &mut Dependencies) {}
 
+    fn accepts_purge(&self, cx: &Context<'_>) -> bool {
+        let address = cx.client.address.ip().to_canonical();
+        cx.client.request.method == "PURGE"
+            && self.settings.sources.iter().any(|network| network.contains(address))
+    }
+
     async fn request_head(
         &self,
         (): &mut (),
@@ -66,8 +73,7 @@ impl Filter for PurgeFilter {
         if request.method != "PURGE" {
             return Ok(Flow::Continue);
         }
-        let address = cx.client.address.ip().to_canonical();
-        if !settings.sources.iter().any(|network| network.contains(address)) {
+        if !self.accepts_purge(cx) {
             let rejection = Rejection::new(403, FailureReason::PolicyDenied);
             return Err(rejection.with_detail("the client is not in cache_purge.sources"));
         }
@@ -93,41 +99,39 @@ impl Filter for PurgeFilter {
 impl PurgeFilter {
     async fn purge(&self, cx: &Context<'_>, scope: &Scope<'_>) -> Result<u64, Rejection> {
         let name = self.settings.virtual_server.as_deref().unwrap_or(cx.virtual_server);
-        if !self.settings.all_nodes {
-            return self.purge_here(cx, name, scope).await;
-        }
-        // Queued before the first wait, because clients may disconnect without reading the response.
-        let queued = self.peers.push(name, &scope.to_request()?);
-        let count = self.purge_here(cx, name, scope).await?;
+        let (all_nodes, is_soft) = (self.settings.all_nodes, scope.is_soft);
+        // A disk tier needs a durable record, or a crash could bring the responses back.
+        let is_recorded = all_nodes || self.store.disk().is_some();
+        let (store, peers, name, now_ms) =
+            (Arc::clone(&self.store), Arc::clone(&self.peers), name.to_owned(), cx.now_ms());
+        let request = if is_recorded || is_soft || scope.is_prefix {
+            scope.to_request()?
+        } else {
+            PurgeRequest::default()
+        };
+        let (count, queued) = if scope.is_prefix || is_soft {
+            let permit = scope.is_prefix.then(|| Arc::clone(&self.scans).try_acquire_owned());
+            let permit =
+                permit.transpose().map_err(|_| incomplete("too many prefix purges are running"))?;
+            // The same thread queues it, because clients may disconnect without reading the response.
+            let run = move || {
+                let (_permit, count) = (permit, store.purge(&name, &request, now_ms));
+                (count, is_recorded.then(|| peers.push(&name, &request, all_nodes)))
+            };
+            if scope.is_prefix { cx.blocking(run).await? } else { run() }
+        } else {
+            let count = store
+                .partitions()
+                .get(&*name)
+                .map(|it| store.invalidate(it, scope.target, scope.host));
+            (count.unwrap_or(0), is_recorded.then(|| peers.push(&name, &request, all_nodes)))
+        };
+        let Some(queued) = queued else { return Ok(count) };
         let queued = queued.ok_or_else(|| incomplete("too many purges wait for other nodes"))?;
         match timeout(PEERS_TIMEOUT, queued).await {
             Ok(Ok(result)) => result.map(|others| count + others).map_err(|it| incomplete(&it)),
             Ok(Err(_)) | Err(_) => Err(incomplete("the other nodes did not confirm in time")),
         }
-    }
-
-    async fn purge_here(
-        &self,
-        cx: &Context<'_>,
-        name: &str,
-        scope: &Scope<'_>,
-    ) -> Result<u64, Rejection> {
-        if !scope.is_prefix {
-            let partitions = self.store.partitions();
-            let count = partitions
-                .get(name)
-                .map(|it| self.store.invalidate(it, scope.target, scope.host, &[]));
-            return Ok(count.unwrap_or(0));
-        }
-        let (store, name, request) =
-            (Arc::clone(&self.store), name.to_owned(), scope.to_request()?);
-        let permit = Arc::clone(&self.scans).try_acquire_owned();
-        let permit = permit.map_err(|_| incomplete("too many prefix purges are running"))?;
-        cx.blocking(move || {
-            let _permit = permit;
-            store.purge(&name, &request)
-        })
-        .await
     }
 }
 
@@ -152,7 +156,15 @@ impl<'a> Scope<'a> {
                 }
                 false => target.strip_suffix(b"*"),
             };
-        Ok(Some(Self { host, target: start.unwrap_or(target), is_prefix: start.is_some() }))
+        let is_soft = ["soft-purge", "fastly-soft-purge"]
+            .iter()
+            .any(|it| request.headers.get_str(it) == Some("1"));
+        Ok(Some(Self {
+            host,
+            target: start.unwrap_or(target),
+            is_prefix: start.is_some(),
+            is_soft,
+        }))
     }
 
     fn to_request(&self) -> Result<PurgeRequest, Rejection> {
@@ -164,6 +176,7 @@ impl<'a> Scope<'a> {
             true => request.prefixes.push(url),
             false => request.urls.push(url),
         }
+        request.soft = self.is_soft;
         request.validate(&mut errors);
         errors
             .is_empty()

@@ -9,13 +9,15 @@ const WAITING_MAX_COUNT: usize = 1_024;
 /// The number of responses that the other nodes removed, or which nodes failed.
 type PeerResult = Result<u64, String>;
 
-/// A purge for the other traffic nodes.
+/// A purge that this node has performed, and that the control plane must record.
 #[derive(Debug)]
 pub struct PeerPurge {
     /// The name of the virtual server.
     pub virtual_server: String,
     /// What to remove.
     pub request: PurgeRequest,
+    /// Whether the other nodes must perform it too.
+    pub all_nodes: bool,
     /// Takes the number of removed responses, or the error. The purge is due even if nobody waits for it.
     pub result: oneshot::Sender<PeerResult>,
 }
@@ -38,10 +40,11 @@ impl PurgeQueue {
         &self,
         virtual_server: &str,
         request: &PurgeRequest,
+        all_nodes: bool,
     ) -> Option<oneshot::Receiver<PeerResult>> {
         let (result, receiver) = oneshot::channel();
         let (virtual_server, request) = (virtual_server.to_owned(), request.clone());
-        self.sender.try_send(PeerPurge { virtual_server, request, result }).ok()?;
+        self.sender.try_send(PeerPurge { virtual_server, request, all_nodes, result }).ok()?;
         Some(receiver)
     }
 }

@@ -15,11 +15,15 @@ impl Quota {
         Self { max_bytes, partitions: partitions.iter().map(|it| Arc::downgrade(it)).collect() }
     }
 
+    pub(super) fn partitions(&self) -> impl Iterator<Item = Arc<Partition>> {
+        self.partitions.iter().filter_map(Weak::upgrade)
+    }
+
     /// The bytes that must be freed before `bytes` more fit, and the partition that uses the most. None if they fit.
     pub(super) fn excess(&self, bytes: usize) -> Option<(usize, Arc<Partition>)> {
         let mut used_bytes = 0;
-        let partitions = self.partitions.iter().filter_map(Weak::upgrade);
-        let largest = partitions
+        let largest = self
+            .partitions()
             .inspect(|it| used_bytes += it.used_bytes())
             .max_by_key(|it| it.used_bytes())?;
         let excess = (used_bytes + bytes).saturating_sub(self.max_bytes);

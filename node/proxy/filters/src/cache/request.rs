@@ -2,13 +2,20 @@
 
 use ballast_http::{Headers, Method, RequestHead};
 
+use super::content::Content;
 use super::control::CacheControl;
-use super::entry::{Entry, Settings, is_redirect};
+use super::entry::{Entry, is_redirect};
 use super::key;
+use super::partition::CacheResult;
+use super::settings::Settings;
 use crate::Context;
 
 /// The content codings that `Accept-Encoding` is reduced to. Responses with another coding are not stored.
 const CODINGS: [&[u8]; 4] = [b"gzip", b"br", b"zstd", b"deflate"];
+
+/// Parts of the names of headers that only the member may recognize as credentials, such as `X-Api-Key`.
+const CREDENTIAL_WORDS: [&str; 9] =
+    ["auth", "token", "key", "session", "secret", "jwt", "password", "signature", "credential"];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Handling {
@@ -34,10 +41,15 @@ pub(super) struct RequestFacts {
     pub(super) is_personal: bool,
     /// The member gets cookies that the response may depend on.
     pub(super) has_cookies: bool,
+    /// The request is anonymous, and the cache has overrides.
+    pub(super) is_overridden: bool,
+    /// Responses that were fetched before this time may have been purged without this node's knowledge.
+    pub(super) trusted_since_ms: u64,
     /// The key leaves out a part of the query.
     pub(super) has_ignored_parameters: bool,
     pub(super) is_conditional: bool,
     pub(super) has_range: bool,
+    has_several_ranges: bool,
 }
 
 impl RequestFacts {
@@ -66,6 +78,7 @@ impl RequestFacts {
             facts.is_personal |= is("cookie");
             facts.has_cookies |= is("cookie") && has_significant_cookie(settings, cx, value);
             facts.has_range |= is("range");
+            facts.has_several_ranges |= is("range") && value.contains(&b',');
             facts.is_conditional |= is("if-none-match") || is("if-modified-since");
             // Only the origin server evaluates these (RFC 9111 §4.3.2).
             is_bypassed |= is("if-match") || is("if-unmodified-since");
@@ -73,7 +86,7 @@ impl RequestFacts {
         if is_bypassed {
             facts.handling = Handling::Bypass;
         }
-        let ignored = &settings.ignored_parameters;
+        let ignored = &settings.query.ignored;
         facts.has_ignored_parameters = !ignored.is_empty()
             && [head, &cx.client.request]
                 .iter()
@@ -95,12 +108,19 @@ impl RequestFacts {
             facts.needs_public = !facts.is_per_user;
         }
         facts.is_personal |= facts.needs_public;
+        facts.is_overridden = settings.has_overrides
+            && !(facts.needs_public || facts.is_per_user || facts.has_cookies)
+            && !has_credential_header(settings, &cx.client.request.headers);
         facts
     }
 
     /// Whether `entry` applies to this request. A redirect's target usually depends on the whole query.
     pub(super) fn can_use(&self, entry: &Entry) -> bool {
-        !(self.has_ignored_parameters && is_redirect(entry.status))
+        match entry.content {
+            // The cache would send the whole file.
+            Content::Sliced(_) => !self.has_several_ranges,
+            _ => !(self.has_ignored_parameters && is_redirect(entry.status)),
+        }
     }
 
     /// Whether `entry` can be served without contacting a member (RFC 9111 §4.2, §5.2.1).
@@ -115,9 +135,18 @@ impl RequestFacts {
             && self.accepts_within(entry, entry.lifetime.while_revalidating_ms, now_ms)
     }
 
+    /// Whether `entry` can be served in place of an error. A purge that is only suspected does not prevent that.
+    pub(super) fn accepts_on_error(&self, entry: &Entry, now_ms: u64) -> bool {
+        entry.is_usable_on_error(now_ms)
+            || (entry.fetched_ms < self.trusted_since_ms
+                && entry.result_at(now_ms) == CacheResult::Hit)
+    }
+
     fn accepts_within(&self, entry: &Entry, stale_ms: u64, now_ms: u64) -> bool {
         let age_ms = entry.age_ms(now_ms);
         !self.control.no_cache
+            && entry.fetched_ms >= self.trusted_since_ms
+            && (stale_ms > 0 || !entry.lifetime.is_purged)
             && self.control.max_age_ms.is_none_or(|max_ms| age_ms < max_ms)
             && age_ms + self.control.min_fresh_ms.unwrap_or(0) < entry.lifetime.fresh_ms + stale_ms
     }
@@ -127,7 +156,20 @@ impl RequestFacts {
     }
 }
 
+fn has_credential_header(settings: &Settings, headers: &Headers) -> bool {
+    headers.iter().any(|(name, _)| {
+        let has = |word: &&str| {
+            name.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+        };
+        CREDENTIAL_WORDS.iter().any(has)
+            && !settings.cache.key.headers.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(name))
+    })
+}
+
 fn has_significant_cookie(settings: &Settings, cx: &Context<'_>, header: &[u8]) -> bool {
+    let is_in_key = |pair: &[u8]| {
+        settings.cache.key.cookies.iter().any(|it| it.as_bytes() == key::name_of(pair))
+    };
     let is_ignored = |pair: &[u8]| {
         // Some frameworks also split at commas or spaces, which could hide a session cookie.
         !pair.iter().any(|byte| b", \t".contains(byte))
@@ -135,7 +177,9 @@ fn has_significant_cookie(settings: &Settings, cx: &Context<'_>, header: &[u8]) 
     };
     let mut pairs = header.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
     !settings.shares_despite_cookies
-        && pairs.any(|it| !it.is_empty() && !is_ignored(it) && !cx.is_persistence_cookie(it))
+        && pairs.any(|it| {
+            !it.is_empty() && !is_ignored(it) && !is_in_key(it) && !cx.is_persistence_cookie(it)
+        })
 }
 
 /// The bit for a content coding in [`accepted_codings`].

@@ -5,9 +5,10 @@ use std::ops::Range;
 use ballast_http::{Body, FieldName, Headers, Method, RequestHead, Response, ResponseHead};
 
 use super::control;
-use super::entry::{Entry, Settings};
+use super::entry::Entry;
 use super::partition::CacheResult;
 use super::request::RequestFacts;
+use super::settings::Settings;
 use crate::conditional;
 
 /// Why a request was forwarded (RFC 9211 §2.2).
@@ -19,6 +20,8 @@ pub(super) enum Forwarded {
     VaryMiss,
     Request,
     Stale,
+    /// Some slices of the stored response are missing.
+    Partial,
 }
 
 /// The cache's entry in `Cache-Status` (RFC 9211).
@@ -59,6 +62,7 @@ impl Status {
                 Some(Forwarded::UriMiss) => b"Ballast; fwd=uri-miss",
                 Some(Forwarded::VaryMiss) => b"Ballast; fwd=vary-miss",
                 Some(Forwarded::Request) => b"Ballast; fwd=request",
+                Some(Forwarded::Partial) => b"Ballast; fwd=partial",
                 Some(Forwarded::Stale) => b"Ballast; fwd=stale",
             };
             out.extend_from_slice(start);
@@ -84,43 +88,57 @@ impl Status {
     }
 }
 
-pub(super) fn from_entry(
-    settings: &Settings,
-    entry: &Entry,
-    request: &RequestHead,
-    facts: &RequestFacts,
-    status: Status,
-    now_ms: u64,
-) -> Response {
-    let mut head = ResponseHead { status: entry.status, headers: with_room(&entry.headers) };
-    let length = entry.body.len();
-    let body = if facts.is_conditional && is_not_modified(entry, &request.headers) {
-        conditional::make_not_modified(&mut head);
-        Body::omitted(None)
-    } else if request.method == Method::HEAD {
-        Body::omitted(Some(length as u64))
-    } else {
-        match facts.has_range.then(|| range(entry, &request.headers)).flatten() {
-            None => entry.body.clone().into(),
-            Some(range) if range.is_empty() => {
+/// A response from the cache that still needs its content and its status.
+pub(super) struct Reply<'a> {
+    entry: &'a Entry,
+    pub(super) response: Response,
+    /// The part of the content that becomes the body. It has no end if the length is unknown.
+    pub(super) range: Option<Range<u64>>,
+}
+
+impl<'a> Reply<'a> {
+    pub(super) fn new(
+        entry: &'a Entry,
+        length: Option<u64>,
+        request: &RequestHead,
+        facts: &RequestFacts,
+    ) -> Self {
+        let mut head = ResponseHead { status: entry.status, headers: with_room(&entry.headers) };
+        let (mut body, mut wanted) = (Body::empty(), None);
+        if facts.is_conditional && is_not_modified(entry, &request.headers) {
+            conditional::make_not_modified(&mut head);
+            body = Body::omitted(None);
+        } else if request.method == Method::HEAD {
+            body = Body::omitted(length);
+        } else if let Some(length) = length.filter(|_| facts.has_range)
+            && let Some(range) = range(entry, length, &request.headers)
+        {
+            if range.is_empty() {
                 head = Response::new(416)
                     .with_header("Content-Range", format!("bytes */{length}"))
                     .head;
-                Body::empty()
-            }
-            Some(range) => {
+            } else {
                 head.status = 206;
-                let value = format!("bytes {}-{}/{length}", range.start, range.end - 1);
-                head.headers.set("Content-Range", value);
-                entry.body.slice(range).into()
+                head.headers.set("Content-Range", content_range(&range, length));
+                wanted = Some(range);
             }
+        } else if length != Some(0) {
+            wanted = Some(0..length.unwrap_or(u64::MAX));
         }
-    };
-    let age_s = entry.age_ms(now_ms) / 1_000;
-    head.headers.push_with(FieldName::Other, b"Age", |out| push_number(out, age_s));
-    let ttl_s = (entry.lifetime.fresh_ms / 1_000) as i64 - age_s as i64;
-    Status { ttl_s: Some(ttl_s), ..status }.write(settings, &mut head.headers);
-    Response { head, body }
+        Self { entry, response: Response { head, body }, range: wanted }
+    }
+
+    pub(super) fn finish(mut self, settings: &Settings, status: Status, now_ms: u64) -> Response {
+        let (age_s, headers) = (self.entry.age_ms(now_ms) / 1_000, &mut self.response.head.headers);
+        headers.push_with(FieldName::Other, b"Age", |out| push_number(out, age_s));
+        let ttl_s = (self.entry.lifetime.fresh_ms / 1_000) as i64 - age_s as i64;
+        Status { ttl_s: Some(ttl_s), ..status }.write(settings, headers);
+        self.response
+    }
+}
+
+pub(super) fn content_range(range: &Range<u64>, length: u64) -> String {
+    format!("bytes {}-{}/{length}", range.start, range.end - 1)
 }
 
 /// A copy with room for the headers that a hit adds.
@@ -139,18 +157,17 @@ fn is_not_modified(entry: &Entry, request: &Headers) -> bool {
 
 /// The requested bytes, which are empty if the range is unsatisfiable. Returns `None` if the whole body is sent, as it
 /// is for several ranges (RFC 9110 §14.2).
-fn range(entry: &Entry, request: &Headers) -> Option<Range<usize>> {
+fn range(entry: &Entry, length: u64, request: &Headers) -> Option<Range<u64>> {
     let is_current = request.get("if-range").is_none_or(|validator| {
         let name = if validator.starts_with(b"\"") { "etag" } else { "last-modified" };
         entry.headers.get(name) == Some(validator)
     });
-    if entry.status != 200 || entry.body.is_empty() || !is_current {
+    if entry.status != 200 || length == 0 || !is_current {
         return None;
     }
     let (unit, range) = request.get_str("range")?.split_once('=')?;
     let (first, last) =
         range.trim().split_once('-').filter(|_| unit.eq_ignore_ascii_case("bytes"))?;
-    let length = entry.body.len() as u64;
     let number = |digits: &str| control::number(digits.as_bytes());
     let (start, end) = match (first, last) {
         ("", suffix) => (length.saturating_sub(number(suffix)?), length),
@@ -160,7 +177,7 @@ fn range(entry: &Entry, request: &Headers) -> Option<Range<usize>> {
             (first <= last).then_some((first, last.saturating_add(1)))?
         }
     };
-    Some(start.min(length) as usize..end.min(length) as usize)
+    Some(start.min(length)..end.min(length))
 }
 
 fn push_number(out: &mut Vec<u8>, number: u64) {

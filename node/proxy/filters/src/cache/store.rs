@@ -1,26 +1,33 @@
-//! The node's stored responses: ordered maps in shards, with one memory limit and CLOCK eviction.
+//! The node's stored responses: ordered maps in shards, with one memory limit and an optional disk tier.
 //!
 //! Invariant: a lookup takes one read lock. No lock is held for more than one batch of keys, or while memory is freed.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, AtomicUsize};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
 use arc_swap::{ArcSwap, Guard};
 use ballast_http::Headers;
 use ballast_model::cache::{CacheStats, PurgeRequest};
 
+use super::content::Blob;
+use super::disk::{Disk, Ticket};
 use super::entry::Entry;
 use super::flight::Flights;
 use super::hints::Hints;
 use super::key::Key;
-use super::partition::{CacheResult, Charge, Partition};
+use super::lease::PurgeLease;
+use super::partition::{CacheResult, Charge, Partition, Usage};
 use super::purge::Purge;
 use super::quota::Quota;
 use super::request::RequestFacts;
+use super::vary::Vary;
+
+mod evict;
 
 const SHARD_COUNT: usize = 64;
 /// Invalidation counters per shard. URLs that share one can only prevent each other's concurrent fills.
@@ -29,21 +36,15 @@ const GENERATION_COUNT: usize = 64;
 const VARIANT_MAX_COUNT: usize = 32;
 /// The most keys that are visited while a lock is held.
 const BATCH_COUNT: usize = 64;
-/// The most keys that one eviction spares because they are in use.
-const SPARED_MAX_COUNT: usize = 1_024;
 /// How many turns of the clock a frequently used key survives.
 const USE_MAX_COUNT: u8 = 3;
-/// From how many partitions one response may evict to stay within a quota.
-const QUOTA_TURN_MAX_COUNT: usize = 8;
-/// An entry's share of map nodes, reference counts and allocator rounding, in bytes.
-const ENTRY_OVERHEAD_BYTES: usize = 384;
 
 type Partitions = HashMap<Box<str>, Arc<Partition>>;
 
 /// The responses that a node has cached, for all virtual servers.
 pub struct CacheStore {
     max_bytes: usize,
-    used_bytes: Arc<AtomicUsize>,
+    usage: Arc<Usage>,
     hasher: RandomState,
     /// By the name of the virtual server.
     partitions: ArcSwap<Partitions>,
@@ -52,6 +53,10 @@ pub struct CacheStore {
     /// The shard that the clock hand is in, modulo their number.
     hand: AtomicUsize,
     pub(super) hints: Hints,
+    pub(super) disk: Option<Arc<Disk>>,
+    /// The bodies that are both in memory and on disk, oldest first.
+    residents: Mutex<VecDeque<Weak<Blob>>>,
+    lease: PurgeLease,
 }
 
 #[repr(align(128))]
@@ -79,11 +84,26 @@ struct Variant {
     entry: Arc<Entry>,
     /// For everything but the body, which has its own.
     charge: Charge,
+    /// Keeps its copy on disk.
+    ticket: Option<Ticket>,
+}
+
+impl Variant {
+    fn new(entry: Arc<Entry>, charge: Charge, ticket: Option<Ticket>) -> Self {
+        let partition = &charge.partition;
+        partition.entry_count.fetch_add((!entry.is_slice()).into(), Relaxed);
+        partition.usage.head_bytes.fetch_add(charge.bytes(), Relaxed);
+        partition.node_usage.head_bytes.fetch_add(charge.bytes(), Relaxed);
+        Self { entry, charge, ticket }
+    }
 }
 
 impl Drop for Variant {
     fn drop(&mut self) {
-        self.charge.partition.entry_count.fetch_sub(1, Relaxed);
+        let partition = &self.charge.partition;
+        partition.entry_count.fetch_sub((!self.entry.is_slice()).into(), Relaxed);
+        partition.usage.head_bytes.fetch_sub(self.charge.bytes(), Relaxed);
+        partition.node_usage.head_bytes.fetch_sub(self.charge.bytes(), Relaxed);
     }
 }
 
@@ -105,7 +125,7 @@ impl Lookup {
 }
 
 /// The purges and invalidations that preceded a fetch.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Hash)]
 pub(super) struct Version {
     purge_count: u64,
     generation: u32,
@@ -124,14 +144,43 @@ impl CacheStore {
         };
         Self {
             max_bytes,
-            used_bytes: Arc::default(),
+            usage: Arc::default(),
             hasher: RandomState::new(),
             partitions: ArcSwap::default(),
             partition_count: AtomicU64::new(0),
             shards: (0..SHARD_COUNT).map(shard).collect(),
             hand: AtomicUsize::new(0),
             hints: Hints::new(max_bytes),
+            disk: None,
+            residents: Mutex::default(),
+            lease: PurgeLease::new(u64::MAX),
         }
+    }
+
+    /// Adds a disk tier of up to `max_bytes` in `directory`. The caller must then [open](Disk::open) it, and renew the
+    /// [lease](Self::lease).
+    #[must_use]
+    pub fn with_disk(self, directory: PathBuf, max_bytes: u64) -> Self {
+        Self {
+            disk: Some(Arc::new(Disk::new(directory, max_bytes))),
+            lease: PurgeLease::new(0),
+            ..self
+        }
+    }
+
+    /// The disk tier.
+    pub fn disk(&self) -> Option<&Arc<Disk>> {
+        self.disk.as_ref()
+    }
+
+    /// The disk limit in bytes, which is 0 without a disk tier.
+    pub fn disk_max_bytes(&self) -> u64 {
+        self.disk.as_ref().map_or(0, |disk| disk.max_bytes)
+    }
+
+    /// Whether this node knows of every purge.
+    pub fn lease(&self) -> &PurgeLease {
+        &self.lease
     }
 
     /// The memory limit, in bytes.
@@ -148,13 +197,13 @@ impl CacheStore {
             let is_same = old.get(name).is_some_and(|partition| partition.uid == uid);
             let partition = is_same.then(|| old.remove(name)).flatten().unwrap_or_else(|| {
                 let id = self.partition_count.fetch_add(1, Relaxed);
-                Arc::new(Partition::new(id, uid, &self.used_bytes))
+                Arc::new(Partition::new(id, uid, &self.usage))
             });
             new.insert(name.into(), partition);
         }
         self.partitions.store(Arc::new(new));
         for partition in old.values() {
-            self.purge_partition(partition, Purge::all());
+            self.purge_partition(partition, Purge::all(), 0);
         }
     }
 
@@ -179,11 +228,12 @@ impl CacheStore {
         }
     }
 
-    /// Removes the matching responses of a virtual server, and returns their number. Matching responses that are being
-    /// fetched will not be stored. This visits all keys of the virtual server, so workers must not call it.
-    pub fn purge(&self, virtual_server: &str, request: &PurgeRequest) -> u64 {
+    /// Removes or expires the matching responses of a virtual server, and returns their number. Matching responses that are being
+    /// fetched will not be stored. This can visit all keys of the virtual server, so workers must not call it.
+    pub fn purge(&self, virtual_server: &str, request: &PurgeRequest, now_ms: u64) -> u64 {
         let partition = self.partitions.load().get(virtual_server).cloned();
-        partition.map_or(0, |partition| self.purge_partition(&partition, Purge::new(request)))
+        partition
+            .map_or(0, |partition| self.purge_partition(&partition, Purge::new(request), now_ms))
     }
 
     /// The statistics of a virtual server. They are 0 if it does not cache.
@@ -191,6 +241,7 @@ impl CacheStore {
         let partitions = self.partitions.load();
         let mut stats = partitions.get(virtual_server).map(|it| it.stats()).unwrap_or_default();
         stats.max_bytes = self.max_bytes as u64;
+        stats.disk_max_bytes = self.disk_max_bytes();
         stats
     }
 
@@ -228,7 +279,8 @@ impl CacheStore {
             slot.use_count.store(use_count + 1, Relaxed);
         }
         let mut entries = slot.variants.iter().map(|variant| &variant.entry);
-        match entries.clone().find(|entry| entry.vary.matches(request)) {
+        let mut matches = Vary::matcher(request);
+        match entries.clone().find(|&entry| matches(&entry.vary)) {
             Some(entry) => Lookup::Match(Arc::clone(entry)),
             None => entries.next().cloned().map_or(Lookup::Nothing, Lookup::OtherVariant),
         }
@@ -240,18 +292,6 @@ impl CacheStore {
         Version { purge_count: partition.purge_count(), generation }
     }
 
-    /// The memory for storing `entry`, without its body.
-    pub(super) fn charge_for(
-        &self,
-        partition: &Arc<Partition>,
-        key: &Key,
-        entry: &Entry,
-    ) -> Option<Charge> {
-        let mut charge = Charge::empty(partition);
-        let bytes = ENTRY_OVERHEAD_BYTES + key.bytes.len() + entry.head_bytes();
-        self.reserve(&mut charge, bytes).then_some(charge)
-    }
-
     /// Stores `entry` in place of the responses that match `request`, unless it was purged or invalidated since
     /// `version`. An entry that `refreshes` another is stored only if that one still is.
     pub(super) fn insert(
@@ -260,6 +300,7 @@ impl CacheStore {
         (entry, charge): (Arc<Entry>, Charge),
         version: Version,
         refreshes: Option<&Arc<Entry>>,
+        may_persist: bool,
     ) {
         let mut table = self.shard(key).write();
         // A purge announces itself before it locks the shard. So it is either seen here, or finds the entry later.
@@ -274,16 +315,47 @@ impl CacheStore {
                 return;
             }
         }
-        let empty = || Slot { variants: Vec::with_capacity(1), use_count: AtomicU8::new(1) };
-        let variants = &mut table.slots.entry(key.bytes[..].into()).or_insert_with(empty).variants;
+        let (key, variants) = table.variants_mut(key);
         let mut replaced: Vec<_> =
             variants.extract_if(.., |old| old.entry.vary.matches(request)).collect();
         if variants.len() == VARIANT_MAX_COUNT {
             replaced.extend(variants.pop());
         }
-        charge.partition.entry_count.fetch_add(1, Relaxed);
-        variants.insert(0, Variant { entry, charge });
+        replaced.iter_mut().for_each(|old| old.ticket = None);
+        let disk = self.disk.as_ref().filter(|_| may_persist);
+        let ticket = disk.and_then(|disk| disk.write(key, &entry, &charge.partition));
+        variants.insert(0, Variant::new(entry, charge, ticket));
         drop(table);
+    }
+
+    /// Stores an entry from disk, unless a newer one exists or it has been purged since the partition had `purge_count`.
+    /// Returns the stored key.
+    pub(super) fn restore(
+        &self,
+        key: &Key,
+        (entry, charge): (Arc<Entry>, Charge),
+        purge_count: u64,
+        ticket: Ticket,
+    ) -> Option<Arc<[u8]>> {
+        let mut table = self.shard(key).write();
+        if self.disk.as_ref()?.was_invalidated(key.url_hash)
+            || charge.partition.was_purged(purge_count, &key.bytes, &entry)
+        {
+            return None;
+        }
+        let (key, variants) = table.variants_mut(key);
+        if variants.len() == VARIANT_MAX_COUNT
+            || variants.iter().any(|it| it.entry.vary == entry.vary)
+        {
+            return None;
+        }
+        variants.push(Variant::new(entry, charge, Some(ticket)));
+        Some(key)
+    }
+
+    /// Removes all responses.
+    pub(super) fn clear(&self) {
+        self.shards.iter().for_each(|shard| _ = shard.remove_where(b"", |_, _| true));
     }
 
     pub(super) fn remove(&self, key: &Key, entry: &Arc<Entry>) {
@@ -297,88 +369,62 @@ impl CacheStore {
         partition: &Partition,
         target: &[u8],
         host: Option<&[u8]>,
-        ignored_parameters: &[String],
     ) -> u64 {
-        let mut key = Key::of_target(self, partition, target, ignored_parameters);
-        self.generation(&key).fetch_add(1, SeqCst);
-        let shard = self.shard(&key);
-        let Some(host) = host else { return shard.remove_where(&key.bytes, |_, _| true) };
-        let length = key.bytes.len();
-        let counts = [host, b""].map(|host| {
-            key.bytes.truncate(length);
-            key.push_host(host);
-            shard.remove_where(&key.bytes, |_, _| true)
-        });
-        counts.iter().sum()
-    }
-
-    /// Adds `bytes` to `charge`, evicting as needed. Fails if responses that are being received or sent hold the memory.
-    pub(super) fn reserve(&self, charge: &mut Charge, bytes: usize) -> bool {
-        if charge.partition.quota.load().as_ref().is_some_and(|quota| !self.make_room(quota, bytes))
-        {
-            return false;
-        }
-        let max_bytes = self.max_bytes.saturating_sub(self.hints.max_bytes());
-        // Other workers can take the memory that an eviction frees.
-        for _ in 0..3 {
-            if charge.try_grow(bytes, max_bytes) {
-                return true;
+        let mut count = 0;
+        for key in self.keys_of(partition, target) {
+            self.generation(&key).fetch_add(1, SeqCst);
+            if let Some(disk) = &self.disk {
+                disk.note_invalidation(key.url_hash);
             }
-            self.evict((self.used_bytes.load(Relaxed) + bytes).saturating_sub(max_bytes));
-        }
-        charge.try_grow(bytes, max_bytes)
-    }
-
-    /// Moves the clock hand until it has evicted `bytes`, or has found nothing in enough turns.
-    fn evict(&self, bytes: usize) {
-        let mut sweep = Sweep { missing_bytes: bytes, spared_count: 0, victims: Vec::new() };
-        let mut shard_count = SHARD_COUNT * (usize::from(USE_MAX_COUNT) + 2);
-        while sweep.missing_bytes > 0 && shard_count > 0 {
-            let hand = self.hand.load(Relaxed);
-            let mut table = self.shards[hand % SHARD_COUNT].write();
-            let mut last = table.hand.take();
-            let is_at_end = table.sweep(b"", &mut last, &mut sweep);
-            table.hand = last;
-            drop(table);
-            if is_at_end {
-                // If this fails, another worker has moved the hand.
-                let _ = self.hand.compare_exchange(hand, hand.wrapping_add(1), Relaxed, Relaxed);
-                shard_count -= 1;
-            }
-            sweep.free_victims();
-        }
-    }
-
-    /// Evicts a team's own responses until `bytes` more fit its quota. Returns whether they do.
-    fn make_room(&self, quota: &Quota, bytes: usize) -> bool {
-        // Each turn takes from the largest partition, which alone may not hold enough.
-        for _ in 0..QUOTA_TURN_MAX_COUNT {
-            let Some((missing_bytes, partition)) = quota.excess(bytes) else { return true };
-            if bytes > quota.max_bytes {
-                return false;
-            }
-            let mut sweep = Sweep { missing_bytes, spared_count: 0, victims: Vec::new() };
-            let mut shard_count = SHARD_COUNT * (usize::from(USE_MAX_COUNT) + 2);
-            while sweep.missing_bytes > 0 && shard_count > 0 {
-                let mut hand = partition.hand.lock().unwrap_or_else(PoisonError::into_inner);
-                let (shard, last) = &mut *hand;
-                if self.shards[*shard].write().sweep(&partition.id.to_be_bytes(), last, &mut sweep)
-                {
-                    *shard = (*shard + 1) % SHARD_COUNT;
-                    shard_count -= 1;
-                }
-                drop(hand);
-                sweep.free_victims();
+            for host in [host, Some(b"")] {
+                let mut key = key.clone();
+                host.into_iter().for_each(|host| key.push_host(host));
+                count += self.shard(&key).remove_where(&key.bytes, |_, _| true);
             }
         }
-        quota.excess(bytes).is_none()
+        count
     }
 
-    fn purge_partition(&self, partition: &Partition, purge: Purge) -> u64 {
-        let (purge, prefix) = (Arc::new(purge), partition.id.to_be_bytes());
+    /// The starts of all keys that `target` can have.
+    fn keys_of(&self, partition: &Partition, target: &[u8]) -> Vec<Key> {
+        let key = |query: &Arc<super::query::QueryRules>| {
+            Key::of_target(self, partition, &query.of_client(target))
+        };
+        partition.queries().iter().map(key).collect()
+    }
+
+    fn purge_partition(&self, partition: &Partition, purge: Purge, now_ms: u64) -> u64 {
+        let purge = Arc::new(purge);
         partition.remember(&purge);
-        let shards = self.shards.iter();
-        shards.map(|shard| shard.remove_where(&prefix, |key, it| purge.matches(key, it))).sum()
+        let apply = |shard: &Shard, prefix: &[u8]| match purge.is_soft {
+            true => self.expire_where(shard, prefix, &purge, now_ms),
+            false => shard.remove_where(prefix, |key, entry| purge.matches(key, entry)),
+        };
+        match purge.targets() {
+            Some(targets) => {
+                let keys = targets.flat_map(|target| self.keys_of(partition, target));
+                keys.map(|key| apply(self.shard(&key), &key.bytes)).sum()
+            }
+            None => self.shards.iter().map(|shard| apply(shard, &partition.id.to_be_bytes())).sum(),
+        }
+    }
+
+    fn expire_where(&self, shard: &Shard, prefix: &[u8], purge: &Purge, now_ms: u64) -> u64 {
+        let matches = |key: &[u8], entry: &Entry| {
+            !entry.is_slice() && !entry.lifetime.is_purged && purge.matches(key, entry)
+        };
+        shard.visit(prefix, &matches, |key| {
+            let (mut table, mut count) = (shard.write(), 0);
+            let variants = table.slots.get_mut(key).into_iter().flat_map(|it| &mut it.variants);
+            for Variant { entry, charge, ticket } in variants.filter(|it| matches(key, &it.entry)) {
+                *entry = Arc::new(entry.expired(now_ms));
+                let disk = self.disk.as_ref().filter(|_| ticket.take().is_some());
+                *ticket =
+                    disk.and_then(|disk| disk.write(Arc::clone(key), entry, &charge.partition));
+                count += 1;
+            }
+            count
+        })
     }
 
     fn shard(&self, key: &Key) -> &Shard {
@@ -399,7 +445,7 @@ impl Default for CacheStore {
 /// Keys can contain credentials, so they are left out.
 impl std::fmt::Debug for CacheStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CacheStore").field("used_bytes", &self.used_bytes).finish_non_exhaustive()
+        f.debug_struct("CacheStore").field("usage", &self.usage).finish_non_exhaustive()
     }
 }
 
@@ -414,6 +460,19 @@ impl Shard {
 
     /// Removes the matching responses whose keys start with `prefix`, and returns their number.
     fn remove_where(&self, prefix: &[u8], matches: impl Fn(&[u8], &Entry) -> bool) -> u64 {
+        self.visit(prefix, &matches, |key| {
+            let removed = self.write().remove(key, |entry| matches(key, entry));
+            removed.iter().filter(|it| !it.entry.is_slice()).count() as u64
+        })
+    }
+
+    /// Calls `change` without a lock for each key that starts with `prefix` and has a match. Returns the sum of the results.
+    fn visit(
+        &self,
+        prefix: &[u8],
+        matches: &impl Fn(&[u8], &Entry) -> bool,
+        change: impl Fn(&Arc<[u8]>) -> u64,
+    ) -> u64 {
         let (mut last, mut count) = (None::<Arc<[u8]>>, 0);
         loop {
             let mut found = Vec::new();
@@ -429,65 +488,28 @@ impl Shard {
             }
             let Some(visited) = visited.cloned() else { return count };
             drop(table);
-            for key in found {
-                let removed = self.write().remove(&key, |entry| matches(&key, entry));
-                count += removed.len() as u64;
-            }
+            count += found.iter().map(&change).sum::<u64>();
             last = Some(visited);
         }
     }
 }
 
-/// An eviction in progress.
-struct Sweep {
-    missing_bytes: usize,
-    spared_count: usize,
-    victims: Vec<Variant>,
-}
-
-impl Sweep {
-    fn free_victims(&mut self) {
-        for victim in self.victims.drain(..) {
-            victim.charge.partition.eviction_count.fetch_add(1, Relaxed);
-        }
-    }
-}
-
 impl Table {
+    /// The caller must not leave the list empty.
+    fn variants_mut(&mut self, key: &Key) -> (Arc<[u8]>, &mut Vec<Variant>) {
+        let empty = || Slot { variants: Vec::with_capacity(1), use_count: AtomicU8::new(1) };
+        let slot = self.slots.entry(key.bytes[..].into());
+        (Arc::clone(slot.key()), &mut slot.or_insert_with(empty).variants)
+    }
+
     fn remove(&mut self, key: &[u8], matches: impl Fn(&Arc<Entry>) -> bool) -> Vec<Variant> {
         let Some(slot) = self.slots.get_mut(key) else { return Vec::new() };
-        let removed = slot.variants.extract_if(.., |variant| matches(&variant.entry)).collect();
+        let mut removed: Vec<_> = slot.variants.extract_if(.., |it| matches(&it.entry)).collect();
+        // Under the lock, so that a purge that does not find an entry can rely on its removal from disk being queued.
+        removed.iter_mut().for_each(|variant| variant.ticket = None);
         if slot.variants.is_empty() {
             self.slots.remove(key);
         }
         removed
-    }
-
-    /// Moves `hand` by one batch of the keys that start with `prefix`. Returns whether it has passed the last one.
-    fn sweep(&mut self, prefix: &[u8], hand: &mut Option<Arc<[u8]>>, sweep: &mut Sweep) -> bool {
-        for _ in 0..BATCH_COUNT {
-            let start = hand.as_deref().map_or(Included(prefix), Excluded);
-            let next = self.slots.range::<[u8], _>((start, Unbounded)).next();
-            let Some((key, slot)) = next.filter(|(key, _)| key.starts_with(prefix)) else {
-                *hand = None;
-                return true;
-            };
-            let (key, use_count) = (Arc::clone(key), slot.use_count.load(Relaxed));
-            if use_count > 0 && sweep.spared_count < SPARED_MAX_COUNT {
-                slot.use_count.store(use_count - 1, Relaxed);
-                sweep.spared_count += 1;
-            } else {
-                for victim in self.remove(&key, |_| true) {
-                    let bytes = victim.charge.bytes() + victim.entry.body.len();
-                    sweep.missing_bytes = sweep.missing_bytes.saturating_sub(bytes);
-                    sweep.victims.push(victim);
-                }
-            }
-            *hand = Some(key);
-            if sweep.missing_bytes == 0 {
-                break;
-            }
-        }
-        false
     }
 }

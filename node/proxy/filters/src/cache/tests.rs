@@ -17,9 +17,12 @@ use crate::{Destination, FetchError, FilterSet, Services};
 
 mod admission;
 mod concurrency;
+mod disk;
 mod memory;
+mod overrides;
 mod purging;
 mod semantics;
+mod slices;
 
 type Fields<'a> = &'a [(&'a str, &'a str)];
 
@@ -50,9 +53,12 @@ impl Site {
     }
 
     fn with(filters: Value, max_bytes: usize) -> Self {
+        Self::with_store(filters, CacheStore::new(max_bytes))
+    }
+
+    fn with_store(filters: Value, store: CacheStore) -> Self {
         #[allow(clippy::needless_update, reason = "other filters have services too")]
-        let services =
-            Services { cache: Arc::new(CacheStore::new(max_bytes)), ..Services::default() };
+        let services = Services { cache: Arc::new(store), ..Services::default() };
         services.cache.set_virtual_servers([("shop", "uid-1")].into_iter());
         let site =
             Self { host: TestHost::default(), filters: compile(filters, &services), services };
@@ -109,6 +115,34 @@ impl Site {
         sender
     }
 
+    /// The member serves [`file`] at every URL, and supports single ranges.
+    fn serves_file(&self, version: u32, length: usize) {
+        self.host.respond(move |_, Request { head, .. }| async move {
+            let (text, tag) = (
+                file(str::from_utf8(&head.target).unwrap(), version, length),
+                format!("\"{version}\""),
+            );
+            let mut response = fresh("")
+                .with_header("ETag", &tag)
+                .with_header("Accept-Ranges", "bytes")
+                .with_header("Cache-Tag", "file");
+            if head.headers.get_str("if-none-match") == Some(&tag) {
+                response.head.status = 304;
+            } else if let Some((first, last)) =
+                head.headers.get_str("range").and_then(|it| it[6..].split_once('-'))
+            {
+                response = response
+                    .with_header("Content-Range", format!("bytes {first}-{last}/{length}"))
+                    .with_body(text[first.parse().unwrap()..=last.parse().unwrap()].to_owned());
+                response.head.status = 206;
+            } else {
+                response.body = text.into();
+            }
+            yield_now().await;
+            Ok(response)
+        });
+    }
+
     async fn send(&self, request: impl Into<Request>) -> Got {
         let (Response { head, body }, log) = self.host.run(&self.filters, request).await;
         let body = String::from_utf8(read(body).await.unwrap()).unwrap();
@@ -140,12 +174,23 @@ impl Site {
     }
 
     fn purge(&self, request: Value) -> u64 {
-        self.services.cache.purge("shop", &serde_json::from_value::<PurgeRequest>(request).unwrap())
+        self.services.cache.purge(
+            "shop",
+            &serde_json::from_value::<PurgeRequest>(request).unwrap(),
+            self.host.now_ms.get(),
+        )
     }
 }
 
 fn fresh(body: impl Into<Body>) -> Response {
     Response::new(200).with_header(FRESH.0, FRESH.1).with_body(body)
+}
+
+/// Content that differs by URL, version and offset.
+fn file(target: &str, version: u32, length: usize) -> String {
+    let lines: Vec<_> =
+        (0..=length / 100).map(|line| format!("{target} {version} {line:<100}")).collect();
+    lines.concat()[..length].to_owned()
 }
 
 fn with_method(method: &str, target: &str) -> RequestHead {

@@ -140,6 +140,9 @@ impl OutgoingResponse<'_> {
 
 /// The codec that faces the client. It reads the request body and writes the response.
 pub(crate) trait Client: Endpoint {
+    /// Tells the sender of a subrequest the key of the member that is being asked.
+    fn note_member(&mut self, _key: [u8; 16]) {}
+
     /// Queues an interim or final head, and returns its size in bytes.
     fn send_head(&mut self, head: &OutgoingResponse<'_>) -> io::Result<usize>;
 

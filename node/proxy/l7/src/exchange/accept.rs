@@ -185,6 +185,9 @@ pub(crate) fn accept<'a>(
         let head = head.insert(worker.heads.take());
         let is_loop =
             forward::build_request(head, headers, &parsed, &forwarding, &mut record.identity);
+        let (client, source) = (facts, peer.ip());
+        let inbound = Inbound { server, listener, client, source, raw, head: &parsed, fields };
+        forward::sanitize(head, &inbound, routing.as_ref());
         if let Some(routing) = routing.as_ref().filter(|it| it.request.is_deferred()) {
             routing.request.apply_deferred(session, None, &mut head.headers);
         }

@@ -120,6 +120,9 @@ impl Exchange<'_> {
         let (upgrade, takes_trailers) = (upgrade.as_deref(), parsed.takes_trailers);
         member.send_request(&OutgoingRequest { head, body: body.length, upgrade, takes_trailers });
         let Tried { chosen, in_flight, asked_us, .. } = tried;
+        if *is_subrequest {
+            self.client.note_member(chosen.member.key().to_bytes());
+        }
         if chosen.pool.spec().lenient_responses {
             member.be_lenient();
         }
@@ -212,6 +215,7 @@ impl Exchange<'_> {
         let trailer_of = if asked.request.is_grpc { TrailerOf::Call } else { TrailerOf::Response };
         let mut download = Download::new(trailer_of, None);
         download.transfer.takes_load_report = asked.request.is_grpc && chosen.pool.learns();
+        let mut is_buffered_by_filter = false;
         let sent = match (step, filters) {
             (Step::Sent(sent), _) => sent,
             (Step::Held(head), Some(filters)) => {
@@ -221,6 +225,7 @@ impl Exchange<'_> {
                     return Ok(Answered::Closed);
                 };
                 download.filtered = body;
+                is_buffered_by_filter = filters.keeps_response_body();
                 sent
             }
             _ => return Err(FailureReason::Internal.into()),
@@ -228,6 +233,7 @@ impl Exchange<'_> {
         if let Some(max_bytes) = session.server.http.buffering.response_max_bytes
             && sent.body != BodyLength::None
             && !asked.is_subrequest
+            && !is_buffered_by_filter
         {
             download.backlog = Some(Box::new(Backlog::new(session, max_bytes)));
         }

@@ -26,6 +26,7 @@ struct Queue {
     is_started: bool,
     /// Whether one side has been dropped.
     is_closed: bool,
+    has_ended: bool,
     receiver: Option<Waker>,
     sender: Option<Waker>,
 }
@@ -95,6 +96,7 @@ impl Sender {
     pub(super) fn send(&self, current: &Waker, event: BodyEvent) {
         let queue = &mut *self.0.borrow_mut();
         queue.bytes += cost_bytes(&event);
+        queue.has_ended |= event == BodyEvent::End;
         queue.events.push_back(event);
         if let Some(receiver) = queue.receiver.take().filter(|it| !it.will_wake(current)) {
             receiver.wake();
@@ -113,8 +115,9 @@ impl Drop for Sender {
 }
 
 /// Fills a queue from a codec.
+#[derive(Clone)]
 pub(super) struct Feed {
-    sender: Sender,
+    sender: Rc<Sender>,
     is_done: bool,
     is_starved: bool,
     has_moved: bool,
@@ -125,7 +128,7 @@ impl Feed {
     pub(super) fn new(length: Option<u64>) -> (Self, Body) {
         let (sender, body) = channel(length);
         (
-            Self { sender, is_done: false, is_starved: false, has_moved: false },
+            Self { sender: Rc::new(sender), is_done: false, is_starved: false, has_moved: false },
             body.into_passthrough(),
         )
     }
@@ -137,6 +140,12 @@ impl Feed {
     /// Whether the codec is no longer needed: its body has ended, or the filters have dropped it.
     pub(super) fn is_done(&self) -> bool {
         self.is_done
+    }
+
+    /// Whether a filter still waits for the end of the body, from this feed or a clone of it.
+    pub(super) fn is_awaited(&self) -> bool {
+        let queue = self.sender.0.borrow();
+        !queue.is_closed && !queue.has_ended
     }
 
     /// Whether the filters want more, and the codec has nothing.

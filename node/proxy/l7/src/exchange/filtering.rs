@@ -87,6 +87,8 @@ pub(super) struct Filtering<'f> {
     grpc: Option<GrpcForm>,
     response_ms: u64,
     detail: Detail,
+    /// A clone of the feed of the member's body, which can outlive the attempt.
+    feed: Option<Feed>,
 }
 
 /// A member's response after the filters.
@@ -118,6 +120,16 @@ impl Filtering<'_> {
         self.chain.responder() == Some(FilterName::Cache)
     }
 
+    /// Whether a filter reads the member's body independently of the client.
+    pub(super) fn keeps_response_body(&self) -> bool {
+        self.cx.keeps_response_body()
+    }
+
+    /// After an attempt: the feed of a body that such a filter has not received completely.
+    pub(super) fn take_awaited_feed(&mut self) -> Option<Feed> {
+        self.feed.take().filter(|feed| self.keeps_response_body() && feed.is_awaited())
+    }
+
     pub(super) fn discard_response(&mut self) {
         self.chain.discard_response();
     }
@@ -130,7 +142,13 @@ impl Filtering<'_> {
     fn rejected(&self, rejection: Rejection) -> LocalResponse {
         let Rejection { status, reason, detail, headers } = rejection;
         self.detail.replace(detail);
-        LocalResponse::error(self.session, self.grpc, Failure::with_status(reason, status), headers)
+        LocalResponse::error(
+            self.session,
+            self.grpc,
+            Failure::with_status(reason, status),
+            headers,
+            &self.cx.request_id(),
+        )
     }
 
     /// Runs the response phases. Returns `None` if a filter closes the connection.
@@ -149,6 +167,7 @@ impl Filtering<'_> {
                             self.grpc,
                             failure,
                             Headers::new(),
+                            &self.cx.request_id(),
                         ));
                     }
                     // Another error page does not undo a failure, but a stale response does.
@@ -171,6 +190,7 @@ impl Filtering<'_> {
         head: ResponseHead,
     ) -> Result<Option<FilteredResponse>, Failure> {
         let (mut feed, body) = Feed::new(original.content_length);
+        self.feed = Some(feed.clone());
         let local = LocalResponse::of_rule(Response { head, body });
         let (response_ms, detail) = (self.response_ms, self.detail());
         let filtered = {
@@ -229,9 +249,13 @@ impl Exchange<'_> {
             cgi: request.cgi.clone(),
             sets,
             persistence,
+            response_ms: request.response_ms(session),
         };
         let path_check = path_check(&session.server, &session.facts, &host);
+        let id = self.record.identity.request_id;
+        let format_id = |client: &ballast_filters::Client| id.text(&client.request.headers);
         let mut cx = Context::new(&host, &session.server.name, client, destination);
+        cx.format_request_id = Some(&format_id);
         cx.path_check = path_check.as_ref().map(|it| it as PathCheck<'_>);
         if let Some(prefixes) = request.routing.as_mut().and_then(|it| it.prefixes.take()) {
             cx.route = *prefixes;
@@ -256,8 +280,15 @@ impl Exchange<'_> {
             }
         }
         let (grpc, response_ms) = (request.grpc, request.response_ms(session));
-        let filters =
-            &mut Filtering { session, chain, cx, grpc, response_ms, detail: Detail::default() };
+        let filters = &mut Filtering {
+            session,
+            chain,
+            cx,
+            grpc,
+            response_ms,
+            detail: Detail::default(),
+            feed: None,
+        };
         let local = match self.filter_request(request, filters, &host).await {
             Ok(Outcome::Continue) => Err(Box::pin(self.serve(request, Some(filters))).await),
             Ok(Outcome::Respond(response)) => Ok(LocalResponse::of_rule(response)),
@@ -445,7 +476,13 @@ impl Exchange<'_> {
         match filtered.await {
             Ok(Some(local)) => Some(local),
             Err(failure) if failure.reason == FailureReason::FilterFailed => {
-                Some(LocalResponse::error(self.session, reply.grpc, failure, Headers::new()))
+                Some(LocalResponse::error(
+                    self.session,
+                    reply.grpc,
+                    failure,
+                    Headers::new(),
+                    &self.record.request_id_text(),
+                ))
             }
             result => {
                 let reason = result.err().map_or(FailureReason::PolicyClosed, |it| it.reason);

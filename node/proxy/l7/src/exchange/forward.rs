@@ -4,7 +4,6 @@ use std::task::{Context, Waker};
 
 use ballast_balance::{InFlight, NoMember};
 
-use super::abandoned;
 use super::attempt::Answered;
 use super::attempts::{AttemptFailure, Attempts};
 use super::failed_attempt::Tried;
@@ -12,6 +11,7 @@ use super::filtering::Filtering;
 use super::relay::{AttemptError, upload_failure};
 use super::tunnel::Tunnel;
 use super::{Ending, Exchange, Request};
+use super::{abandoned, detached};
 use crate::io::buffer::BUFFER_BYTES;
 use crate::routing::persistence;
 use crate::session::Session;
@@ -100,9 +100,21 @@ impl Exchange<'_> {
             };
             let attempt =
                 self.attempt(request, member.as_member(), &mut tried, filters.as_deref_mut());
-            let error = match attempt.await {
-                Ok(answered) => {
-                    let mut ending = self.conclude(request, answered, member, tried.in_flight);
+            let result = attempt.await;
+            let feed = filters.as_deref_mut().and_then(Filtering::take_awaited_feed);
+            let result =
+                match (feed.and_then(|feed| Some((feed, detached::ending(&result)?))), result) {
+                    (Some((feed, ending)), _) => {
+                        self.detach(request, feed, member, tried.in_flight);
+                        Ok(ending?)
+                    }
+                    (None, Ok(answered)) => {
+                        Ok(self.conclude(request, answered, member, tried.in_flight))
+                    }
+                    (None, Err(error)) => Err((error, tried)),
+                };
+            let (error, tried) = match result {
+                Ok(mut ending) => {
                     if let Some(mut unsent) = self.unsent.take() {
                         Box::pin(self.send_body(&mut unsent, request.body_idle_ms(session)))
                             .await?;
@@ -112,7 +124,7 @@ impl Exchange<'_> {
                     }
                     return Ok(ending);
                 }
-                Err(error) => error,
+                Err(failed) => failed,
             };
             if let Some(idle_ms) = idle_ms
                 && error.is_closed_early()

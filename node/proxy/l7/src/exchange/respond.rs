@@ -17,8 +17,8 @@ use crate::codec::trailer::TrailerOf;
 use crate::routing::grpc::{self, GrpcForm};
 use crate::routing::own::OwnFields;
 use crate::routing::persistence;
-use crate::session::Session;
 use crate::session::failure::Failure;
+use crate::session::{Session, pages};
 
 /// How long the client may take to accept an error or the response of a rule, in ms.
 const OWN_RESPONSE_MS: u64 = 5_000;
@@ -104,6 +104,7 @@ impl LocalResponse {
         grpc: Option<GrpcForm>,
         failure: Failure,
         headers: Headers,
+        request_id: &str,
     ) -> Self {
         let response = match grpc {
             _ if session.server.gate.is_some()
@@ -115,9 +116,10 @@ impl LocalResponse {
             None => {
                 let own = &session.server.http.error_pages;
                 let has_own = ballast_model::ErrorPage::of(own, failure.status).is_some();
-                failure.response(
+                failure.response_with_id(
                     if has_own { own } else { &session.listener().http.error_pages },
                     headers,
+                    request_id,
                 )
             }
         };
@@ -156,7 +158,13 @@ impl Exchange<'_> {
         if let Some(filters) = &mut filters {
             filters.discard_response();
         }
-        let local = LocalResponse::error(self.session, reply.grpc, failure, Headers::new());
+        let local = LocalResponse::error(
+            self.session,
+            reply.grpc,
+            failure,
+            Headers::new(),
+            &self.record.request_id_text(),
+        );
         self.respond(reply, local, filters).await
     }
 
@@ -185,6 +193,12 @@ impl Exchange<'_> {
         mut local: LocalResponse,
         filters: Option<&mut Filtering<'_>>,
     ) -> Ending {
+        if local.failure.is_some() && reply.grpc.is_none() && pages::exist(self.session) {
+            let of_rules =
+                reply.request.map(|it| it.routing.as_ref().map_or(&[][..], |it| &it.filters));
+            let id = self.record.request_id_text();
+            Box::pin(pages::apply(self.session, of_rules, &mut local.response, &id)).await;
+        }
         let detail = filters.as_ref().map(|filters| filters.detail());
         local.is_filtered |= filters.is_some();
         if let Some(filters) = filters {
@@ -201,7 +215,13 @@ impl Exchange<'_> {
             && failure.reason == FailureReason::FilterFailed
             && self.client.retract()
         {
-            let local = LocalResponse::error(self.session, reply.grpc, failure, Headers::new());
+            let local = LocalResponse::error(
+                self.session,
+                reply.grpc,
+                failure,
+                Headers::new(),
+                &self.record.request_id_text(),
+            );
             sent = self.send_local(reply, local, None).await;
         }
         sent.unwrap_or_else(|failure| {

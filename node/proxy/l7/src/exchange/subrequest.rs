@@ -5,16 +5,16 @@
 //!
 //! Invariant: a subrequest never uses a connection that a member has authenticated for the client.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
-use ballast_balance::CookieCodec;
-use ballast_filters::{FetchError, Host, Need, Reservation, Upstream};
+use ballast_balance::{CookieCodec, MemberKey};
+use ballast_filters::{FetchError, Fetched, Fetcher, Host, MemberId, Need, Reservation, Upstream};
 use ballast_http::{
-    Body, BodyError, BodyEvent, BodySource, Bytes, Headers, Response, ResponseHead,
+    Body, BodyError, BodyEvent, BodySource, Bytes, Headers, RequestHead, Response, ResponseHead,
 };
 use ballast_model::Persistence;
 use ballast_policy::limiter::{Admission, Rate};
@@ -52,6 +52,8 @@ pub(super) struct WorkerHost<'a> {
     pub(super) sets: Vec<&'a CompiledFilters>,
     /// The persistence that a rule set in place of the virtual server's.
     pub(super) persistence: Option<&'a Persistence>,
+    /// The response timeout of the client's request, in ms.
+    pub(super) response_ms: u64,
 }
 
 impl WorkerHost<'_> {
@@ -64,7 +66,59 @@ impl WorkerHost<'_> {
     }
 }
 
+/// Where a subrequest goes.
+struct Target {
+    pool: Rc<WorkerPool>,
+    cgi: Option<Rc<CgiContext>>,
+    /// The preferred member at first, and then the one that responds.
+    member: Rc<Cell<Option<MemberKey>>>,
+}
+
+struct PoolFetcher {
+    session: Session,
+    pool: Rc<WorkerPool>,
+    cgi: Option<Rc<CgiContext>>,
+    timeout_ms: u64,
+}
+
+impl Fetcher for PoolFetcher {
+    fn fetch(
+        &self,
+        head: RequestHead,
+        preferred: Option<MemberId>,
+    ) -> LocalBoxFuture<'static, Fetched> {
+        let member = Rc::new(Cell::new(preferred.map(MemberKey::from_bytes)));
+        let target = Target {
+            pool: Rc::clone(&self.pool),
+            cgi: self.cgi.clone(),
+            member: Rc::clone(&member),
+        };
+        let fetched = fetch(self.session.of_stream(), target, head.into(), self.timeout_ms);
+        Box::pin(async move {
+            Ok((fetched.await.map_err(fetch_error)?, member.get().map(MemberKey::to_bytes)))
+        })
+    }
+
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>) -> bool {
+        self.session.worker.spawn(task)
+    }
+}
+
+fn fetch_error(failure: Failure) -> FetchError {
+    FetchError { reason: failure.reason, status: failure.status }
+}
+
 impl Host for WorkerHost<'_> {
+    fn fetcher(&self) -> Option<Rc<dyn Fetcher>> {
+        let (session, pool) = (self.session.of_stream(), Rc::clone(&self.pool));
+        Some(Rc::new(PoolFetcher {
+            session,
+            pool,
+            cgi: self.cgi.clone(),
+            timeout_ms: self.response_ms,
+        }))
+    }
+
     fn is_persistence_cookie(&self, pair: &[u8]) -> bool {
         self.persistence.into_iter().chain([&self.session.server.persistence]).any(|it| {
             matches!(it, Persistence::Cookie { name, .. } if CookieCodec::read(pair, name).is_some())
@@ -89,10 +143,13 @@ impl Host for WorkerHost<'_> {
         let session = self.session.of_stream();
         Box::pin(async move {
             let fetched = match pool {
-                Some(pool) => fetch(session, (pool, cgi), request, timeout_ms).await,
+                Some(pool) => {
+                    fetch(session, Target { pool, cgi, member: Rc::default() }, request, timeout_ms)
+                        .await
+                }
                 None => Err(filter_failure(500)),
             };
-            fetched.map_err(|failure| FetchError { reason: failure.reason, status: failure.status })
+            fetched.map_err(fetch_error)
         })
     }
 
@@ -119,7 +176,7 @@ type Running = LocalBoxFuture<'static, Result<(), Failure>>;
 /// Runs a subrequest until its response head arrives.
 async fn fetch(
     session: Session,
-    pool: (Rc<WorkerPool>, Option<Rc<CgiContext>>),
+    destination: Target,
     request: ballast_http::Request,
     timeout_ms: u64,
 ) -> Result<Response, Failure> {
@@ -127,9 +184,14 @@ async fn fetch(
         return Err(filter_failure(500));
     }
     let slot = Rc::<RefCell<Option<Response>>>::default();
-    let client = QueueClient { slot: Rc::clone(&slot), sender: None, sent_bytes: 0 };
+    let client = QueueClient {
+        slot: Rc::clone(&slot),
+        member: Rc::clone(&destination.member),
+        sender: None,
+        sent_bytes: 0,
+    };
     let mut running: Option<Running> =
-        Some(Box::pin(run(session, pool, request, client, timeout_ms)));
+        Some(Box::pin(run(session, destination, request, client, timeout_ms)));
     let mut response = poll_fn(|cx| {
         let polled = running.as_mut().map_or(Poll::Pending, |it| it.as_mut().poll(cx));
         if polled.is_ready() {
@@ -152,7 +214,7 @@ async fn fetch(
 
 async fn run(
     session: Session,
-    (pool, cgi): (Rc<WorkerPool>, Option<Rc<CgiContext>>),
+    Target { pool, cgi, member }: Target,
     message: ballast_http::Request,
     mut client: QueueClient,
     timeout_ms: u64,
@@ -174,7 +236,7 @@ async fn run(
         wanted: Wanted {
             client: source,
             key,
-            persistent: None,
+            persistent: member.take(),
             known: None,
             needs_cookie: false,
             priority,
@@ -264,6 +326,7 @@ impl BodySource for Driven {
 struct QueueClient {
     /// Receives the response when its head arrives.
     slot: Rc<RefCell<Option<Response>>>,
+    member: Rc<Cell<Option<MemberKey>>>,
     sender: Option<Sender>,
     sent_bytes: u64,
 }
@@ -335,6 +398,10 @@ impl Link for QueueClient {
 }
 
 impl Client for QueueClient {
+    fn note_member(&mut self, key: [u8; 16]) {
+        self.member.set(Some(MemberKey::from_bytes(key)));
+    }
+
     fn send_head(&mut self, head: &OutgoingResponse<'_>) -> io::Result<usize> {
         if !head.is_interim() {
             let length = head.content_length.or((head.body == BodyLength::None).then_some(0));

@@ -136,3 +136,39 @@ async fn a_range_request_fills_the_cache_only_if_the_whole_response_fits() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn waiting_requests_read_the_body_while_it_arrives_even_if_it_does_not_fit() {
+    local(async {
+        for (rest_bytes, entry_count) in [(10, 1), (300_000, 0)] {
+            let site = Site::new(json!({"max_object_bytes": 1024}));
+            let (member, rest) = (site.streams(None), file("/", 1, rest_bytes));
+            let mut bodies = Vec::new();
+            member.send(Ok(BodyEvent::Data("start".into()))).await.unwrap();
+            for _ in 0..8 {
+                let (mut response, _) = site.host.run(&site.filters, get("/", &[])).await;
+                assert_eq!(response.body.next_event().await, Ok(BodyEvent::Data("start".into())));
+                bodies.push(read(response.body));
+            }
+            for part in rest.as_bytes().chunks(30_000) {
+                member.send(Ok(BodyEvent::Data(part.to_vec().into()))).await.unwrap();
+            }
+            drop(member);
+            assert!(join_all(bodies).await.into_iter().all(|it| it.unwrap() == rest.as_bytes()));
+            assert_eq!((site.sent_count(), site.stats().entry_count), (1, entry_count));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_request_after_a_purge_does_not_read_a_body_from_before_it() {
+    local(async {
+        let site = Site::new(json!({}));
+        let _member = site.streams(None);
+        let _first = site.host.run(&site.filters, get("/", &[])).await;
+        site.purge(json!({"all": true}));
+        assert_eq!(site.get("/", &[]).await.body, "later");
+    })
+    .await;
+}

@@ -6,28 +6,34 @@ const LIMIT_BYTES: u64 = 1 << 20;
 
 #[tokio::test]
 async fn memory_is_bounded_and_a_popular_response_survives_a_scan() {
-    let site = Site::new(json!({}));
-    site.host.respond(|_, _| async { Ok(fresh("x".repeat(10_000))) });
-    site.get("/popular", &[]).await;
-    for i in 0..1_000 {
-        assert_eq!(site.result("/popular", &[]).await, "hit");
-        site.get(&format!("/{i}"), &[]).await;
-        assert!(site.stats().used_bytes <= LIMIT_BYTES);
-    }
-    let stats = site.stats();
-    assert!(stats.entry_count > 80, "{stats:?}");
-    assert_eq!(stats.entry_count + stats.eviction_count, 1_001);
-    assert_eq!(site.purge(json!({"all": true})), stats.entry_count);
-    assert_eq!(site.stats().used_bytes, 0);
+    local(async {
+        let site = Site::new(json!({}));
+        site.host.respond(|_, _| async { Ok(fresh("x".repeat(10_000))) });
+        site.get("/popular", &[]).await;
+        for i in 0..1_000 {
+            assert_eq!(site.result("/popular", &[]).await, "hit");
+            site.get(&format!("/{i}"), &[]).await;
+            assert!(site.stats().used_bytes <= LIMIT_BYTES);
+        }
+        let stats = site.stats();
+        assert!(stats.entry_count > 80, "{stats:?}");
+        assert_eq!(stats.entry_count + stats.eviction_count, 1_001);
+        assert_eq!(site.purge(json!({"all": true})), stats.entry_count);
+        assert_eq!(site.stats().used_bytes, 0);
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn keys_count_toward_the_limit() {
-    let site = Site::new(json!({}));
-    for i in 0..300 {
-        site.get(&format!("/{i}?{}", "q".repeat(8_000)), &[]).await;
-    }
-    assert!(site.stats().entry_count < LIMIT_BYTES / 8_000);
+    local(async {
+        let site = Site::new(json!({}));
+        for i in 0..300 {
+            site.get(&format!("/{i}?{}", "q".repeat(8_000)), &[]).await;
+        }
+        assert!(site.stats().entry_count < LIMIT_BYTES / 8_000);
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -49,10 +55,18 @@ async fn bodies_that_clients_still_hold_count_toward_the_limit() {
 
 #[tokio::test]
 async fn an_oversized_body_is_forwarded_whole() {
-    let site = Site::new(json!({"max_object_bytes": 1024}));
-    site.host.respond(|_, _| async { Ok(fresh(chunks(["a", "b", "c"].map(|it| it.repeat(600))))) });
-    assert_eq!(site.get("/", &[]).await.body, ["a", "b", "c"].map(|it| it.repeat(600)).concat());
-    site.host.respond(|_, _| async { Ok(fresh(Body::from("x".repeat(1025)).into_passthrough())) });
-    assert!(site.host.run(&site.filters, get("/", &[])).await.0.body.is_passthrough());
-    assert_eq!((site.stats().entry_count, site.stats().used_bytes), (0, 0));
+    local(async {
+        let site = Site::new(json!({"max_object_bytes": 1024}));
+        site.host
+            .respond(|_, _| async { Ok(fresh(chunks(["a", "b", "c"].map(|it| it.repeat(600))))) });
+        assert_eq!(
+            site.get("/", &[]).await.body,
+            ["a", "b", "c"].map(|it| it.repeat(600)).concat()
+        );
+        site.host
+            .respond(|_, _| async { Ok(fresh(Body::from("x".repeat(1025)).into_passthrough())) });
+        assert!(site.host.run(&site.filters, get("/", &[])).await.0.body.is_passthrough());
+        assert_eq!((site.stats().entry_count, site.stats().used_bytes), (0, 0));
+    })
+    .await;
 }

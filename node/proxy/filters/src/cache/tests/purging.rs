@@ -67,7 +67,7 @@ async fn a_recreated_virtual_server_starts_empty() {
     site.get("/", &[]).await;
     site.services.cache.set_virtual_servers([("blog", "uid-2"), ("shop", "uid-1")].into_iter());
     assert_eq!(
-        site.services.cache.purge("blog", &serde_json::from_str("{\"all\":true}").unwrap()),
+        site.services.cache.purge("blog", &serde_json::from_str("{\"all\":true}").unwrap(), 0),
         0
     );
     assert_eq!(site.result("/", &[]).await, "hit");
@@ -129,20 +129,67 @@ async fn a_purge_request_for_all_nodes_succeeds_only_if_they_confirm() {
 
 #[tokio::test]
 async fn a_quota_evicts_only_the_teams_own_responses() {
-    const QUOTA_BYTES: usize = 8 << 10;
-    let site = Site::new(json!({}));
-    let cache = &site.services.cache;
-    cache.set_virtual_servers([("blog", "uid-2"), ("shop", "uid-1")].into_iter());
-    let mut blog = TestHost::default();
-    blog.virtual_server = "blog".into();
-    blog.respond(|_, _| async { Ok(fresh("blog")) });
-    read(blog.run(&site.filters, get("/", &[])).await.0.body).await.unwrap();
-    cache.set_quotas(vec![(QUOTA_BYTES, vec!["shop".to_owned()])]);
-    for number in 0..200 {
-        site.get(&format!("/{number}"), &[]).await;
+    local(async {
+        const QUOTA_BYTES: usize = 8 << 10;
+        let site = Site::new(json!({}));
+        let cache = &site.services.cache;
+        cache.set_virtual_servers([("blog", "uid-2"), ("shop", "uid-1")].into_iter());
+        let mut blog = TestHost::default();
+        blog.virtual_server = "blog".into();
+        blog.respond(|_, _| async { Ok(fresh("blog")) });
+        read(blog.run(&site.filters, get("/", &[])).await.0.body).await.unwrap();
+        cache.set_quotas(vec![(QUOTA_BYTES, vec!["shop".to_owned()])]);
+        for number in 0..200 {
+            site.get(&format!("/{number}"), &[]).await;
+        }
+        let stats = site.stats();
+        assert!(stats.used_bytes <= QUOTA_BYTES as u64 && stats.eviction_count > 100, "{stats:?}");
+        assert_eq!(site.result("/199", &[]).await, "hit");
+        assert_eq!(cache.stats("blog").entry_count, 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_purge_request_matches_every_spelling_of_its_url() {
+    let cache = json!({"key": {"ignore_parameters": ["utm"], "sort_parameters": true}});
+    let site =
+        Site::with(json!({"cache": cache, "cache_purge": {"sources": ["192.0.2.1"]}}), 1 << 20);
+    for target in ["/caf%c3%a9?a&b", "/%63af%C3%A9?b&utm=1&a"] {
+        site.get("/caf%C3%A9?a&b", &[]).await;
+        assert_eq!(site.send(with_method("PURGE", target)).await.body, "Purged: 1\n");
     }
-    let stats = site.stats();
-    assert!(stats.used_bytes <= QUOTA_BYTES as u64 && stats.eviction_count > 100, "{stats:?}");
-    assert_eq!(site.result("/199", &[]).await, "hit");
-    assert_eq!(cache.stats("blog").entry_count, 1);
+}
+
+#[tokio::test]
+async fn a_soft_purge_keeps_the_response_for_stale_use() {
+    local(async {
+        for (setting, status, bodies) in [
+            ("min_uses", 200, ["2", "2"]),
+            ("stale_while_revalidate_s", 200, ["1", "2"]),
+            ("stale_if_error_s", 500, ["1", "1"]),
+        ] {
+            let site = Site::new(json!({setting: 1}));
+            site.get("/", &[]).await;
+            assert_eq!(site.purge(json!({"all": true, "soft": true})), 1);
+            site.serves(status, &[FRESH]);
+            for body in bodies {
+                assert_eq!(site.get("/", &[]).await.body, body, "{setting}");
+                settle().await;
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn without_a_lease_older_responses_are_served_only_if_members_fail() {
+    let site = Site::new(json!({}));
+    site.get("/", &[]).await;
+    site.services.cache.lease().abandon(0);
+    site.advance_s(6);
+    assert_eq!([site.result("/", &[]).await, site.result("/", &[]).await], ["expired", "hit"]);
+    site.advance_s(6);
+    site.serves(503, &[]);
+    assert_eq!(site.get("/", &[]).await.body, "2");
 }

@@ -68,7 +68,7 @@ async fn an_unsafe_request_or_a_purge_removes_the_response() {
 }
 
 #[tokio::test]
-async fn a_waiting_request_takes_over_when_the_first_client_leaves() {
+async fn waiting_requests_get_their_response_when_the_first_client_leaves() {
     for has_begun in [false, true] {
         let (origin, mut requests) = manual_origin().await;
         let site = site_with(&origin, json!({"cache": {"collapse_timeout_ms": 60_000}})).await;
@@ -84,11 +84,21 @@ async fn a_waiting_request_takes_over_when_the_first_client_leaves() {
         }
         socket2::SockRef::from(&leader.stream).set_linger(Some(Duration::ZERO)).unwrap();
         drop(leader);
-        let mut member = soon(requests.recv()).await.unwrap();
-        member.send(&whole).await;
+        match has_begun {
+            true => {
+                // This round trip lets the worker notice that the first client has left.
+                ask_for_head(
+                    &mut Speaker::each(&site).await.into_iter().next().unwrap(),
+                    &request("HEAD", "/", ""),
+                )
+                .await;
+                abandoned.send(&whole[whole.len() - 2..]).await;
+            }
+            false => soon(requests.recv()).await.unwrap().send(&whole).await,
+        }
         assert_eq!(one.message().await.unwrap().text(), "whole");
         assert_eq!(http2_client::read(waiting).await.unwrap().text(), "whole");
-        assert_eq!(origin.connections(), 2);
+        assert_eq!(origin.connections(), if has_begun { 1 } else { 2 });
     }
 }
 
@@ -213,4 +223,19 @@ async fn the_persistence_cookie_does_not_prevent_storing() {
         client.ask(&request).await;
         assert_eq!(is_hit(&client.ask(&request).await), is_stored, "{path}");
     }
+}
+
+#[tokio::test]
+async fn a_response_is_stored_although_an_error_page_replaces_it() {
+    let (origin, mut requests) = manual_origin().await;
+    let pages = json!({"pages": [{"statuses": [404], "body": "gone", "intercept": true}]});
+    let site = site_with(&origin, json!({"cache": {}, "error_pages": pages})).await;
+    let (mut client, whole) = (site.connect().await, response(404, FRESH, &page(300_000)));
+    client.send(get("/", "")).await;
+    let mut member = soon(requests.recv()).await.unwrap();
+    member.send(&whole[..1_000]).await;
+    assert_eq!(client.message().await.unwrap().text(), "gone");
+    member.send(&whole[1_000..]).await;
+    soon(async { while !is_hit(&client.get("/").await) {} }).await;
+    assert_eq!(origin.connections(), 1);
 }

@@ -3,47 +3,29 @@
 //! Invariant: a purge succeeds only if every traffic node has completed it. It needs no quorum.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::http::{Method, StatusCode};
-use axum::routing::post;
-use axum::{Json, Router};
-use ballast_model::cache::{CacheReport, CacheStats, PurgeReport, PurgeRequest};
+use ballast_api::base::constants::NOTE;
+use ballast_api::base::failure::{self, Answer, Failure};
+use ballast_api::base::schema::schema;
+use ballast_api::context::accesses;
+use ballast_api::context::call::Call;
+use ballast_api::context::route::{Access, Route};
+use ballast_api::peers::gather::gather;
+use ballast_model::cache::{CacheReport, PurgeRequest};
 use ballast_model::resource::Labels;
 use ballast_model::spec::site;
 use ballast_model::{FieldErrors, Kind, Message, Role, message};
-use ballast_raft_store::Store;
-use serde::{Deserialize, Serialize};
 
-use crate::base::constants::NOTE;
-use crate::base::failure::{self, Answer, Failure};
-use crate::base::node::NodeView;
-use crate::base::schema::schema;
-use crate::context::accesses;
-use crate::context::call::Call;
-use crate::context::route::{Access, Route};
-use crate::peers::gather::gather;
+use crate::Cache;
+use crate::peers::{self, PEER_STATS};
 
-/// The paths that nodes call on each other, below `/peer/v1/`.
-const PEER_STATS: &str = "cache/stats";
-const PEER_PURGE: &str = "cache/purge";
 const STATS_TIMEOUT: Duration = Duration::from_secs(2);
-const PURGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest purge request, in bytes.
 const BODY_MAX_BYTES: usize = 256 * 1024;
 /// How much of a URL or tag the audit trail keeps, in characters.
 const SUBJECT_MAX_CHARS: usize = 160;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct PeerPurge {
-    virtual_server: String,
-    request: PurgeRequest,
-    /// The keys of the virtual server's sites, whose caches are purged too.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    sites: Vec<String>,
-}
 
 /// The routes for virtual servers or for sites.
 pub(crate) fn routes(kind: Kind) -> Vec<Route> {
@@ -76,12 +58,6 @@ pub(crate) fn routes(kind: Kind) -> Vec<Route> {
     ]
 }
 
-pub(crate) fn peer_router() -> Router<Arc<dyn NodeView>> {
-    Router::new()
-        .route(&format!("/{PEER_STATS}"), post(peer_stats))
-        .route(&format!("/{PEER_PURGE}"), post(peer_purge))
-}
-
 /// The name of the cache of the resource in the path, and whether it has one. Fails unless `may_use` its labels.
 fn cache_of(call: &Call, kind: Kind, may_use: impl Fn(&Labels) -> bool) -> Answer<(String, bool)> {
     let (snapshot, name) = (call.app.snapshot(), call.name());
@@ -108,7 +84,7 @@ async fn stats(call: &Call, kind: Kind) -> Answer {
     let (name, is_configured) = cache_of(call, kind, |labels| call.scope().sees(labels))?;
     let (name, mut report) = (name.as_str(), CacheReport::default());
     report.is_configured = is_configured;
-    let local = Ok(call.app.node.cache_stats(name));
+    let local = Ok(call.app.features.get::<Cache>().node.stats(name));
     for (node, result) in gather(&call.app.store, (PEER_STATS, &name), STATS_TIMEOUT, local).await {
         match result {
             Ok(stats) => drop(report.nodes.insert(node, stats)),
@@ -141,54 +117,23 @@ async fn purge(call: &Call, kind: Kind) -> Answer {
     }
     // Recorded first, so that a caller cannot avoid the audit trail by disconnecting.
     accesses::purged(call, &accesses::with_note(call, subject(name, &request))?).await;
-    let purge = PeerPurge { virtual_server: name.to_owned(), request, sites };
-    let local = purge_here(Arc::clone(&call.app.node), purge.clone()).await;
-    let local = local.ok_or_else(|| message!("cache.node_failed", "internal error"));
-    let (mut report, mut failed) = (PurgeReport::default(), Vec::new());
-    for (node, result) in gather(&call.app.store, (PEER_PURGE, &purge), PURGE_TIMEOUT, local).await
-    {
-        match result {
-            Ok(count) => {
-                report.purged_count += count;
-                report.nodes.insert(node, count);
-            }
-            Err(why) => failed.push(message!("api.node_error", "node {node}: {why}", node, why)),
-        }
-    }
-    if !failed.is_empty() {
+    sites.push(name.to_owned());
+    let node = &call.app.features.get::<Cache>().node;
+    let report = peers::purge(node, &call.app.store, sites, request, false).await.map_err(|nodes| {
         let detail = message!(
             "cache.purge_incomplete",
-            "some nodes may still serve the old responses ({nodes}); the others have purged them. \
-             Repeat the purge when all nodes are available",
-            nodes = Message::clauses(failed)
+            "some nodes have not confirmed the purge ({nodes}); the others have completed it. \
+             A node that is down or cut off applies it when it is back, unless it runs an older version",
+            nodes
         );
-        return Err(Failure::new(409, "purge_incomplete", "Purge incomplete", detail));
-    }
+        Failure::new(409, "purge_incomplete", "Purge incomplete", detail)
+    })?;
     failure::json(StatusCode::OK, &report)
-}
-
-/// Purges on all traffic nodes except this one, and returns the number of responses that they removed.
-///
-/// # Errors
-/// Names the nodes that did not confirm.
-pub async fn purge_on_peers(
-    store: &Store,
-    virtual_server: String,
-    request: PurgeRequest,
-) -> Result<u64, String> {
-    let purge = PeerPurge { virtual_server, request, sites: Vec::new() };
-    let (mut count, mut failed) = (0, Vec::new());
-    for (node, result) in gather(store, (PEER_PURGE, &purge), PURGE_TIMEOUT, Ok(0_u64)).await {
-        match result {
-            Ok(purged_count) => count += purged_count,
-            Err(why) => failed.push(format!("node {node}: {}", why.text)),
-        }
-    }
-    if failed.is_empty() { Ok(count) } else { Err(failed.join("; ")) }
 }
 
 /// Describes a purge for the audit trail. Queries are left out, because they can contain secrets.
 fn subject(virtual_server: &str, request: &PurgeRequest) -> String {
+    let virtual_server = [virtual_server, if request.soft { " soft" } else { "" }].concat();
     let lists = [("url", &request.urls), ("prefix", &request.prefixes), ("tag", &request.tags)];
     let mut all = lists.iter().flat_map(|(kind, list)| list.iter().map(move |it| (kind, it)));
     let Some((kind, first)) = all.next() else { return format!("{virtual_server} all") };
@@ -197,26 +142,4 @@ fn subject(virtual_server: &str, request: &PurgeRequest) -> String {
         0 => format!("{virtual_server} {kind} {first}"),
         more => format!("{virtual_server} {kind} {first} and {more} more"),
     }
-}
-
-async fn purge_here(node: Arc<dyn NodeView>, purge: PeerPurge) -> Option<u64> {
-    let run = move || {
-        let names = purge.sites.iter().chain([&purge.virtual_server]);
-        names.map(|name| node.purge_cache(name, &purge.request)).sum()
-    };
-    tokio::task::spawn_blocking(run).await.ok()
-}
-
-async fn peer_stats(
-    State(node): State<Arc<dyn NodeView>>,
-    Json(virtual_server): Json<String>,
-) -> Json<CacheStats> {
-    Json(node.cache_stats(&virtual_server))
-}
-
-async fn peer_purge(
-    State(node): State<Arc<dyn NodeView>>,
-    Json(purge): Json<PeerPurge>,
-) -> Result<Json<u64>, StatusCode> {
-    purge_here(node, purge).await.map(Json).ok_or(StatusCode::INTERNAL_SERVER_ERROR)
 }

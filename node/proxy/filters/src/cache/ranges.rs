@@ -1,0 +1,214 @@
+//! Fetches parts of a stored response with range requests, and stores those that are slices.
+//!
+//! Invariant: a member's bytes are used only if its validators and the total length equal those of the stored response.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::{Arc, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use ballast_http::{Body, BodyError, BodyEvent, BodySource, Response};
+use tokio::time::timeout;
+
+use super::content::{Content, Slices};
+use super::entry::Entry;
+use super::fetch::{self, Fetch};
+use super::fill::Fill;
+use super::flight::{Joined, Landing};
+use super::key::Key;
+use super::respond::content_range;
+use super::store::Lookup;
+use crate::Fetcher;
+
+/// How many requests it may take to find a member that has the stored version.
+const REQUEST_MAX_COUNT: usize = 4;
+
+/// Why a part of the content cannot be had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Unavailable {
+    #[error("the file has changed on the members")]
+    Changed,
+    #[error("a member responded to a range request with status {0}")]
+    Refused(u16),
+    #[error("no member sent the missing part")]
+    Failed,
+}
+
+/// One client's access to the parts of `entry`.
+pub(super) struct Ranges {
+    pub(super) parent: Box<Fetch>,
+    pub(super) entry: Arc<Entry>,
+    fetcher: Rc<dyn Fetcher>,
+    /// Whether the last slice could be stored. If not, reading ahead would fetch everything twice.
+    is_storing: Cell<bool>,
+}
+
+impl Ranges {
+    pub(super) fn new(fetch: &Fetch, fetcher: Rc<dyn Fetcher>, entry: &Arc<Entry>) -> Self {
+        Self {
+            parent: fetch.with_key(fetch.key.clone()),
+            entry: Arc::clone(entry),
+            fetcher,
+            is_storing: Cell::new(true),
+        }
+    }
+
+    /// The bytes that are stored together with the one at `offset`.
+    pub(super) fn bounds(&self, offset: u64) -> Range<u64> {
+        let Some(slices) = self.slices() else { return 0..self.length() };
+        let start = offset - offset % slices.slice_bytes;
+        start..slices.length.min(start + slices.slice_bytes)
+    }
+
+    /// The key of the entry that holds the byte at `offset`.
+    pub(super) fn key(&self, offset: u64) -> Key {
+        let key = &self.parent.key;
+        self.slices().map_or_else(|| key.clone(), |it| key.of_slice(it.id, offset / it.slice_bytes))
+    }
+
+    /// The entry that holds the byte at `offset`.
+    pub(super) fn stored(&self, offset: u64) -> Option<Arc<Entry>> {
+        if self.slices().is_none() {
+            return Some(Arc::clone(&self.entry));
+        }
+        match self.parent.store.look_up(&self.key(offset), &self.parent.request.headers, true) {
+            Lookup::Match(entry) => Some(entry),
+            Lookup::OtherVariant(_) | Lookup::Nothing => None,
+        }
+    }
+
+    /// Fetches the slice at `offset` in a task.
+    pub(super) fn prefetch(self: &Rc<Self>, offset: u64) {
+        if self.is_storing.get() && self.stored(offset).is_none() {
+            let ranges = Rc::clone(self);
+            // If this fails, the client's own request for the slice tries again.
+            self.fetcher.spawn(Box::pin(async move {
+                drop(ranges.fetch(offset..offset + 1, false).await)
+            }));
+        }
+    }
+
+    /// A body with the start of `wanted`. It is empty if another request has stored those bytes in the meantime.
+    /// `is_urgent` means that the client's response has begun, so that it is worth skipping through a whole response.
+    pub(super) async fn fetch(
+        &self,
+        wanted: Range<u64>,
+        is_urgent: bool,
+    ) -> Result<Body, Unavailable> {
+        let bounds =
+            if self.slices().is_some() { self.bounds(wanted.start) } else { wanted.clone() };
+        let within = wanted.start - bounds.start..wanted.end.min(bounds.end) - bounds.start;
+        let mut fetch = None;
+        // A slice that is stored but cannot be read in time is not stored again.
+        if self.stored(wanted.start).is_none() {
+            let fetch = fetch.insert(self.parent.with_key(self.key(wanted.start)));
+            if let Some(body) = follow(fetch, &within).await {
+                return Ok(body);
+            }
+            fetch.store.pace_writes().await;
+        }
+        let Response { head, mut body } = self.request(&bounds).await?;
+        if head.status == 200 {
+            self.forget();
+            return is_urgent.then(|| trim(body, wanted)).ok_or(Unavailable::Refused(200));
+        }
+        let fill =
+            fetch.filter(|it| it.admits_part(&head, self.entry.created_ms)).and_then(|fetch| {
+                Fill::new(fetch, self.entry.new_slice(), &mut body, Some(bounds.end - bounds.start))
+            });
+        self.is_storing.set(fill.is_some());
+        Ok(match fill {
+            Some(fill) => fill.share(within, |task| self.fetcher.spawn(task)),
+            None => trim(body, within),
+        })
+    }
+
+    /// A response with `range` of the stored version, or with all of it.
+    async fn request(&self, range: &Range<u64>) -> Result<Response, Unavailable> {
+        let mut head = self.parent.unconditional_request();
+        head.headers.append("Range", format!("bytes={}-{}", range.start, range.end - 1));
+        let known =
+            || self.slices().map(|it| it.member.lock().unwrap_or_else(PoisonError::into_inner));
+        let (mut preferred, mut why) = (known().and_then(|it| *it), Unavailable::Failed);
+        for _ in 0..REQUEST_MAX_COUNT {
+            let fetched = self.fetcher.fetch(head.clone(), preferred.take()).await;
+            let (response, member) = fetched.map_err(|_| Unavailable::Failed)?;
+            let headers = &response.head.headers;
+            let is_expected = match response.head.status {
+                200 => response.body.length().is_none_or(|length| length == self.length()),
+                206 => {
+                    headers.get_str("content-range") == Some(&content_range(range, self.length()))
+                }
+                404 | 410 | 416 => false,
+                status if fetch::is_error(status) => continue,
+                status => return Err(Unavailable::Refused(status)),
+            };
+            if is_expected && self.entry.is_same_version(headers) {
+                known().into_iter().for_each(|mut known| *known = member);
+                return Ok(response);
+            }
+            why = Unavailable::Changed;
+        }
+        if why == Unavailable::Changed {
+            self.forget();
+        }
+        Err(why)
+    }
+
+    /// Removes the stored response, because it cannot be completed.
+    fn forget(&self) {
+        self.is_storing.set(false);
+        self.parent.store.remove(&self.parent.key, &self.entry);
+    }
+
+    fn slices(&self) -> Option<&Slices> {
+        if let Content::Sliced(slices) = &self.entry.content { Some(slices) } else { None }
+    }
+
+    fn length(&self) -> u64 {
+        self.entry.content.length().unwrap_or(0)
+    }
+}
+
+/// Reads from another request that is fetching the same slice. Returns `None` if `fetch` must get it itself.
+async fn follow(fetch: &mut Fetch, range: &Range<u64>) -> Option<Body> {
+    fetch.look_up();
+    let limit = Duration::from_millis(fetch.settings.cache.collapse_timeout_ms.into());
+    if let Joined::Follower(waiter) = fetch.join()
+        && let Ok(Landing::Streaming(stream)) = timeout(limit, waiter.wait()).await
+    {
+        return stream.read(range.clone());
+    }
+    fetch.look_up();
+    fetch.stored.is_some().then(Body::empty)
+}
+
+fn trim(body: Body, range: Range<u64>) -> Body {
+    Body::new(Trimmed { body, range }, None)
+}
+
+struct Trimmed {
+    body: Body,
+    /// The wanted bytes, counted from the next one of `body`.
+    range: Range<u64>,
+}
+
+impl BodySource for Trimmed {
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyEvent, BodyError>> {
+        if self.range.is_empty() {
+            return Poll::Ready(Ok(BodyEvent::End));
+        }
+        let BodyEvent::Data(data) = ready!(self.body.poll_event(cx))? else {
+            return Poll::Ready(Err(BodyError::Incomplete));
+        };
+        let [start, end] = [self.range.start, self.range.end].map(|it| it.min(data.len() as u64));
+        self.range = self.range.start - start..self.range.end - end;
+        if start == end {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(BodyEvent::Data(data.slice(start as usize..end as usize))))
+    }
+}

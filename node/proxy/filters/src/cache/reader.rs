@@ -1,0 +1,196 @@
+//! Reads stored content from memory and disk, and fetches from a member whatever is missing or unreadable.
+//!
+//! Invariant: all bytes of a body belong to one version of the resource. Failures are found before the response starts
+//! where possible, so that the request can be forwarded instead.
+
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use ballast_http::{Body, BodyError, BodyEvent, BodySource};
+use bytes::Bytes;
+use futures_util::stream::{self, LocalBoxStream, StreamExt};
+
+use super::content::{Blob, Buffer, Content};
+use super::disk::{CHUNK_BYTES, ReadError};
+use super::entry::Entry;
+use super::fetch::Fetch;
+use super::partition::Partition;
+use super::ranges::{Ranges, Unavailable};
+use super::store::CacheStore;
+
+/// How many attempts in a row may produce no data.
+const ATTEMPT_MAX_COUNT: usize = 4;
+/// How many slices are looked up before a response starts.
+const CHECKED_MAX_COUNT: usize = 4_096;
+
+/// Returns `range` of the content if that needs no waiting.
+pub(super) fn read_now(
+    store: &CacheStore,
+    partition: &Arc<Partition>,
+    entry: &Entry,
+    range: &Range<u64>,
+) -> Option<Bytes> {
+    let blob = entry.content.blob()?;
+    if let Some(bytes) = from_memory(blob, range) {
+        return Some(bytes);
+    }
+    let disk = store.disk.as_ref().filter(|_| range.end - range.start <= CHUNK_BYTES)?;
+    let extent = blob.copies().disk.clone()?;
+    let bytes = disk.read_cached(&extent, range)?.ok()?;
+    store.promote(partition, blob, &bytes);
+    Some(bytes)
+}
+
+/// A body with `range` of the content, and whether a member has to send part of it.
+pub(super) async fn open(
+    fetch: &Fetch,
+    cx: &crate::Context<'_>,
+    entry: &Arc<Entry>,
+    range: Range<u64>,
+) -> Result<(Body, bool), Unavailable> {
+    if let Some(bytes) = read_now(&fetch.store, &fetch.partition, entry, &range) {
+        return Ok((bytes.into(), false));
+    }
+    let ranges = Rc::new(Ranges::new(fetch, cx.fetcher().ok_or(Unavailable::Failed)?, entry));
+    let length = range.end - range.start;
+    let mut reader = Reader { ranges, range, arriving: None, is_partial: false, prefetched: 0 };
+    let first = match &entry.content {
+        Content::Sliced(slices) => {
+            slices.disk_use.note();
+            reader.check_slices(slices.slice_bytes).await?;
+            reader.next().await?
+        }
+        _ if length <= CHUNK_BYTES || entry.has_strong_validator() => {
+            reader.read_stored().await.ok_or(Unavailable::Failed)?
+        }
+        // No member could supply the rest after a failed read, so read everything first.
+        _ => reader.read_all().await.ok_or(Unavailable::Failed)?,
+    };
+    let is_partial = reader.is_partial;
+    if reader.range.is_empty() {
+        return Ok((first.into(), is_partial));
+    }
+    let rest = stream::try_unfold(reader, async |mut reader| match reader.range.is_empty() {
+        true => Ok(None),
+        false => Ok(Some((reader.next().await?, reader))),
+    });
+    let chunks = Chunks(stream::iter([Ok(first)]).chain(rest).boxed_local());
+    Ok((Body::new(chunks, Some(length)), is_partial))
+}
+
+fn from_memory(blob: &Blob, range: &Range<u64>) -> Option<Bytes> {
+    blob.memory_use.note();
+    blob.disk_use.note();
+    Some(blob.copies().memory.as_ref()?.slice(range.start as usize..range.end as usize))
+}
+
+struct Reader {
+    ranges: Rc<Ranges>,
+    /// What remains to be read.
+    range: Range<u64>,
+    /// A member's bytes from the start of `range`.
+    arriving: Option<Body>,
+    is_partial: bool,
+    /// The offset of the last slice that was requested ahead of the client.
+    prefetched: u64,
+}
+
+impl Reader {
+    /// Fetches the first missing slice, which shows whether members still have this version.
+    async fn check_slices(&mut self, slice_bytes: u64) -> Result<(), Unavailable> {
+        let Range { start, end } = self.range;
+        let offsets = (start - start % slice_bytes..end).step_by(slice_bytes as usize);
+        let missing = offsets.take(CHECKED_MAX_COUNT).find(|it| self.ranges.stored(*it).is_none());
+        let Some(offset) = missing else { return Ok(()) };
+        self.is_partial = true;
+        match self.ranges.fetch(offset.max(start)..end, false).await {
+            Ok(body) if offset <= start => self.arriving = Some(body),
+            Ok(_) => {}
+            // While members are down, a player can still use the part that is stored.
+            Err(Unavailable::Failed) if offset > start && self.ranges.parent.facts.has_range => {}
+            Err(why) => return Err(why),
+        }
+        Ok(())
+    }
+
+    async fn next(&mut self) -> Result<Bytes, Unavailable> {
+        self.prefetch();
+        for _ in 0..ATTEMPT_MAX_COUNT {
+            if let Some(mut body) = self.arriving.take()
+                && let Ok(BodyEvent::Data(data)) = body.next_event().await
+            {
+                self.range.start += data.len() as u64;
+                self.arriving = Some(body);
+                return Ok(data);
+            }
+            if let Some(bytes) = self.read_stored().await {
+                return Ok(bytes);
+            }
+            self.is_partial = true;
+            self.arriving = Some(self.ranges.fetch(self.range.clone(), true).await?);
+        }
+        Err(Unavailable::Failed)
+    }
+
+    /// Requests the next slice while the client reads this one, which hides the round trip to the member.
+    fn prefetch(&mut self) {
+        let offset = self.ranges.bounds(self.range.start).end;
+        if self.is_partial && offset < self.range.end && offset > self.prefetched {
+            self.prefetched = offset;
+            self.ranges.prefetch(offset);
+        }
+    }
+
+    async fn read_all(&mut self) -> Option<Bytes> {
+        let (parent, length) = (&self.ranges.parent, self.range.end - self.range.start);
+        let mut buffer = Buffer::new(&parent.store, &parent.partition, length as usize)?;
+        while !self.range.is_empty() {
+            buffer.bytes.extend_from_slice(&self.read_stored().await?);
+            tokio::task::coop::consume_budget().await;
+        }
+        let (bytes, blob) = (buffer.freeze(), self.ranges.entry.content.blob()?);
+        if length == blob.length {
+            self.ranges.parent.store.keep_in_memory(blob, bytes.clone());
+        }
+        Some(bytes)
+    }
+
+    /// Reads the next bytes from memory or disk.
+    async fn read_stored(&mut self) -> Option<Bytes> {
+        let (Range { start, end }, parent) = (self.range.clone(), &self.ranges.parent);
+        let (entry, bounds) = (self.ranges.stored(start)?, self.ranges.bounds(start));
+        let (blob, range) =
+            (entry.content.blob()?, start - bounds.start..end.min(bounds.end) - bounds.start);
+        let bytes = match from_memory(blob, &range) {
+            Some(bytes) => bytes,
+            None => {
+                let extent = blob.copies().disk.clone()?;
+                let read = parent.store.disk.as_ref()?.read(extent, range).await;
+                if read == Err(ReadError::Lost) {
+                    parent.store.remove(&self.ranges.key(start), &entry);
+                }
+                let bytes = read.ok()?;
+                parent.store.promote(&parent.partition, blob, &bytes);
+                bytes
+            }
+        };
+        self.range.start += bytes.len() as u64;
+        Some(bytes)
+    }
+}
+
+struct Chunks(LocalBoxStream<'static, Result<Bytes, Unavailable>>);
+
+impl BodySource for Chunks {
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyEvent, BodyError>> {
+        self.0.poll_next_unpin(cx).map(|chunk| match chunk {
+            Some(Ok(bytes)) => Ok(BodyEvent::Data(bytes)),
+            Some(Err(why)) => {
+                Err(BodyError::Filter(format!("the cache cannot complete the response: {why}")))
+            }
+            None => Ok(BodyEvent::End),
+        })
+    }
+}

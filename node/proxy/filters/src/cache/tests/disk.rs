@@ -1,0 +1,162 @@
+//! The disk tier, on real files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::*;
+
+const DISK_BYTES: u64 = 16 << 20;
+const LENGTH: usize = 50_000;
+
+impl Site {
+    async fn on_disk(directory: &Path, missed: Option<Value>) -> Self {
+        let store = CacheStore::new(2 << 20).with_disk(directory.to_owned(), DISK_BYTES);
+        let site = Self::with_store(
+            json!({"cache": {"key": {"per_user": true, "cookies": ["id"]}}}),
+            store,
+        );
+        let missed: Vec<_> = missed
+            .into_iter()
+            .map(|it| ("shop".to_owned(), serde_json::from_value::<PurgeRequest>(it).unwrap()))
+            .collect();
+        site.disk().open(Arc::clone(&site.services.cache), Box::new(move |_| missed.clone()));
+        site.disk().settle().await;
+        site.services.cache.lease().renew(u64::MAX, 0);
+        site.serves_file(1, LENGTH);
+        site
+    }
+
+    fn disk(&self) -> &Arc<CacheDisk> {
+        self.services.cache.disk().unwrap()
+    }
+
+    /// Checks the bodies of numbered files, and returns the number of hits.
+    async fn hits(&self, numbers: std::ops::Range<usize>, length: usize) -> usize {
+        let mut count = 0;
+        for target in numbers.map(|number| format!("/{number}")) {
+            let got = self.get(&target, &[]).await;
+            assert!(got.body == file(&target, 1, length), "{target}");
+            count += usize::from(got.result == "hit");
+            self.disk().settle().await;
+        }
+        count
+    }
+}
+
+fn files(directory: &Path) -> Vec<PathBuf> {
+    fs::read_dir(directory).unwrap().map(|it| it.unwrap().path()).collect()
+}
+
+#[tokio::test]
+async fn responses_survive_a_restart_and_purged_ones_do_not() {
+    local(async {
+        let directory = tempfile::tempdir().unwrap();
+        let old = Site::on_disk(directory.path(), None).await;
+        assert_eq!([old.hits(0..200, LENGTH).await, old.hits(0..200, LENGTH).await], [0, 200]);
+        old.purge(json!({"urls": ["/0"]}));
+        old.purge(json!({"urls": ["/3"], "soft": true}));
+        old.send(with_method("PUT", "/1")).await;
+        old.disk().close().await;
+        let new = Site::on_disk(directory.path(), Some(json!({"urls": ["/2"]}))).await;
+        assert_eq!(new.result("/3", &[]).await, "revalidated");
+        assert_eq!([new.hits(0..3, LENGTH).await, new.hits(3..200, LENGTH).await], [0, 197]);
+        assert_eq!(
+            old.hits(4..200, LENGTH).await,
+            196,
+            "the old process of an upgrade still reads"
+        );
+        assert_eq!((new.stats().disk_entry_count, new.disk().problem()), (200, None));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_directory_is_bounded_and_keeps_what_clients_use() {
+    local(async {
+        let directory = tempfile::tempdir().unwrap();
+        let site = Site::on_disk(directory.path(), None).await;
+        for start in (0..800).step_by(20) {
+            site.hits(start..start + 20, LENGTH).await;
+            assert_eq!(site.hits(0..1, LENGTH).await, 1);
+            assert!(
+                files(directory.path()).iter().map(|it| it.metadata().unwrap().len()).sum::<u64>()
+                    <= DISK_BYTES
+            );
+        }
+        assert_eq!(site.hits(500..800, LENGTH).await, 300);
+        site.services.cache.set_quotas(vec![(1 << 20, vec!["shop".to_owned()])]);
+        site.hits(800..810, LENGTH).await;
+        assert!((DISK_BYTES / 4..=DISK_BYTES / 2).contains(&site.stats().disk_used_bytes));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn damage_to_any_file_costs_only_hits() {
+    local(async {
+        // One read, several reads, and slices.
+        for (length, count) in [(LENGTH, 20), (400_000, 4), (1_200_000, 2)] {
+            for seed in 0..12 {
+                let directory = tempfile::tempdir().unwrap();
+                let site = Site::on_disk(directory.path(), None).await;
+                site.serves_file(0, length);
+                site.get("/0", &[]).await;
+                site.disk().settle().await;
+                site.purge(json!({"all": true}));
+                site.serves_file(1, length);
+                site.hits(0..count, length).await;
+                site.disk().close().await;
+                let extension = ["data", "data", "index"][seed % 3];
+                for path in files(directory.path())
+                    .iter()
+                    .filter(|it| it.extension().is_some_and(|it| it == extension))
+                {
+                    let mut bytes = fs::read(path).unwrap();
+                    let offset = bytes.len() * seed / 12;
+                    match bytes.get_mut(offset) {
+                        Some(byte) if seed % 4 > 0 => *byte ^= 1,
+                        _ => bytes.truncate(offset),
+                    }
+                    fs::write(path, bytes).unwrap();
+                }
+                let site = Site::on_disk(directory.path(), None).await;
+                site.serves_file(1, length);
+                // Half of the runs find the damage after a revalidation.
+                site.advance_s(seed as u64 % 2 * 60);
+                site.hits(0..count, length).await;
+                assert!(extension == "index" || site.disk().problem().is_some(), "{length} {seed}");
+                site.hits(0..count, length).await;
+                assert_eq!(site.hits(0..count, length).await, count, "{length} {seed}");
+                site.disk().close().await;
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_directory_that_another_process_uses_leaves_the_memory_cache_working() {
+    local(async {
+        let directory = tempfile::tempdir().unwrap();
+        let _owner = Site::on_disk(directory.path(), None).await;
+        let site = Site::on_disk(directory.path(), None).await;
+        assert_eq!([site.hits(0..1, LENGTH).await, site.hits(0..1, LENGTH).await], [0, 1]);
+        assert!(site.disk().problem().unwrap().ends_with("another process is using it"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn credentials_and_responses_for_one_user_are_not_written() {
+    let directory = tempfile::tempdir().unwrap();
+    let site = Site::on_disk(directory.path(), None).await;
+    site.serves(200, &[FRESH, ("Vary", "Cookie")]);
+    for field in [("Cookie", "id=secret"), ("Authorization", "Bearer secret")] {
+        site.get("/", &[field]).await;
+    }
+    site.disk().settle().await;
+    assert_eq!((site.stats().entry_count, site.stats().disk_entry_count), (2, 1));
+    for path in files(directory.path()) {
+        assert!(!String::from_utf8_lossy(&fs::read(path).unwrap()).contains("secret"));
+    }
+}

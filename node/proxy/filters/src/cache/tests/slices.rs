@@ -1,0 +1,68 @@
+//! Large responses, which are fetched and stored in slices.
+
+use super::*;
+
+const LENGTH: usize = 10_000;
+
+fn site() -> Site {
+    let site = Site::new(json!({"max_object_bytes": 1024, "max_sliced_bytes": LENGTH}));
+    site.serves_file(1, LENGTH);
+    site
+}
+
+#[tokio::test]
+async fn each_slice_is_fetched_once_and_only_when_it_is_needed() {
+    local(async {
+        let (site, text) = (site(), file("/", 1, LENGTH));
+        assert_eq!(site.get("/", &[("Range", "bytes=3000-3100")]).await.body, text[3000..=3100]);
+        assert_eq!(
+            (site.sent_count(), site.last_sent("range").unwrap().as_str()),
+            (3, "bytes=3072-4095")
+        );
+        let all = join_all((0..8).map(|_| site.get("/", &[]))).await;
+        assert!(all.iter().all(|got| got.status == 200 && got.body == text));
+        assert_eq!(all[0].header("cache-status"), "Ballast; fwd=partial; ttl=60");
+        for (first, last) in [(0, 0), (1023, 1024), (1024, 2047), (5, 9999), (9999, 9999)] {
+            let got = site.get("/", &[("Range", &format!("bytes={first}-{last}"))]).await;
+            assert_eq!((got.result, got.body.as_str()), ("hit", &text[first..=last]));
+        }
+        site.advance_s(60);
+        assert_eq!(site.result("/", &[]).await, "revalidated");
+        assert_eq!(site.sent_count(), 12);
+        assert_eq!((site.purge(json!({"tags": ["file"]})), site.stats().used_bytes), (1, 0));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn two_versions_of_a_file_are_never_joined() {
+    local(async {
+        let site = site();
+        site.get("/", &[("Range", "bytes=0-2000")]).await;
+        site.serves_file(2, LENGTH);
+        assert_eq!(site.get("/", &[]).await.body, file("/", 2, LENGTH));
+
+        let (begun, _) = site.host.run(&site.filters, get("/b", &[])).await;
+        site.serves_file(3, LENGTH);
+        assert!(read(begun.body).await.is_err());
+        assert_eq!(site.get("/b", &[]).await.body, file("/b", 3, LENGTH));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_response_is_forwarded_if_the_member_ignores_ranges() {
+    local(async {
+        let site = site();
+        site.host.respond(|_, _| async {
+            Ok(fresh(file("/", 1, LENGTH))
+                .with_header("ETag", "\"1\"")
+                .with_header("Accept-Ranges", "bytes"))
+        });
+        for sent_count in [2, 3] {
+            assert_eq!(site.get("/", &[]).await.body, file("/", 1, LENGTH));
+            assert_eq!((site.sent_count(), site.stats().entry_count), (sent_count, 0));
+        }
+    })
+    .await;
+}

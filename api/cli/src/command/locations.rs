@@ -27,12 +27,17 @@ pub(super) async fn run(
         Command::Cache(command @ Cache::Purge { .. }) => {
             run.check_signed_in()?;
             run.each(OnFailure::Stop, async |_, it| command.clone().run(it).await).await;
+            if run.outcomes.values().any(|it| it.failure.is_some()) {
+                note(
+                    "locations do not pass purges on: purge the skipped ones now with --context, and the failed one when it is back",
+                );
+            }
         }
         Command::Cache(command) => {
             run.each(OnFailure::Continue, async |_, it| command.clone().run(it).await).await;
         }
         Command::Status(command) => {
-            run.each(OnFailure::Continue, async |_, it| command.run(it).await).await
+            run.each(OnFailure::Continue, async |_, it| command.run(it).await).await;
         }
         Command::Validate(command) => {
             check_rereadable(&command.files)?;

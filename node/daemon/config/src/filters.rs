@@ -60,12 +60,6 @@ impl FiltersConfig {
         {
             faults.push("filters.cache_dir: must name a directory, without .. segments".to_owned());
         }
-        if self.cache_disk_max_bytes == 0 && self.cache_dir != Self::default().cache_dir {
-            faults.push(
-                "filters.cache_dir: has no effect unless filters.cache_disk_max_bytes is set"
-                    .to_owned(),
-            );
-        }
         // more checks
         faults
     }

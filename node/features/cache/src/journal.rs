@@ -1,6 +1,6 @@
 //! The purges that a node knows of. Nodes exchange them directly, because a purge must work without a quorum.
 //!
-//! Invariant: whoever applies [`Journal::since`] removes at least what the purges after that position removed. The journal
+//! Invariant: a node that applies [`Journal::since`] removes at least what the purges after that position removed. The journal
 //! stays small by forgetting what old purges selected, and they then count as purges of the whole cache.
 
 use std::collections::{BTreeMap, VecDeque};

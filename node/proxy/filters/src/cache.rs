@@ -24,7 +24,9 @@ use self::request::{Handling, RequestFacts};
 use self::respond::{Forwarded, Reply, Status};
 use self::settings::Settings;
 use self::store::Lookup;
-use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection,
+};
 
 mod content;
 pub(crate) mod control;
@@ -72,6 +74,8 @@ pub(crate) struct CacheFilter {
 pub(crate) struct State {
     result: Option<CacheResult>,
     pending: Option<Pending>,
+    /// The client's target without the parameters that `key.parameters` leaves out, if it has any.
+    reduced_target: Option<Vec<u8>>,
 }
 
 /// What remains to be done with the member's response.
@@ -109,6 +113,11 @@ impl Filter for CacheFilter {
             Begun::Done(flow) => flow,
             Begun::Miss(fetch) => Box::pin(miss::resolve(state, cx, head, fetch)).await,
         })
+    }
+
+    fn select_upstream(&self, state: &mut State, _cx: &Context<'_>, selection: &mut Selection) {
+        // FastCGI and uwsgi applications also see the target that the client sent.
+        selection.parameters.extend(state.reduced_target.clone().map(|it| ("REQUEST_URI", it)));
     }
 
     async fn response_body(
@@ -161,9 +170,14 @@ impl CacheFilter {
             return Begun::Done(Flow::Continue);
         }
         let query = &self.settings.query;
-        // A query that a rule has written is left as it is.
-        if !query.allowed.is_empty() && head.query() == cx.client.request.query() {
-            query.remove_unlisted(&mut head.target);
+        if !query.allowed.is_empty() {
+            let client = &cx.client.request;
+            state.reduced_target =
+                Some(query.without_unlisted(&client.target)).filter(|it| *it != client.target);
+            // A query that a rule has written is left as it is.
+            if head.query() == client.query() {
+                head.target = query.without_unlisted(&head.target);
+            }
         }
         if facts.is_per_user && cx.is_dry_run() {
             // Credentials are not checked, so a lookup would show anyone which pages a user has requested.

@@ -115,6 +115,14 @@ pub type Fetched = Result<(Response, Option<MemberId>), FetchError>;
 
 /// Sends subrequests to the pool of the client's request. Unlike a [`Context`], a body can own it.
 pub trait Fetcher {
+    /// Whether `member` accepts new clients, which it does not while it is draining.
+    fn takes_new(&self, _member: MemberId) -> bool {
+        true
+    }
+
+    /// Makes a drain of `member` wait until this is dropped, or holds another member.
+    fn hold(&self, _member: MemberId) {}
+
     /// Like [`Context::fetch`], with the response timeout of the client's request. If `preferred` is unavailable, the pool
     /// balances as usual.
     fn fetch(

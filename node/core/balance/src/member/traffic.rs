@@ -187,6 +187,13 @@ impl MemberTraffic {
         InFlight::new(Arc::clone(shard), slot)
     }
 
+    /// Counts a download that will send more requests as in flight, so that a drain waits for it. It takes no slot.
+    pub fn hold(&self, worker: usize) -> InFlight {
+        let shard = self.shard(worker);
+        shard.in_flight.fetch_add(1, Relaxed);
+        InFlight::new(Arc::clone(shard), None)
+    }
+
     fn shard(&self, worker: usize) -> &Arc<Padded<Shard>> {
         self.shards[worker % self.shards.len()].get_or_init(Arc::default)
     }

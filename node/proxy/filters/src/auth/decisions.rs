@@ -20,8 +20,8 @@ const GENERATION_MAX_BYTES: usize = 4 * 1024 * 1024;
 const DECISION_MAX_BYTES: usize = 64 * 1024;
 /// The estimated size of an entry without its headers, including the table's unused slots.
 const OVERHEAD_BYTES: usize = 256;
-/// These differ in every request, and say nothing about the client.
-const TRACING_HEADERS: [&str; 3] = ["traceparent", "tracestate", "x-request-id"];
+/// These differ between requests or URLs, and say nothing about the client.
+const TRACING_HEADERS: [&str; 5] = ["traceparent", "tracestate", "x-request-id", "via", "cdn-loop"];
 
 pub(super) type Key = [u8; digest::SHA256_OUTPUT_LEN];
 

@@ -10,7 +10,7 @@ use super::content::Content;
 use super::control::{self, CacheControl};
 use super::partition::CacheResult;
 use super::query::QueryRules;
-use super::request::RequestFacts;
+use super::request::{RequestFacts, has_credential_header};
 use super::settings::{Settings, ttl_ms};
 use super::targeted;
 use super::vary::Vary;
@@ -93,7 +93,10 @@ impl Entry {
         control.no_store &=
             !(control.must_understand && (*status == 200 || STATUSES.contains(status)));
         // A web server often adds a targeted header to all responses, including those that the application marks.
-        if origin.facts.is_personal {
+        if origin.facts.is_personal
+            || (targeted.is_some()
+                && (origin.facts.is_per_user || has_credential_header(settings, origin.headers)))
+        {
             control.restrict(&standard);
         }
         let is_public = control.public || control.s_maxage_ms.is_some();

@@ -209,7 +209,10 @@ impl Fetch {
     /// The status if the member's response is passed on.
     pub(super) fn status(&self) -> Status {
         let (result, forwarded) = match &self.stored {
-            Some(entry) if entry.result_at(self.sent_ms) == CacheResult::Hit => {
+            Some(entry)
+                if entry.result_at(self.sent_ms) == CacheResult::Hit
+                    && !self.facts.suspects(entry, self.sent_ms) =>
+            {
                 (CacheResult::Expired, Forwarded::Request)
             }
             Some(_) => (CacheResult::Expired, Forwarded::Stale),
@@ -361,22 +364,27 @@ impl Fetch {
     }
 
     /// After a 206 or 304 for the client's own range or validators: fetches the whole response if it can be stored.
+    /// Otherwise returns the `detail` for `Cache-Status`.
     pub(super) fn complete_in_background(
         mut self: Box<Self>,
         cx: &Context<'_>,
         head: &ResponseHead,
-    ) {
+    ) -> Option<&'static str> {
         let now_ms = cx.now_ms();
-        if !self.may_store() || self.store.hints.is_uncacheable(self.hint_id(), now_ms) {
-            return;
+        let fits = head.status == 304
+            || total_length(head).is_some_and(|length| length <= self.max_object_bytes() as u64);
+        let detail = match self.admit(&as_whole(head), now_ms) {
+            Ok(_) if self.has_enough_uses == Some(false) => Some("min-uses"),
+            Ok(_) => (!fits).then_some("too-large"),
+            Err(detail) => Some(detail),
+        };
+        if self.may_store() && !self.store.hints.is_uncacheable(self.hint_id(), now_ms) {
+            match detail {
+                None => self.run_in_background(cx),
+                Some(_) => self.give_up(now_ms),
+            }
         }
-        let fits =
-            total_length(head).is_some_and(|length| length <= self.max_object_bytes() as u64);
-        if (fits || head.status == 304) && self.admit(&as_whole(head), now_ms).is_ok() {
-            self.run_in_background(cx);
-        } else {
-            self.give_up(now_ms);
-        }
+        detail
     }
 
     /// Fetches and stores the response in a task, unless another request is fetching it.

@@ -26,7 +26,7 @@ use super::fetch::Fetch;
 use super::partition::Charge;
 use super::stream::Stream;
 
-/// How often a fill checks that somebody reads it. This ends responses that trickle in forever.
+/// How often a fill checks that a client reads it. This ends responses that trickle in forever.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long one reader of a body that does not fit may keep the others waiting.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -40,8 +40,8 @@ pub(super) async fn resolve(
         if let Some(entry) = fetch.stored.clone() {
             let is_accepted = fetch.facts.accepts(&entry, now_ms);
             let refreshes = !is_accepted && fetch.may_refresh(&entry, now_ms);
-            let is_fallback =
-                matches!(landing, Landing::Failed) && fetch.facts.accepts_on_error(&entry, now_ms);
+            let is_fallback = matches!(landing, Landing::Failed | Landing::TimedOut)
+                && fetch.facts.accepts_on_error(&entry, now_ms);
             if is_accepted || refreshes || is_fallback {
                 let status =
                     Status { is_collapsed: wait_count > 0, ..Status::new(entry.result_at(now_ms)) };
@@ -66,6 +66,14 @@ pub(super) async fn resolve(
         if !may_wait || limit.is_zero() || !fetch.may_collapse(now_ms) {
             break;
         }
+        if wait_count == 0
+            && fetch.stored.as_ref().is_some_and(|it| fetch.facts.suspects(it, now_ms))
+        {
+            // As a follower, this request still gets its fresh response if the member hangs.
+            let mut check = fetch.with_key(fetch.key.clone());
+            check.look_up();
+            check.run_in_background(cx);
+        }
         let waiter = match fetch.join() {
             Joined::Leader => continue,
             Joined::Alone => break,
@@ -82,7 +90,13 @@ pub(super) async fn resolve(
             }
             Ok(landing) => landing,
             Err(_) => {
-                fetch.stop_collapsing(cx.now_ms());
+                if !fetch
+                    .stored
+                    .as_ref()
+                    .is_some_and(|it| fetch.facts.accepts_on_error(it, cx.now_ms()))
+                {
+                    fetch.stop_collapsing(cx.now_ms());
+                }
                 Landing::TimedOut
             }
         };
@@ -103,10 +117,11 @@ pub(super) async fn receive(
     let (code, now_ms) = (response.head.status, cx.now_ms());
     let member_status = cx.failure().is_none().then_some(code);
     let mut status = Status { member_status, ..fetch.status() };
-    if fetch::is_error(code)
-        && let Some(entry) =
-            fetch.stored.clone().filter(|it| fetch.facts.accepts_on_error(it, now_ms))
-    {
+    let is_fallback = |entry: &Arc<Entry>| match code {
+        429 => fetch.facts.suspects(entry, now_ms),
+        _ => fetch::is_error(code) && fetch.facts.accepts_on_error(entry, now_ms),
+    };
+    if let Some(entry) = fetch.stored.clone().filter(is_fallback) {
         fetch.fail(now_ms);
         let status = Status { result: CacheResult::Stale, ..status };
         if let Some(stale) = serve(state, cx, &fetch, &entry, status).await {
@@ -138,7 +153,7 @@ pub(super) async fn receive(
     if member_status.is_none() {
         fetch.fail(now_ms);
     } else if code == 206 || code == 304 {
-        fetch.complete_in_background(cx, &response.head);
+        status.detail = fetch.complete_in_background(cx, &response.head);
     } else {
         let range = 0..response.body.length().unwrap_or(u64::MAX);
         match fetch.start_fill(response, now_ms) {

@@ -63,8 +63,13 @@ impl Purge {
             host.is_empty() || url.host.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(host))
         };
         let is_same = |url: &Url| decode(&entry.query.of_client(&url.target)) == target;
+        // A changed query cannot be compared with a prefix, so any query on the same path matches.
+        let is_below = |prefix: &Url| {
+            target.starts_with(&prefix.decoded)
+                || (entry.query.changes_queries() && path_of(&prefix.decoded) == path_of(&target))
+        };
         self.urls.get(path_of(&target)).into_iter().flatten().filter(is_on_host).any(is_same)
-            || self.prefixes.iter().filter(is_on_host).any(|it| target.starts_with(&it.decoded))
+            || self.prefixes.iter().filter(is_on_host).any(is_below)
     }
 
     fn matches_tag(&self, entry: &Entry) -> bool {

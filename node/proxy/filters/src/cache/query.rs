@@ -35,13 +35,17 @@ impl QueryRules {
     }
 
     /// Removes the parameters that are not allowed, so that a client cannot use them to change a shared response.
-    pub(super) fn remove_unlisted(&self, target: &mut Vec<u8>) {
+    pub(super) fn without_unlisted(&self, target: &[u8]) -> Vec<u8> {
         let keeps = |pair: &[u8]| self.allows(pair) || is_ignored(pair, &self.ignored);
-        *target = rebuild(target, keeps, false).into_owned();
+        rebuild(target, keeps, false).into_owned()
+    }
+
+    pub(super) fn changes_queries(&self) -> bool {
+        self.is_sorted || !self.ignored.is_empty()
     }
 
     fn keyed<'a>(&self, target: &'a [u8], keeps: impl Fn(&[u8]) -> bool) -> Cow<'a, [u8]> {
-        if self.ignored.is_empty() && !self.is_sorted {
+        if !self.changes_queries() {
             return target.into();
         }
         rebuild(target, |pair| keeps(pair) && !is_ignored(pair, &self.ignored), self.is_sorted)

@@ -5,7 +5,7 @@
 use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::flight::{Joined, Landing};
 use super::key::Key;
 use super::respond::content_range;
 use super::store::Lookup;
-use crate::Fetcher;
+use crate::{Fetcher, MemberId};
 
 /// How many requests it may take to find a member that has the stored version.
 const REQUEST_MAX_COUNT: usize = 4;
@@ -43,6 +43,9 @@ pub(super) struct Ranges {
     fetcher: Rc<dyn Fetcher>,
     /// Whether the last slice could be stored. If not, reading ahead would fetch everything twice.
     is_storing: Cell<bool>,
+    /// The member that this download depends on.
+    member: Cell<Option<MemberId>>,
+    is_member_failing: Cell<bool>,
 }
 
 impl Ranges {
@@ -51,6 +54,8 @@ impl Ranges {
             parent: fetch.with_key(fetch.key.clone()),
             entry: Arc::clone(entry),
             fetcher,
+            member: Cell::default(),
+            is_member_failing: Cell::default(),
             is_storing: Cell::new(true),
         }
     }
@@ -100,6 +105,11 @@ impl Ranges {
         let bounds =
             if self.slices().is_some() { self.bounds(wanted.start) } else { wanted.clone() };
         let within = wanted.start - bounds.start..wanted.end.min(bounds.end) - bounds.start;
+        if self.member.get().is_none() {
+            // A download may stay with a draining member, but must not start there.
+            let known = self.known_member().and_then(|it| *it);
+            self.depend_on(known.filter(|it| is_urgent || self.fetcher.takes_new(*it)));
+        }
         let mut fetch = None;
         // A slice that is stored but cannot be read in time is not stored again.
         if self.stored(wanted.start).is_none() {
@@ -129,11 +139,11 @@ impl Ranges {
     async fn request(&self, range: &Range<u64>) -> Result<Response, Unavailable> {
         let mut head = self.parent.unconditional_request();
         head.headers.append("Range", format!("bytes={}-{}", range.start, range.end - 1));
-        let known =
-            || self.slices().map(|it| it.member.lock().unwrap_or_else(PoisonError::into_inner));
-        let (mut preferred, mut why) = (known().and_then(|it| *it), Unavailable::Failed);
+        // After an error, every second attempt goes wherever the pool sends it.
+        let mut preferred = self.member.get().filter(|_| !self.is_member_failing.take());
         for _ in 0..REQUEST_MAX_COUNT {
-            let fetched = self.fetcher.fetch(head.clone(), preferred.take()).await;
+            let asked = preferred.take();
+            let fetched = self.fetcher.fetch(head.clone(), asked).await;
             let (response, member) = fetched.map_err(|_| Unavailable::Failed)?;
             let headers = &response.head.headers;
             let is_expected = match response.head.status {
@@ -142,19 +152,30 @@ impl Ranges {
                     headers.get_str("content-range") == Some(&content_range(range, self.length()))
                 }
                 404 | 410 | 416 => false,
-                status if fetch::is_error(status) => continue,
+                status if fetch::is_error(status) || status == 429 => {
+                    self.is_member_failing.set(asked.is_some() && asked == member);
+                    return Err(Unavailable::Failed);
+                }
                 status => return Err(Unavailable::Refused(status)),
             };
             if is_expected && self.entry.is_same_version(headers) {
-                known().into_iter().for_each(|mut known| *known = member);
+                self.known_member().into_iter().for_each(|mut known| *known = member);
+                self.depend_on(member);
                 return Ok(response);
             }
-            why = Unavailable::Changed;
         }
-        if why == Unavailable::Changed {
-            self.forget();
+        self.forget();
+        Err(Unavailable::Changed)
+    }
+
+    fn known_member(&self) -> Option<MutexGuard<'_, Option<MemberId>>> {
+        self.slices().map(|it| it.member.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn depend_on(&self, member: Option<MemberId>) {
+        if let Some(id) = member.filter(|_| self.member.replace(member) != member) {
+            self.fetcher.hold(id);
         }
-        Err(why)
     }
 
     /// Removes the stored response, because it cannot be completed.

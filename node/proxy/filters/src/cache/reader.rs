@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use ballast_http::{Body, BodyError, BodyEvent, BodySource};
 use bytes::Bytes;
@@ -22,6 +23,8 @@ use super::store::CacheStore;
 
 /// How many attempts in a row may produce no data.
 const ATTEMPT_MAX_COUNT: usize = 4;
+/// The pauses between requests for a part that a running download needs, in ms. They outlast a restart or a rate limit.
+const RETRY_PAUSES_MS: [u64; 10] = [0, 100, 200, 400, 800, 1_500, 3_000, 4_000, 5_000, 5_000];
 /// How many slices are looked up before a response starts.
 const CHECKED_MAX_COUNT: usize = 4_096;
 
@@ -74,7 +77,7 @@ pub(super) async fn open(
     }
     let rest = stream::try_unfold(reader, async |mut reader| match reader.range.is_empty() {
         true => Ok(None),
-        false => Ok(Some((reader.next().await?, reader))),
+        false => Ok(Some((reader.next_with_retries().await?, reader))),
     });
     let chunks = Chunks(stream::iter([Ok(first)]).chain(rest).boxed_local());
     Ok((Body::new(chunks, Some(length)), is_partial))
@@ -113,6 +116,16 @@ impl Reader {
             Err(why) => return Err(why),
         }
         Ok(())
+    }
+
+    async fn next_with_retries(&mut self) -> Result<Bytes, Unavailable> {
+        let mut pauses = RETRY_PAUSES_MS.into_iter().map(Duration::from_millis);
+        loop {
+            match (self.next().await, pauses.next()) {
+                (Err(Unavailable::Failed), Some(pause)) => tokio::time::sleep(pause).await,
+                (result, _) => return result,
+            }
+        }
     }
 
     async fn next(&mut self) -> Result<Bytes, Unavailable> {

@@ -137,9 +137,12 @@ impl RequestFacts {
 
     /// Whether `entry` can be served in place of an error. A purge that is only suspected does not prevent that.
     pub(super) fn accepts_on_error(&self, entry: &Entry, now_ms: u64) -> bool {
-        entry.is_usable_on_error(now_ms)
-            || (entry.fetched_ms < self.trusted_since_ms
-                && entry.result_at(now_ms) == CacheResult::Hit)
+        entry.is_usable_on_error(now_ms) || self.suspects(entry, now_ms)
+    }
+
+    /// Whether `entry` is fresh, but may have been purged without this node's knowledge.
+    pub(super) fn suspects(&self, entry: &Entry, now_ms: u64) -> bool {
+        entry.fetched_ms < self.trusted_since_ms && entry.result_at(now_ms) == CacheResult::Hit
     }
 
     fn accepts_within(&self, entry: &Entry, stale_ms: u64, now_ms: u64) -> bool {
@@ -156,7 +159,7 @@ impl RequestFacts {
     }
 }
 
-fn has_credential_header(settings: &Settings, headers: &Headers) -> bool {
+pub(super) fn has_credential_header(settings: &Settings, headers: &Headers) -> bool {
     headers.iter().any(|(name, _)| {
         let has = |word: &&str| {
             name.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))

@@ -9,9 +9,10 @@ use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
-use ballast_balance::{CookieCodec, MemberKey};
+use ballast_balance::{CookieCodec, InFlight, MemberKey, MemberState};
 use ballast_filters::{FetchError, Fetched, Fetcher, Host, MemberId, Need, Reservation, Upstream};
 use ballast_http::{
     Body, BodyError, BodyEvent, BodySource, Bytes, Headers, RequestHead, Response, ResponseHead,
@@ -79,9 +80,29 @@ struct PoolFetcher {
     pool: Rc<WorkerPool>,
     cgi: Option<Rc<CgiContext>>,
     timeout_ms: u64,
+    held: Cell<Option<InFlight>>,
+}
+
+impl PoolFetcher {
+    fn state_of(&self, id: MemberId) -> Option<Arc<MemberState>> {
+        self.pool.with_pool(|pool| {
+            Some(Arc::clone(&pool.members().iter().find(|it| it.key().to_bytes() == id)?.state))
+        })
+    }
 }
 
 impl Fetcher for PoolFetcher {
+    fn takes_new(&self, member: MemberId) -> bool {
+        self.state_of(member).is_some_and(|state| state.admin.takes_new())
+    }
+
+    fn hold(&self, member: MemberId) {
+        self.held.set(
+            self.state_of(member)
+                .map(|state| state.traffic.hold(self.session.worker.context.index)),
+        );
+    }
+
     fn fetch(
         &self,
         head: RequestHead,
@@ -115,6 +136,7 @@ impl Host for WorkerHost<'_> {
             session,
             pool,
             cgi: self.cgi.clone(),
+            held: Cell::default(),
             timeout_ms: self.response_ms,
         }))
     }

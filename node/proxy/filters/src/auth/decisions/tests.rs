@@ -51,7 +51,10 @@ async fn a_decision_is_reused_with_its_identity_until_it_expires() {
         let site = Site::new(json!({"cache": {}}));
         let groups = [("remote-groups", "a"), ("Remote-Groups", "b")];
         site.decides(200, [[NAMED, ("Cache-Control", directive)], groups].concat());
-        assert!(site.asks(get("/", &[ANN, ("X-Request-Id", "1")])).await);
+        assert!(
+            site.asks(get("/", &[ANN, ("X-Request-Id", "1"), ("Via", "1.1 a"), ("CDN-Loop", "a")]))
+                .await
+        );
         site.decides(401, vec![]);
         site.host.now_ms.update(|now| now + lifetime_ms - 1);
         assert!(!site.asks(get("/", &[ANN, ("X-Request-Id", "2"), ("Remote-User", "root")])).await);

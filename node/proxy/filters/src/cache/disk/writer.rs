@@ -23,7 +23,7 @@ const SEGMENT_COUNT: u64 = 64;
 /// The cache leaves 5% of its file system free, but no more than this. The node's other files may need the space.
 const FREE_MAX_BYTES: u64 = 1 << 30;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// How long queued entries are still written after the disk has been told to close.
+/// How long queued entries are still written after [`Disk::close`].
 const CLOSING_LIMIT: Duration = Duration::from_millis(500);
 
 pub(super) struct Writer<'a> {

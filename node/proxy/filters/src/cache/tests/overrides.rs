@@ -52,17 +52,18 @@ async fn requests_with_credentials_neither_store_nor_get_overridden_responses() 
 #[tokio::test]
 async fn targeted_headers_take_precedence() {
     for name in ["CDN-Cache-Control", "Surrogate-Control"] {
-        for (targeted, standard, cookie, expected) in [
+        for (targeted, standard, credential, expected) in [
             ("private", "", "", "miss"),
             ("no-store", "max-age=60", "", "miss"),
             ("max-age=5", "max-age=60", "", "expired"),
             ("max-age=60", "no-store", "", "hit"),
-            ("max-age=60", "private", "id=1", "miss"),
+            ("max-age=60", "private", "Cookie", "miss"),
+            ("max-age=60", "private", "X-Api-Key", "miss"),
             ("content=\"ESI/1.0\"", "private", "", "miss"),
         ] {
             let site = Site::new(json!({"default_ttl": [{"statuses": ["200"], "ttl_s": 60}]}));
             site.serves(200, &[(name, targeted), ("Cache-Control", standard)]);
-            site.get("/", &[("Cookie", cookie)][..cookie.len().min(1)]).await;
+            site.get("/", &[(credential, "id=1")]).await;
             site.advance_s(10);
             assert_eq!(site.result("/", &[]).await, expected, "{name}: {targeted}");
         }
@@ -102,4 +103,10 @@ async fn only_listed_parameters_count_and_reach_the_member() {
         assert_eq!(site.result(target, &[]).await, expected, "{target}");
     }
     assert_eq!(site.purge(json!({"urls": ["/?id=1&z&f[a]=2"]})), 1);
+    assert_eq!(site.purge(json!({"prefixes": ["/?x"]})), 3);
+
+    let cx = site.host.context(get("/?id=3&x=2", &[]));
+    let mut chain = FilterSet::chain([&site.filters].into_iter(), &cx.destination).unwrap();
+    chain.request(&cx, &mut get("/index.php?id=3", &[]).into()).await;
+    assert_eq!(chain.select_upstream(&cx).parameters, [("REQUEST_URI", b"/?id=3".to_vec())]);
 }

@@ -182,14 +182,24 @@ async fn a_soft_purge_keeps_the_response_for_stale_use() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_lease_older_responses_are_served_only_if_members_fail() {
-    let site = Site::new(json!({}));
-    site.get("/", &[]).await;
-    site.services.cache.lease().abandon(0);
-    site.advance_s(6);
-    assert_eq!([site.result("/", &[]).await, site.result("/", &[]).await], ["expired", "hit"]);
-    site.advance_s(6);
-    site.serves(503, &[]);
-    assert_eq!(site.get("/", &[]).await.body, "2");
+    local(async {
+        let site = Site::new(json!({}));
+        site.get("/", &[]).await;
+        site.services.cache.lease().abandon(0);
+        site.advance_s(6);
+        assert_eq!([site.get("/", &[]).await.body, site.get("/", &[]).await.body], ["2", "2"]);
+        site.advance_s(6);
+        for status in [503, 429] {
+            site.serves(status, &[]);
+            assert_eq!(site.get("/", &[]).await.body, "2");
+        }
+        site.serves(200, &[FRESH]);
+        let stored = site.get("/", &[]).await.body;
+        site.advance_s(6);
+        let _hanging = site.serves_gated(200, &[FRESH]);
+        assert_eq!(site.get("/", &[]).await.body, stored);
+    })
+    .await;
 }

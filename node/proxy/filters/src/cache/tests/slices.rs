@@ -66,3 +66,23 @@ async fn the_response_is_forwarded_if_the_member_ignores_ranges() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_download_outlasts_a_short_outage_of_its_member() {
+    local(async {
+        for status in [429, 503] {
+            let site = site();
+            let (begun, _) = site.host.run(&site.filters, get("/", &[])).await;
+            site.serves(status, &[]);
+            let mut download = Box::pin(read(begun.body));
+            assert!(
+                tokio::time::timeout(std::time::Duration::from_secs(10), &mut download)
+                    .await
+                    .is_err()
+            );
+            site.serves_file(1, LENGTH);
+            assert_eq!(download.await.unwrap(), file("/", 1, LENGTH).as_bytes());
+        }
+    })
+    .await;
+}

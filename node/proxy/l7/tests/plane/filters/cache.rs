@@ -239,3 +239,33 @@ async fn a_response_is_stored_although_an_error_page_replaces_it() {
     soon(async { while !is_hit(&client.get("/").await) {} }).await;
     assert_eq!(origin.connections(), 1);
 }
+
+#[tokio::test]
+async fn a_sliced_download_counts_as_in_flight_between_its_requests() {
+    const LENGTH: usize = 64 << 20;
+    let origin = Origin::answering(|request| {
+        let (first, last) = request.field("range").unwrap()[6..].split_once('-').unwrap();
+        let (first, last): (usize, usize) = (first.parse().unwrap(), last.parse().unwrap_or(9));
+        let headers =
+            format!("{FRESH}ETag: \"1\"\r\nContent-Range: bytes {first}-{last}/{LENGTH}\r\n");
+        response(206, &headers, &"x".repeat(last + 1 - first))
+    })
+    .await;
+    let site = site_with(&origin, json!({"cache": {"max_sliced_bytes": LENGTH}})).await;
+    let member = site.plane.pools().borrow()["origin"].members()[0].state.clone();
+    let mut client = site.connect().await;
+    client.send(get("/", "Range: bytes=0-\r\n")).await;
+    client.head().await.unwrap();
+    for _ in 0..50 {
+        let other = site.connect().await.ask(&get("/", "Range: bytes=1000000-1000001\r\n")).await;
+        assert_eq!(other.text(), "xx");
+        assert!(member.traffic.in_flight() > 0);
+    }
+    drop(client);
+    soon(async {
+        while member.traffic.in_flight() > 0 {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}

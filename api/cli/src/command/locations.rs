@@ -29,7 +29,7 @@ pub(super) async fn run(
             run.each(OnFailure::Stop, async |_, it| command.clone().run(it).await).await;
             if run.outcomes.values().any(|it| it.failure.is_some()) {
                 note(
-                    "locations do not pass purges on: purge the skipped ones now with --context, and the failed one when it is back",
+                    "locations do not pass purges on: purge any skipped one now with --context, and an unreachable one when it is back",
                 );
             }
         }
@@ -129,7 +129,12 @@ impl Run<'_> {
                 }
                 step(position, context).await
             };
-            if !self.record(position, result.await) && on_failure == OnFailure::Stop {
+            let result = result.await;
+            // That location has accepted the purge, and its missing node will catch up.
+            let is_accepted = result
+                .as_ref()
+                .is_err_and(|it| it.document()["error"]["code"] == "purge_incomplete");
+            if !self.record(position, result) && on_failure == OnFailure::Stop && !is_accepted {
                 break;
             }
         }

@@ -68,7 +68,7 @@ impl Feature for Cache {
         if let Some(queue) = self.queue.clone() {
             let forward = peers::forward(Arc::clone(&self.node), app.store.clone(), queue);
             tasks.spawn("cache purge forwarding", |stop| async move {
-                stop.run_until_cancelled(forward).await.unwrap_or(())
+                stop.run_until_cancelled(forward).await;
             });
         }
     }

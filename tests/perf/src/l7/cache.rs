@@ -132,7 +132,10 @@ impl Row {
             match origin.request_count() - before {
                 0 => return Ok(()),
                 count => {
-                    eprintln!("filling {}, pass {pass}: {count} requests to the origin", cache.name)
+                    eprintln!(
+                        "filling {}, pass {pass}: {count} requests to the origin",
+                        cache.name
+                    );
                 }
             }
         }

@@ -136,7 +136,7 @@ impl Responses {
             for challenge in &order.challenges {
                 match order.kind {
                     ChallengeType::Dns01 if config.serves_dns_challenge(&challenge.name) => {
-                        records.insert(&record(challenge))
+                        records.insert(&record(challenge));
                     }
                     ChallengeType::Dns01 => is_complete = false,
                     _ if !is_own && !is_shared(&challenge.name) => is_complete = false,

@@ -54,6 +54,8 @@ pub(super) struct Fetch {
     /// `None` until the request has been counted toward `min_uses`.
     has_enough_uses: Option<bool>,
     flight: Option<Flight>,
+    /// The version of a flight whose response was purged. Its followers start a new one together.
+    pub(super) purged_flight: Option<Version>,
     version: Version,
     sent_ms: u64,
     /// Whether the request carries the validators of `stored`.
@@ -89,6 +91,7 @@ impl Fetch {
             id: 0,
             has_enough_uses: None,
             flight: None,
+            purged_flight: None,
             version: Version::default(),
             sent_ms: 0,
             is_revalidating: false,
@@ -162,8 +165,7 @@ impl Fetch {
 
     pub(super) fn join(&mut self) -> Joined {
         let flights = self.store.flights(&self.key);
-        // A request that arrives after a purge must not read a response that was requested before it.
-        let id = self.store.hash((self.id, self.version));
+        let id = self.store.hash((self.id, self.purged_flight));
         if !self.may_store() {
             return flights.follow(id).map_or(Joined::Alone, Joined::Follower);
         }
@@ -179,7 +181,7 @@ impl Fetch {
     /// Lets the followers read the response.
     pub(super) fn share(&self, stream: &Arc<Stream>) {
         if let Some(flight) = &self.flight {
-            flight.share(stream);
+            flight.share(stream, self.version);
         }
     }
 

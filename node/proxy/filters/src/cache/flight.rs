@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
+use super::store::Version;
 use super::stream::Stream;
 
 /// How a wait ended.
 #[derive(Clone)]
 pub(super) enum Landing {
     /// The response is being stored, and its body can be read while it arrives.
-    Streaming(Arc<Stream>),
+    Streaming(Arc<Stream>, Version),
     /// The response was stored, was uncacheable, or the leader left.
     Retry,
     /// The leader got an error.
@@ -62,8 +63,8 @@ pub(super) struct Flight {
 }
 
 impl Flight {
-    pub(super) fn share(&self, stream: &Arc<Stream>) {
-        self.sender.send_replace(Landing::Streaming(Arc::clone(stream)));
+    pub(super) fn share(&self, stream: &Arc<Stream>, version: Version) {
+        self.sender.send_replace(Landing::Streaming(Arc::clone(stream), version));
     }
 
     pub(super) fn fail(self) {

@@ -177,6 +177,12 @@ pub(super) fn url_of(key: &[u8]) -> (&[u8], &[u8]) {
     (parts.next().unwrap_or_default(), host)
 }
 
+/// The content ID in the key of a slice.
+pub(super) fn content_id_of(slice_key: &[u8]) -> Option<u64> {
+    let (rest, _index) = slice_key.split_last_chunk::<8>()?;
+    rest.last_chunk().copied().map(u64::from_be_bytes)
+}
+
 /// The part of a key that is the same in every process.
 pub(super) fn portable(key: &[u8]) -> &[u8] {
     key.get(PREFIX_BYTES..).unwrap_or_default()

@@ -81,7 +81,18 @@ pub(super) async fn resolve(
         };
         wait_count += 1;
         landing = match timeout_at(deadline, waiter.wait()).await {
-            Ok(Landing::Streaming(stream)) => {
+            Ok(Landing::Streaming(stream, version))
+                if !fetch.store.is_current(
+                    version,
+                    &fetch.partition,
+                    &fetch.key,
+                    &stream.entry,
+                ) =>
+            {
+                fetch.purged_flight = Some(version);
+                Landing::Retry
+            }
+            Ok(Landing::Streaming(stream, _)) => {
                 if let Some(response) = follow(state, &fetch, &stream, cx.now_ms()) {
                     return Flow::Respond(response);
                 }

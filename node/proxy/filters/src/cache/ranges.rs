@@ -19,7 +19,7 @@ use super::fill::Fill;
 use super::flight::{Joined, Landing};
 use super::key::Key;
 use super::respond::content_range;
-use super::store::Lookup;
+use super::store::{Download, Lookup};
 use crate::{Fetcher, MemberId};
 
 /// How many requests it may take to find a member that has the stored version.
@@ -46,6 +46,7 @@ pub(super) struct Ranges {
     /// The member that this download depends on.
     member: Cell<Option<MemberId>>,
     is_member_failing: Cell<bool>,
+    _download: Option<Download>,
 }
 
 impl Ranges {
@@ -54,6 +55,12 @@ impl Ranges {
             parent: fetch.with_key(fetch.key.clone()),
             entry: Arc::clone(entry),
             fetcher,
+            _download: match &entry.content {
+                Content::Sliced(slices) => {
+                    Some(Download::begin(&fetch.store, &fetch.key, slices.id))
+                }
+                _ => None,
+            },
             member: Cell::default(),
             is_member_failing: Cell::default(),
             is_storing: Cell::new(true),
@@ -90,7 +97,7 @@ impl Ranges {
             let ranges = Rc::clone(self);
             // If this fails, the client's own request for the slice tries again.
             self.fetcher.spawn(Box::pin(async move {
-                drop(ranges.fetch(offset..offset + 1, false).await)
+                drop(ranges.fetch(offset..offset + 1, false).await);
             }));
         }
     }
@@ -198,7 +205,7 @@ async fn follow(fetch: &mut Fetch, range: &Range<u64>) -> Option<Body> {
     fetch.look_up();
     let limit = Duration::from_millis(fetch.settings.cache.collapse_timeout_ms.into());
     if let Joined::Follower(waiter) = fetch.join()
-        && let Ok(Landing::Streaming(stream)) = timeout(limit, waiter.wait()).await
+        && let Ok(Landing::Streaming(stream, _)) = timeout(limit, waiter.wait()).await
     {
         return stream.read(range.clone());
     }

@@ -27,7 +27,11 @@ use super::quota::Quota;
 use super::request::RequestFacts;
 use super::vary::Vary;
 
+mod downloads;
 mod evict;
+
+pub(super) use downloads::Download;
+use downloads::Downloads;
 
 const SHARD_COUNT: usize = 64;
 /// Invalidation counters per shard. URLs that share one can only prevent each other's concurrent fills.
@@ -64,6 +68,7 @@ struct Shard {
     table: RwLock<Table>,
     generations: [AtomicU32; GENERATION_COUNT],
     flights: Arc<Flights>,
+    downloads: Downloads,
 }
 
 #[derive(Default)]
@@ -141,6 +146,7 @@ impl CacheStore {
             table: RwLock::default(),
             generations: [const { AtomicU32::new(0) }; GENERATION_COUNT],
             flights: Arc::default(),
+            downloads: Downloads::default(),
         };
         Self {
             max_bytes,
@@ -292,6 +298,18 @@ impl CacheStore {
         Version { purge_count: partition.purge_count(), generation }
     }
 
+    /// Whether no purge or invalidation since `version` has matched `entry`.
+    pub(super) fn is_current(
+        &self,
+        version: Version,
+        partition: &Partition,
+        key: &Key,
+        entry: &Entry,
+    ) -> bool {
+        self.generation(key).load(SeqCst) == version.generation
+            && !partition.was_purged(version.purge_count, &key.bytes, entry)
+    }
+
     /// Stores `entry` in place of the responses that match `request`, unless it was purged or invalidated since
     /// `version`. An entry that `refreshes` another is stored only if that one still is.
     pub(super) fn insert(
@@ -304,9 +322,7 @@ impl CacheStore {
     ) {
         let mut table = self.shard(key).write();
         // A purge announces itself before it locks the shard. So it is either seen here, or finds the entry later.
-        if self.generation(key).load(SeqCst) != version.generation
-            || charge.partition.was_purged(version.purge_count, &key.bytes, &entry)
-        {
+        if !self.is_current(version, &charge.partition, key, &entry) {
             return;
         }
         if let Some(old) = refreshes {
@@ -460,6 +476,9 @@ impl Shard {
 
     /// Removes the matching responses whose keys start with `prefix`, and returns their number.
     fn remove_where(&self, prefix: &[u8], matches: impl Fn(&[u8], &Entry) -> bool) -> u64 {
+        let matches = |key: &[u8], entry: &Entry| {
+            matches(key, entry) && !(entry.is_slice() && self.downloads.defers_removal(key))
+        };
         self.visit(prefix, &matches, |key| {
             let removed = self.write().remove(key, |entry| matches(key, entry));
             removed.iter().filter(|it| !it.entry.is_slice()).count() as u64

@@ -72,7 +72,7 @@ impl Download {
                 }
             }
             (Some(page), _) => {
-                self.partial = Some(Digests { total: page.total, ..Digests::default() })
+                self.partial = Some(Digests { total: page.total, ..Digests::default() });
             }
         }
         Ok(())

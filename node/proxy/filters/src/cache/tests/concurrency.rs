@@ -167,6 +167,9 @@ async fn a_request_after_a_purge_does_not_read_a_body_from_before_it() {
         let site = Site::new(json!({}));
         let _member = site.streams(None);
         let _first = site.host.run(&site.filters, get("/", &[])).await;
+        site.purge(json!({"tags": ["unrelated"]}));
+        let _second = site.host.run(&site.filters, get("/", &[])).await;
+        assert_eq!(site.sent_count(), 1);
         site.purge(json!({"all": true}));
         assert_eq!(site.get("/", &[]).await.body, "later");
     })

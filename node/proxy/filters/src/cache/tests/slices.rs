@@ -86,3 +86,20 @@ async fn a_download_outlasts_a_short_outage_of_its_member() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_running_download_keeps_its_version_through_a_purge() {
+    local(async {
+        let site = site();
+        site.get("/", &[]).await;
+        let (used_bytes, (begun, _)) =
+            (site.stats().used_bytes, site.host.run(&site.filters, get("/", &[])).await);
+        site.serves_file(2, LENGTH);
+        site.purge(json!({"urls": ["/"]}));
+        assert_eq!(site.get("/", &[]).await.body, file("/", 2, LENGTH));
+        assert_eq!(read(begun.body).await.unwrap(), file("/", 1, LENGTH).as_bytes());
+        settle().await;
+        assert_eq!(site.stats().used_bytes, used_bytes);
+    })
+    .await;
+}

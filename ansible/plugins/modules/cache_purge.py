@@ -41,7 +41,7 @@ options:
     type: bool
     default: false
   soft:
-    description: Marks the responses as expired instead of removing them, so that they can be revalidated or served stale.
+    description: Expires the responses instead of removing them, so that they can be revalidated or served stale.
     type: bool
     default: false
 attributes:

@@ -48,7 +48,6 @@ pub(crate) struct Explain {
 #[derive(Debug, Args)]
 pub(crate) struct Site {
     /// Name of the location
-    #[arg(value_name = "LOCATION")]
     site: String,
     /// Wait until every live node has applied the change
     #[arg(long)]

@@ -133,7 +133,7 @@ fn row(actions: Actions, action: IncidentAction) -> AnyView {
 
 fn state_text(action: ActionType) -> &'static str {
     match action {
-        ActionType::Block => tr!("Blocked"),
+        ActionType::Block => tr!("Added temporarily"),
         ActionType::Drain => tr!("Drained"),
         ActionType::Freeze => tr!("Frozen"),
         ActionType::Maintenance => tr!("Maintenance"),

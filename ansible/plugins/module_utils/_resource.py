@@ -40,7 +40,8 @@ def manage(plural: str, options: Arguments, states: list[str], is_provisional: b
 
     # What a module is called with goes to the system's log, with all that it does not know to be secret.
     has_secrets = any(option.get("no_log") for option in options.values())
-    run(act, arguments, no_log=has_secrets)
+    # The URL of a region's source can hold a key.
+    run(act, arguments, no_log=has_secrets or plural == "regions")
 
 
 class Change:

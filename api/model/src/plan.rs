@@ -36,6 +36,7 @@ mod paths;
 mod pools;
 mod priorities;
 mod quic;
+mod regions;
 mod routing;
 mod rules;
 mod scripts;
@@ -256,7 +257,13 @@ fn undeclared<'a>(
 }
 
 fn shown(draft: &AnyDraft) -> Value {
-    let value = serde_json::to_value(draft).unwrap_or_default();
+    let mut value = serde_json::to_value(draft).unwrap_or_default();
+    // A region's loaded networks are not declared.
+    if draft.kind() == Kind::Region
+        && let Some(Value::Object(spec)) = value.pointer_mut("/draft/spec")
+    {
+        spec.remove("loaded");
+    }
     value.get("draft").cloned().unwrap_or_default()
 }
 
@@ -317,6 +324,7 @@ fn draft_warnings(config: &Config, draft: &AnyDraft) -> Vec<Warning> {
             problems.map(|problem| Diagnostic::from(problem).into()).collect()
         }
         AnyDraft::Policy(draft) => unreachable_in_policy(&draft.name, &draft.spec),
+        AnyDraft::Region(draft) => Vec::from_iter(regions::loaded(config, draft)),
         AnyDraft::Monitor(draft) => Vec::from_iter(exposure::monitor(draft)),
         AnyDraft::VirtualServer(draft) => {
             server_warnings(draft).into_iter().chain(exposure::connection_rules(draft)).collect()

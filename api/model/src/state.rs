@@ -262,6 +262,10 @@ impl State {
                 self.change_mesh(change, at_ms).map(|()| Vec::new())
             }
             CommandBody::NoteIssuance { .. } => self.note_issuance(rules, index, command),
+            CommandBody::RefreshRegion { name, revision, cidrs } => self
+                .config
+                .refresh_region(rules, (name, *revision), cidrs, index)
+                .map(|()| Vec::new()),
             CommandBody::RecordMemberChange { pool, pool_uid, .. } => {
                 Ok(self.recorded(&ResourceRef { kind: Kind::Pool, name: pool.clone() }, pool_uid))
             }

@@ -244,7 +244,10 @@ impl Applied {
                         is_operation: command.body.is_operation(),
                     });
                     done.events.push(Event::of(Arc::clone(&change), &command, before, &self.state));
-                    done.changes.push(change);
+                    // Frequent refreshes would push real changes out of the subscribers' buffers.
+                    if !matches!(command.body, ballast_model::CommandBody::RefreshRegion { .. }) {
+                        done.changes.push(change);
+                    }
                 }
                 Some(outcome)
             }

@@ -52,9 +52,12 @@ impl Deadline {
 pub(super) fn table(status: &ClusterStatus) -> Table {
     let mut table = Table::new(&["ACTION", "RESOURCE", "BY", "SINCE", "UNTIL", "REASON"]);
     for action in &status.actions {
-        let network = action.network.map(|it| format!(" {it}")).unwrap_or_default();
+        // A region can be an allow list or a list of proxies, so the API's name "block" would mislead.
+        let text = action
+            .network
+            .map_or_else(|| action.action.as_str().to_owned(), |it| format!("add {it}"));
         table.row(vec![
-            Field::toned(format!("{}{network}", action.action.as_str()), Tone::Between),
+            Field::toned(text, Tone::Between),
             action.resource.to_string().into(),
             action.actor.as_deref().unwrap_or("(configuration)").into(),
             action.since_ms.map(utc).unwrap_or_default().into(),

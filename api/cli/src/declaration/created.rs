@@ -58,6 +58,11 @@ fn hide_secrets(value: &mut Value) {
                 if let Some(url) = it.get_mut("url").filter(|_| name == "webhook") {
                     *url = "(secret)".into();
                 }
+                if name == "url"
+                    && let Some((start, _)) = it.as_str().and_then(|url| url.split_once('?'))
+                {
+                    *it = format!("{start}?(secret)").into();
+                }
                 if is_secret(name) { *it = "(secret)".into() } else { hide_secrets(it) }
             }
         }

@@ -108,7 +108,10 @@ impl Config {
             (Precondition::Absent, Some(revision)) => {
                 Err(Rejection::AlreadyExists { resource, revision })
             }
-            (Precondition::Revision(wanted), found) if found != Some(*wanted) => {
+            (Precondition::Revision(wanted), found)
+                if found != Some(*wanted)
+                    && !self.is_only_refreshed_since(edit.kind, &edit.name, *wanted) =>
+            {
                 Err(Rejection::RevisionMismatch { resource, wanted: *wanted, found })
             }
             (Precondition::Exists, None) => Err(Rejection::NotFound { resource }),

@@ -26,13 +26,6 @@ impl AnyDraft {
     pub fn forget_undeclared_in(&mut self, config: &Config) {
         match (config.pools.get(self.name()), self) {
             (Some(present), Self::Pool(draft)) => draft.spec.remove_states_within(&present.spec),
-            // A rollback keeps the newest list, unless it changes the sources.
-            (_, Self::Region(draft)) => {
-                let present = config.regions.get(&draft.name);
-                if let Some(present) = present.filter(|it| it.spec.sources == draft.spec.sources) {
-                    draft.spec.loaded.clone_from(&present.spec.loaded);
-                }
-            }
             (_, other) => other.forget_undeclared(),
         }
     }

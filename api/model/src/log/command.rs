@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::log_format::{ACME, CONTROL_PLANE, INCIDENT_ACTIONS, MEMBER_STATES_APART};
+use crate::base::log_format::{ACME, CONTROL_PLANE, EDGE, INCIDENT_ACTIONS, MEMBER_STATES_APART};
 use crate::base::resource::{ResourceRef, Sealed};
 use crate::log::acme::IssuanceStep;
 use crate::log::history::{Access, GroupMove, Refusal};
 use crate::log::key_change::{KeyStep, NewKeys, Resealed};
 use crate::spec::incident::ActionChange;
 use crate::spec::node::NodeRole;
+use crate::spec::policy::Cidr;
 use crate::spec::pool::member_states::MemberState;
 use crate::spec::user::Role;
 
@@ -209,6 +210,15 @@ pub enum CommandBody {
         #[serde(default)]
         format: u32,
     },
+    /// Replaces the networks that a region has loaded from its sources. It is not in the history.
+    RefreshRegion {
+        /// The region's name.
+        name: String,
+        /// The revision that the region must still have.
+        revision: u64,
+        /// The new networks.
+        cidrs: Vec<Cidr>,
+    },
     /// Takes a node out for good; its number is never used again and its certificate is refused.
     RemoveNode {
         /// Its name.
@@ -364,6 +374,7 @@ impl CommandBody {
     pub fn since(&self) -> u32 {
         match self {
             Self::MoveNode { .. } => 1,
+            Self::RefreshRegion { .. } => EDGE,
             Self::RecordActionChange { .. } => INCIDENT_ACTIONS,
             Self::NoteIssuance {
                 step: IssuanceStep::Fail { message_key: Some(_), .. }, ..

@@ -96,6 +96,7 @@ impl CommandBody {
             | Self::NoteAuditExport { .. }
             | Self::NoteIssuance { .. }
             | Self::NoteKeyStep { .. }
+            | Self::RefreshRegion { .. }
             | Self::RotateTicketKey { .. }
             | Self::SetNewKeys { .. }
             | Self::UseOnce { .. } => return None,

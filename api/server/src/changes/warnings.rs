@@ -15,6 +15,7 @@ use crate::context::app::App;
 use crate::scope;
 
 pub mod listeners;
+mod locations;
 mod nodes;
 pub(crate) mod sites;
 mod tls;
@@ -52,6 +53,7 @@ pub(crate) fn warnings(app: &App, config: &Config, plan: &Plan) -> Vec<Warning> 
         .collect();
     let is_edited = |kind, name: &str| edited.contains(&(kind, name));
     warnings.extend(tls::of_client_certificates(config, &is_edited));
+    warnings.extend(locations::shared_cookies(config, &is_edited));
     warnings.extend(app.features.iter().flat_map(|it| it.warnings(config, &is_edited)));
     warnings.extend(crate::status::file_roots::warnings(node, config, |kind, name| match kind {
         Kind::Policy => policies.contains(name),
@@ -116,6 +118,7 @@ pub(crate) fn of_write(
     plan.warn(plan::site_warnings(before, after, &is_written));
     plan.warn(sites::without_certificates([before, after], &is_written));
     plan.warn(tls::of_client_certificates(after, &is_written));
+    plan.warn(locations::shared_cookies(after, &is_written));
     plan.warn(app.features.iter().flat_map(|it| it.warnings(after, &is_written)));
     if matches!(kind, Kind::VirtualServer | Kind::Policy | Kind::Site) {
         plan.warn(crate::status::file_roots::warnings(node, after, is_written));

@@ -12,6 +12,7 @@ use axum::http::{HeaderName, HeaderValue, Method};
 use axum::response::Response;
 use ballast_model::limits::{CONFIRM_WITHIN_MAX_MS, CONFIRM_WITHIN_MIN_MS};
 use ballast_model::pem::holds_private_key;
+use ballast_model::spec::policy::RegionSource;
 use ballast_model::{
     AnyDraft, Command, CommandBody, Config, Edit, EditAction, FieldError, Outcome, Problem,
     Rejection, ResourceRef, Scope, Snapshot, State, message,
@@ -414,6 +415,7 @@ fn holds_plain_secret(edit: &Edit) -> bool {
         }
         AnyDraft::Notifier(draft) => draft.spec.has_plaintext(),
         AnyDraft::Policy(draft) => !draft.spec.secrets.is_empty(),
+        AnyDraft::Region(draft) => draft.spec.sources.iter().any(RegionSource::has_plain_query),
         AnyDraft::Site(draft) => !draft.spec.secrets.is_empty(),
         AnyDraft::User(draft) => draft.spec.password.is_some(),
         _ => false,

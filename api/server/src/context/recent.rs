@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ballast_model::{Kind, Message, ResourceRef, Snapshot, message};
+use ballast_model::{AnyResource, Kind, Message, ResourceRef, Snapshot, message};
 use ballast_raft_store::{Change, Store};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -49,13 +49,13 @@ impl Recent {
         let mut changed = BTreeMap::new();
         let kinds = Kind::ALL.iter().filter(|kind| kind.is_declarable());
         for resource in kinds.flat_map(|kind| now.state.config.resources(*kind)) {
-            if resource.revision() > index {
+            if edit_revision(&resource) > index {
                 let named = ResourceRef { kind: resource.kind(), name: resource.name().to_owned() };
                 let change = message!(
                     "api.resource_changed",
                     "{resource} changed (index {index})",
                     resource = Message::from(&named),
-                    index = resource.revision()
+                    index = edit_revision(&resource)
                 );
                 changed.insert(named, change);
             }
@@ -95,11 +95,20 @@ impl Recent {
             changed.retain(|it, _| {
                 let resource = now.state.config.resource(it.kind, &it.name);
                 // Changes come in order: once the last one is known, all before it are.
-                let is_operated = resource.is_some_and(|it| operations.contains(&it.revision()));
+                let is_operated =
+                    resource.is_some_and(|it| operations.contains(&edit_revision(&it)));
                 declared.contains(it) || !is_operated
             });
         }
         Since { changed, is_complete }
+    }
+}
+
+/// The resource's revision, not counting refreshes of a region's sources.
+fn edit_revision(resource: &AnyResource) -> u64 {
+    match resource {
+        AnyResource::Region(region) => region.edit_revision(),
+        other => other.revision(),
     }
 }
 

@@ -11,7 +11,7 @@ use axum::http::{Method, StatusCode, Uri};
 use ballast_api::base::crypto::sha256_hex;
 use ballast_filters::files::Directories;
 use ballast_model::limits::REGION_CIDR_MAX_COUNT;
-use ballast_model::spec::policy::{LoadedNetworks, RegionSource};
+use ballast_model::spec::policy::RegionSource;
 use ballast_model::{Cidr, Message, message};
 use ballastd_outbound::{HttpClient, HttpError};
 use futures_util::future::try_join_all;
@@ -32,7 +32,7 @@ pub(crate) fn digest(sources: &[RegionSource]) -> String {
 pub(crate) async fn load(
     sources: &[RegionSource],
     directories: &Arc<Directories>,
-) -> Result<LoadedNetworks, Message> {
+) -> Result<Vec<Cidr>, Message> {
     let mut lists = Vec::new();
     for source in sources {
         lists.push(async move {
@@ -58,7 +58,29 @@ pub(crate) async fn load(
             max = REGION_CIDR_MAX_COUNT
         ));
     }
-    Ok(LoadedNetworks { sources_digest: digest(sources), cidrs })
+    if covers_most_clients(&cidrs) {
+        return Err(message!(
+            "region.list_has_everything",
+            "the networks cover at least half of all IPv4 addresses, or all public IPv6 addresses; if that is intended, list them in cidrs"
+        ));
+    }
+    Ok(cidrs)
+}
+
+/// The limit is higher for IPv6, because a list of unallocated networks covers nearly all of 2000::/3.
+fn covers_most_clients(sorted: &[Cidr]) -> bool {
+    let public_v6 = Cidr::around([0x2000_u16, 0, 0, 0, 0, 0, 0, 0].into(), 3);
+    let mut disjoint = sorted.to_vec();
+    disjoint.dedup_by(|next, kept| kept.covers(*next));
+    let (mut v4_count, mut v6_count) = (0_u64, 0_u128);
+    for network in disjoint {
+        if network.address().is_ipv4() {
+            v4_count += 1 << (32 - network.prefix_length());
+        } else if public_v6.covers(network) || network.covers(public_v6) {
+            v6_count += 1 << (128 - network.prefix_length().max(3));
+        }
+    }
+    v4_count >= 1 << 31 || v6_count >= 1 << 125
 }
 
 async fn load_one(
@@ -125,6 +147,23 @@ fn interrupted() -> Message {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_list_cannot_cover_everyone_in_pieces() {
+        for (list, expected) in [
+            ("0.0.0.0/0", true),
+            ("0.0.0.0/1 128.0.0.0/1", true),
+            ("0.0.0.0/2 128.0.0.0/2", true),
+            ("::/0", true),
+            ("::/1", true),
+            ("2000::/4 3000::/4", true),
+            ("0.0.0.0/2 0.0.0.0/3 32.0.0.0/3", false),
+            ("224.0.0.0/3 ::/3 3000::/4 8000::/1", false),
+        ] {
+            let cidrs: Vec<Cidr> = list.split(' ').map(|it| it.parse().unwrap()).collect();
+            assert_eq!(covers_most_clients(&cidrs), expected, "{list}");
+        }
+    }
 
     #[test]
     fn a_redirect_never_leads_to_plain_http_on_another_origin() {

@@ -1,7 +1,7 @@
 //! Loads the networks of regions from files and URLs.
 //!
 //! The node that receives a new source loads it, and refuses the change if that fails. Afterward the leader refreshes it.
-//! The list is stored in the region, so it is replicated and backed up, and reaches the planes like any other edit.
+//! The list is stored in the region, so it is replicated and backed up. A refresh is not an edit, and is not in the history.
 //!
 //! Invariant: a stored region with sources always has a complete list from those sources.
 
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use axum::routing::post;
 use axum::{Json, Router};
+use ballast_api::changes::prepare::is_acceptable;
 use ballast_api::context::app::App;
 use ballast_api::context::call::Call;
 use ballast_api::context::feature::{Problems, Selector};
@@ -20,9 +21,10 @@ use ballast_api::{Feature, TaskGroup};
 use ballast_filters::files::Directories;
 use ballast_model::diagnostic::ServingProblem;
 use ballast_model::plan::Warning;
+use ballast_model::spec::policy::LoadedNetworks;
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{
-    AnyDraft, Config, Draft, FieldErrors, Kind, Message, RegionSpec, ResourceRef, Role, Spec,
+    AnyDraft, Cidr, Config, Draft, FieldErrors, Kind, Message, RegionSpec, ResourceRef, Role,
     State, message,
 };
 use ballast_telemetry::Metrics;
@@ -33,6 +35,7 @@ mod country;
 mod fetch;
 mod parse;
 mod refresh;
+mod secrets;
 
 /// The path, below `/peer/v1`, at which the leader returns its [`Results`].
 const PEER_PATH: &str = "region-refreshes";
@@ -59,7 +62,7 @@ impl Regions {
         self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sets `loaded` in a submitted region.
+    /// Sets `loaded` and `secrets_sealed` in a submitted region.
     async fn complete(
         &self,
         call: &Call,
@@ -72,21 +75,33 @@ impl Regions {
             return Ok(());
         }
         let stored = config.regions.get(&draft.name).filter(|it| call.scope().sees(&it.labels));
-        let stored = stored.map(|it| &it.spec).filter(|it| it.sources == spec.sources);
-        if !call.scope().is_unlimited() && stored.is_none_or(|it| it.refresh_s != spec.refresh_s) {
+        let stored = stored.map(|it| &it.spec);
+        // This comes before any comparison with the stored secrets, which would confirm a guess.
+        let is_unchanged =
+            stored.is_some_and(|it| it.sources == spec.sources && it.refresh_s == spec.refresh_s);
+        if !call.scope().is_unlimited() && !is_unchanged {
             return Err(message!(
                 "region.sources_need_full_scope",
                 "cannot be set or changed by a scoped account; ask an administrator to share a region with this list"
             ));
         }
-        // A backup brings its list, so it can be restored while the source is unavailable.
-        let restored = submitted.filter(|it| it.sources_digest == fetch::digest(&spec.sources));
-        spec.loaded = stored.and_then(|it| it.loaded.clone()).or(restored);
-        let mut invalid = FieldErrors::default();
-        spec.validate(&mut invalid);
-        // Neither an invalid region nor a viewer's is ever stored.
-        if spec.loaded.is_none() && invalid.is_empty() && call.has_role(Role::Editor) {
-            let loaded = fetch::load(&spec.sources, &self.directories).await.map_err(|cause| {
+        if !is_acceptable(spec) {
+            return Ok(());
+        }
+        secrets::seal(&call.app, spec, stored)?;
+        // A backup brings its list, so it can be restored while the source is unavailable. The digest does not cover query
+        // strings, but a backup that has them is restored without this step.
+        let restored = submitted.filter(|it| {
+            spec.secrets_sealed.is_none() && it.sources_digest == fetch::digest(&spec.sources)
+        });
+        let stored = stored.filter(|it| it.has_same_sources(spec));
+        spec.loaded = stored
+            .and_then(|it| it.loaded.clone())
+            .or_else(|| Some(first_list(spec, restored?.cidrs)));
+        // A viewer's region is never stored.
+        if spec.loaded.is_none() && call.has_role(Role::Editor) {
+            let sources = secrets::reveal(&call.app, spec)?;
+            let cidrs = fetch::load(&sources, &self.directories).await.map_err(|cause| {
                 message!(
                     "region.load_failed",
                     "cannot be loaded on {node}: {cause}",
@@ -94,9 +109,18 @@ impl Regions {
                     cause
                 )
             })?;
-            spec.loaded = Some(loaded);
+            spec.loaded = Some(first_list(spec, cidrs));
         }
         Ok(())
+    }
+}
+
+fn first_list(spec: &RegionSpec, cidrs: Vec<Cidr>) -> LoadedNetworks {
+    LoadedNetworks {
+        sources_digest: fetch::digest(&spec.sources),
+        cidrs,
+        refresh_revision: 0,
+        edit_revision: 0,
     }
 }
 

@@ -7,16 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_api::context::app::App;
-use ballast_model::spec::policy::LoadedNetworks;
-use ballast_model::{
-    AnyDraft, Command, CommandBody, Edit, Origin, Outcome, Precondition, RegionSpec, Rejection,
-    Resource,
-};
+use ballast_model::{Cidr, Command, CommandBody, Origin, Outcome, RegionSpec, Rejection, Resource};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep};
 
-use crate::{Regions, fetch};
+use crate::{Regions, fetch, secrets};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DEFAULT_REFRESH_S: u32 = 3_600;
@@ -42,7 +38,7 @@ impl Attempt {
             delay_s = delay_s.min(RETRY_S << doublings.min(16));
         }
         self.ended_at.is_some_and(|at| {
-            at.elapsed().as_secs() >= u64::from(delay_s) || self.region.spec.sources != spec.sources
+            at.elapsed().as_secs() >= u64::from(delay_s) || !self.region.spec.has_same_sources(spec)
         })
     }
 }
@@ -53,6 +49,9 @@ pub(crate) async fn run(app: &App, feature: &Regions) {
         let regions = regions_to_refresh(app);
         attempts.retain(|uid, it| it.ended_at.is_none() || regions.contains_key(uid));
         feature.results().retain(|uid, _| regions.contains_key(uid));
+        // The longest wait goes first, so that slow sources cannot starve the others.
+        let mut regions = Vec::from_iter(regions);
+        regions.sort_by_key(|(uid, _)| attempts.get(uid).map(|it| it.ended_at));
         for (uid, region) in regions {
             let last = attempts.get(&uid);
             if running.len() < CONCURRENT_MAX_COUNT && last.is_none_or(|it| it.is_due(&region.spec))
@@ -93,36 +92,38 @@ fn regions_to_refresh(app: &App) -> HashMap<String, Region> {
 }
 
 async fn refresh(app: &App, feature: &Regions, region: &Region) -> Result<(), String> {
-    let loaded =
-        fetch::load(&region.spec.sources, &feature.directories).await.map_err(|it| it.text)?;
+    let sources = secrets::reveal(app, &region.spec).map_err(|it| it.text)?;
+    let loaded = fetch::load(&sources, &feature.directories).await.map_err(|it| it.text)?;
     store(app, region, &loaded).await.map_err(|error| format!("cannot store the new list: {error}"))
 }
 
-async fn store(app: &App, region: &Region, loaded: &LoadedNetworks) -> Result<(), String> {
+async fn store(app: &App, region: &Region, loaded: &[Cidr]) -> Result<(), String> {
     for _ in 0..WRITE_ATTEMPT_MAX_COUNT {
         let present = app.snapshot().state.config.regions.get(&region.name).cloned();
         let is_outdated = |it: &Region| {
-            it.spec.sources == region.spec.sources && it.spec.loaded.as_ref() != Some(loaded)
+            it.spec.has_same_sources(&region.spec) && it.spec.loaded_cidrs() != loaded
         };
         let Some(present) = present.filter(is_outdated) else { return Ok(()) };
-        let mut draft = present.to_draft();
-        draft.spec.loaded = Some(loaded.clone());
-        let edit = Edit::put(AnyDraft::Region(draft), present.uid.as_str())
-            .only_if(Precondition::Revision(present.revision));
-        let command = Command {
-            origin: Origin {
-                actor: format!("node/{}", app.store.node_name()),
-                ..Origin::default()
-            },
-            at_ms: ballast_clock::now_ms(),
-            idempotency: None,
-            note: Some("refreshed the networks from the region's sources".to_owned()),
-            body: CommandBody::Edit { edits: vec![edit] },
+        let body = CommandBody::RefreshRegion {
+            name: present.name.clone(),
+            revision: present.revision,
+            cidrs: loaded.to_vec(),
         };
+        let origin =
+            Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
+        let command = Command::new(origin, ballast_clock::now_ms(), body);
         match app.store.propose(command).await.map_err(|error| error.to_string())? {
             Outcome::Rejected { rejection: Rejection::RevisionMismatch { .. } } => {}
             Outcome::Rejected { rejection } => return Err(rejection.to_string()),
-            Outcome::Applied { .. } | Outcome::Replayed { .. } => return Ok(()),
+            Outcome::Applied { .. } | Outcome::Replayed { .. } => {
+                tracing::info!(
+                    region = region.name,
+                    before = present.spec.loaded_cidrs().len(),
+                    after = loaded.len(),
+                    "refreshed the networks of a region"
+                );
+                return Ok(());
+            }
         }
     }
     Err("the region is being changed concurrently".to_owned())

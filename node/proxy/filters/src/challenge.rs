@@ -2,6 +2,11 @@
 //!
 //! The cookie is `EXPIRY.MAC`, or `EXPIRY.MAC.NONCE` where the SHA-256 of the whole starts with enough zero bits. It is
 //! bound to the virtual server, the client's network and its user agent. Nodes store nothing, so each accepts it.
+//!
+//! If the cluster has other locations, `~SIGNATURE` follows, which they check instead of the MAC. It is not part of the proof
+//! of work.
+
+use std::sync::Arc;
 
 use aws_lc_rs::{digest, hmac};
 use ballast_http::{Headers, RequestHead, Response};
@@ -9,7 +14,7 @@ use ballast_model::Cidr;
 use ballast_model::spec::filters::challenge::{BrowserChallenge, ChallengeWhen};
 use ballast_model::spec::security::path_matches;
 use ballast_policy::limiter::{Admission, Rate};
-use ballast_security::{client_network, unambiguous_path};
+use ballast_security::{LocationKeys, client_network, unambiguous_path};
 use ballast_telemetry::FailureReason;
 use subtle::ConstantTimeEq;
 
@@ -20,11 +25,15 @@ mod page;
 const COOKIE: &str = "ballast_challenge=";
 /// The node's pressure at which it counts as overloaded. Load shedding starts at 80.
 const OVERLOAD_PERCENT: u8 = 70;
+const MAC_DIGITS: usize = 32;
+/// How far the clock of another location may be ahead.
+const CLOCK_SKEW_S: u64 = 300;
 
 #[derive(Debug)]
 pub(crate) struct ChallengeFilter {
     settings: BrowserChallenge,
     key: hmac::Key,
+    location_keys: Arc<LocationKeys>,
     content_policy: String,
 }
 
@@ -47,7 +56,8 @@ impl Filter for ChallengeFilter {
         let mut settings = settings.clone();
         settings.exempt_paths =
             settings.exempt_paths.iter().filter_map(|it| unambiguous_path(it.as_bytes())).collect();
-        Ok(Self { settings, key, content_policy })
+        let location_keys = Arc::clone(&environment.services.security.location_keys);
+        Ok(Self { settings, key, location_keys, content_policy })
     }
 
     /// Passing the challenge does not identify a client.
@@ -125,12 +135,7 @@ impl ChallengeFilter {
     }
 
     fn token(&self, cx: &Context<'_>, expires_s: u64) -> String {
-        let address = cx.client.address.ip();
-        // Carrier-grade NAT often changes the last byte between connections.
-        let network = Cidr::around(address, if address.is_ipv4() { 24 } else { 64 });
-        let mut message = format!("{} {network} {expires_s} ", cx.virtual_server).into_bytes();
-        message.extend(cx.client.request.headers.get("user-agent").unwrap_or_default());
-        let tag = hmac::sign(&self.key, &message);
+        let tag = hmac::sign(&self.key, &message(cx, cx.virtual_server, expires_s));
         format!(
             "{expires_s}.{:032x}",
             u128::from_be_bytes(std::array::from_fn(|at| tag.as_ref()[at]))
@@ -138,11 +143,20 @@ impl ChallengeFilter {
     }
 
     fn verify(&self, cx: &Context<'_>, value: &[u8]) -> Option<Pass> {
-        let expires_s = str::from_utf8(value).ok()?.split('.').next()?.parse().ok();
-        let token = self.token(cx, expires_s.filter(|it| *it > cx.now_ms() / 1_000)?);
-        let (_, nonce) =
-            value.split_at_checked(token.len()).filter(|it| it.0.ct_eq(token.as_bytes()).into())?;
-        let hash = digest::digest(&digest::SHA256, value);
+        let value = str::from_utf8(value).ok()?;
+        let (value, signature) = value.split_once('~').unwrap_or((value, ""));
+        let (expiry, now_s) = (value.split('.').next()?, cx.now_ms() / 1_000);
+        let expires_s: u64 = expiry.parse().ok().filter(|it| *it > now_s)?;
+        let (token, nonce) = value.split_at_checked(expiry.len() + 1 + MAC_DIGITS)?;
+        let is_own: bool = token.as_bytes().ct_eq(self.token(cx, expires_s).as_bytes()).into();
+        let is_from_other_location = || {
+            expires_s - now_s <= u64::from(self.settings.validity_s) + CLOCK_SKEW_S
+                && self.location_keys.verify(&shared_message(cx, token), signature.as_bytes())
+        };
+        if !is_own && !is_from_other_location() {
+            return None;
+        }
+        let hash = digest::digest(&digest::SHA256, value.as_bytes());
         let zero_count = u32::from_be_bytes(*hash.as_ref().first_chunk()?).leading_zeros();
         let has_worked = !nonce.is_empty() && zero_count >= self.settings.difficulty_bits.into();
         Some(if has_worked { Pass::ProofOfWork } else { Pass::Cookie })
@@ -153,7 +167,10 @@ impl ChallengeFilter {
         let token = self.token(cx, cx.now_ms() / 1_000 + u64::from(validity_s));
         // Identity and payment providers send users back with a cross-site POST.
         let same_site = if cx.client.scheme == "https" { "None; Secure" } else { "Lax" };
-        let attributes = format!("; Path=/; Max-Age={validity_s}; SameSite={same_site}");
+        let signature = self.location_keys.sign(&shared_message(cx, &token));
+        let signature = signature.map(|it| format!("~{it}")).unwrap_or_default();
+        // Everything that follows the nonce.
+        let attributes = format!("{signature}; Path=/; Max-Age={validity_s}; SameSite={same_site}");
         let accepted = cx.client.request.headers.get("accept-language").unwrap_or_default();
         let is_form = !matches!(cx.client.request.method.as_str(), "GET" | "HEAD");
         // A reload is same-origin, so it would carry another site's form past the application's CSRF checks.
@@ -177,6 +194,21 @@ impl ChallengeFilter {
             response
         }
     }
+}
+
+/// The signed text that binds `claim` to `scope` and to the client.
+fn message(cx: &Context<'_>, scope: &str, claim: impl std::fmt::Display) -> Vec<u8> {
+    let address = cx.client.address.ip();
+    // Carrier-grade NAT often changes the last byte between connections.
+    let network = Cidr::around(address, if address.is_ipv4() { 24 } else { 64 });
+    let mut message = format!("{scope} {network} {claim} ").into_bytes();
+    message.extend(cx.client.request.headers.get("user-agent").unwrap_or_default());
+    message
+}
+
+/// Each location has its own virtual servers, so the scope is the host.
+fn shared_message(cx: &Context<'_>, token: &str) -> Vec<u8> {
+    message(cx, &String::from_utf8_lossy(cx.client.request.authority()).to_ascii_lowercase(), token)
 }
 
 fn is_same_origin(cx: &Context<'_>) -> bool {

@@ -29,6 +29,7 @@ use crate::session::worker::HttpWorker;
 use crate::upstream::WorkerPool;
 
 mod answer;
+mod cdn;
 mod changes;
 pub(crate) mod dependencies;
 pub(crate) mod forward;

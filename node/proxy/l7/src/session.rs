@@ -271,9 +271,7 @@ impl Session {
         if let Some(proxy) = self.proxy.as_deref().copied() {
             let (listener, http) = (self.listener(), &self.listener().http);
             let announced =
-                Announced::read(proxy.ip(), headers, http.custom_address_header(), |it| {
-                    listener.trusts_proxy(it)
-                });
+                Announced::read(proxy.ip(), headers, http, |it| listener.trusts_proxy(it));
             let (client, told) = announced.client_behind(proxy, http.forwarded_for);
             self.speak_for(client, &announced, told);
         }

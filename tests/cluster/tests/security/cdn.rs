@@ -1,8 +1,9 @@
 //! Regions from files and URLs, the client's address behind a CDN, and its country.
 
 use anyhow::{Result, ensure};
-use ballast_client::{Client, Method, Request, Trust, WriteOptions};
+use ballast_client::{Client, HistoryQuery, Method, Request, Trust, WriteOptions};
 use ballast_model::{Draft, RegionSpec};
+use ballast_test_kit::certificates::Ca;
 use ballast_test_support::{Cluster, Lab, geoip, wait_for};
 use ballast_tests_cluster::wait_writable;
 use ballast_waf::samples::Sample;
@@ -214,4 +215,158 @@ async fn members_get_the_real_country_and_the_cache_keeps_countries_apart() -> R
         ensure!(reply.header("cache-status")?.contains("hit") == is_hit, "{reply:?}");
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn visitors_cannot_forge_forwarding_headers_through_or_around_a_cdn() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    site.put("regions", "cdn", &json!({"cidrs": ["127.0.0.9"]})).await?;
+    let mut request = Sample::get("/headers")
+        .with_header("CF-Connecting-IP", "192.0.2.7")
+        .with_header("X-Forwarded-For", "forged, 192.0.2.7")
+        .with_header("X-Forwarded-Port", "81");
+    for name in
+        ["X-Forwarded-Host", "Forwarded", "X-Forwarded-Prefix", "X_Real_IP", "X-Original-URL"]
+    {
+        request = request.with_header(name, "forged");
+    }
+    // With `trusted_proxies` alone, the proxy is trusted for all of them.
+    let seen = site.send(0, 9, &request).await.text;
+    ensure!(seen.contains("\"81\"") && seen.contains("forged, 192.0.2.7, 127.0.0.9"), "{seen}");
+    for http in [
+        json!({"trusted_proxy_regions": ["cdn"]}),
+        json!({"trusted_proxies": ["127.0.0.9"], "client_address_header": "CF-Connecting-IP"}),
+    ] {
+        site.spec["http"] = http;
+        site.apply().await?;
+        for (client, chain) in [(9, "\"192.0.2.7, 127.0.0.9\""), (2, "\"127.0.0.2\"")] {
+            let seen = site.send(0, client, &request).await.text;
+            ensure!(
+                seen.contains(chain) && !seen.contains("forged") && !seen.contains("\"81\""),
+                "{seen}"
+            );
+        }
+    }
+    site.set_policy(
+        json!([{"name": "own", "request_headers": {"set": {"X-Forwarded-Prefix": "/shop"}}}]),
+    )
+    .await?;
+    ensure!(site.send(0, 9, &request).await.text.contains("/shop"));
+    site.cluster.ctl().run(["region", "add", "cdn", "192.0.2.9", "--for", "1h"]).await?;
+    let status = site.cluster.ctl().run(["status"]).await?;
+    ensure!(status.contains("add 192.0.2.9/32"), "{status}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refreshes_leave_the_history_and_reviewed_plans_alone() -> Result<()> {
+    let mut site = Site::start(2).await?;
+    let path = site.write("bots", "127.0.0.2")?;
+    let file = |refresh_s: u32| json!({"regions": [{"name": "bots", "spec": {"sources": [{"file": path, "allow_empty": true}], "refresh_s": refresh_s}}]});
+    let report = format!("{:?}", site.cluster.apply(&file(1)).await?);
+    ensure!(report.contains("sources: 1, starting with 127.0.0.2/32"), "{report}");
+    site.set_policy(json!([{"name": "bots", "deny_regions": ["bots"]}])).await?;
+    ensure!(site.send(0, 2, &Sample::get("/")).await.header("cache-control")? == "no-store");
+
+    let (client, ctl) = (site.cluster.client(), site.cluster.ctl());
+    let newest =
+        async || anyhow::Ok(client.history(&HistoryQuery::default()).await?.items[0].index);
+    let index = newest().await?;
+    for (content, denied) in [("", 0), ("127.0.0.3", 3)] {
+        site.write("bots", content)?;
+        wait_until_denied(&site, denied).await?;
+    }
+    ensure!(newest().await? == index);
+    let (edited, index) =
+        (site.write("edited.json", &file(2).to_string())?.display().to_string(), index.to_string());
+    let apply = ["apply", "-f", &edited, "--if-index", &index];
+    ctl.run(apply).await?;
+
+    // A refresh does not hide the edit before it.
+    site.write("bots", "127.0.0.2")?;
+    wait_until_denied(&site, 2).await?;
+    let refused = format!("{:?}", ctl.run(apply).await);
+    ensure!(refused.contains("changed by"), "{refused}");
+    std::fs::remove_file(&path)?;
+    client
+        .send(
+            &Request::api(Method::POST, ["rollback"])
+                .json(&json!({"to": index.parse::<u64>()?}))?,
+        )
+        .await?;
+    let region = client.get_fresh::<RegionSpec>("bots").await?.spec;
+    ensure!(region.refresh_s == Some(1) && json!(region.loaded_cidrs()) == json!(["127.0.0.2/32"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_https_source_is_verified_and_its_key_is_never_shown() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    let (ca, address) = (Ca::new("feeds"), site.cluster.nodes[0].host().socket(site.port));
+    let leaf = ca.issue(&[&address.ip().to_string()]);
+    site.put(
+        "certificates",
+        "feed",
+        &json!({"chain_pem": leaf.pem, "private_key_pem": leaf.key_pem}),
+    )
+    .await?;
+    site.spec["protocol"] = json!("https");
+    site.spec["certificates"] = json!(["feed"]);
+    // The feed lists the address that it gets as its key.
+    let feed = |status: u16| -> Value {
+        let rule = |key: String| {
+            json!({"name": key, "when": {"query": {"name": "key", "equals": key}},
+            "action": {"respond": {"status": status, "body": key}}})
+        };
+        (1..=4).map(|it| rule(format!("192.0.2.{it}"))).collect()
+    };
+    site.set_policy(feed(200)).await?;
+    let source =
+        |query: &str| json!({"url": format!("https://{address}/ips?{query}"), "ca_pem": ca.pem});
+    let region = |sources: &[Value]| json!({"sources": sources, "refresh_s": 1});
+    let (first, second) = (source("hunter2&key=192.0.2.1"), source("hunter2&key=192.0.2.2"));
+    let mut shown = format!(
+        "{:?}",
+        site.put("regions", "feed", &region(&[json!({"url": first["url"]})])).await
+    );
+    ensure!(shown.contains("TLS error"), "{shown}");
+    let (client, ctl) = (site.cluster.client().clone(), site.cluster.ctl());
+    let file = json!({"regions": [{"name": "feed", "spec": region(&[first, second])}]});
+    let path = site.write("feed.json", &file.to_string())?.display().to_string();
+    shown += &ctl.run(["apply", "-f", &path]).await?;
+    let before = client.get_fresh::<RegionSpec>("feed").await?;
+    site.cluster.apply(&file).await?;
+    site.cluster.apply(&client.export().await?).await?;
+    ensure!(
+        before.spec.loaded_cidrs().len() == 2
+            && client.get_fresh::<RegionSpec>("feed").await? == before
+    );
+
+    for (query, expected) in [
+        ("(secret-2)", "192.0.2.2/32"),
+        ("hunter2&key=192.0.2.3", "192.0.2.3/32"),
+        ("hunter2&key=192.0.2.4", "192.0.2.4/32"),
+    ] {
+        site.put("regions", "feed", &region(&[source(query)])).await?;
+        let stored = client.get_fresh::<RegionSpec>("feed").await?;
+        ensure!(json!(stored.spec.loaded_cidrs()) == json!([expected]));
+        shown += &json!([stored, client.change(stored.revision).await?, client.export().await?])
+            .to_string();
+    }
+    let elsewhere = json!({"url": format!("https://{address}/other?(secret)"), "ca_pem": ca.pem});
+    let refused = format!("{:?}", site.put("regions", "feed", &region(&[elsewhere])).await);
+    ensure!(refused.contains("enter the complete URL"), "{refused}");
+
+    site.set_policy(feed(500)).await?;
+    site.wait_for_problem("region_refresh_failed").await?;
+    shown += &json!([client.status().await?, site.cluster.nodes[0].log()]).to_string();
+    ensure!(!shown.contains("hunter2") && !shown.contains("ciphertext"), "{shown}");
+    // Refreshes send the key too.
+    site.set_policy(feed(200)).await?;
+    site.cluster
+        .wait_for_status("recovery", LIMIT, |it| {
+            it.diagnostics.iter().all(|it| it.code != "region_refresh_failed")
+        })
+        .await
+        .map(drop)
 }

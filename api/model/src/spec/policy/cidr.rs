@@ -10,7 +10,7 @@ use super::{LoadedNetworks, RegionSource};
 use crate::base::kind::Kind;
 use crate::base::limits::{REGION_CIDR_MAX_COUNT, REGION_SELECTOR_MAX_COUNT};
 use crate::base::message::Message;
-use crate::base::resource::Spec;
+use crate::base::resource::{Sealed, Spec};
 use crate::base::settings::{Settings, settings};
 use crate::base::validate::FieldErrors;
 use crate::encoding::json;
@@ -197,6 +197,9 @@ pub struct RegionSpec {
     /// The networks from `sources`. Set by the server only.
     #[field(since = EDGE)]
     pub loaded: Option<LoadedNetworks>,
+    /// The query strings of `sources`, encrypted with the cluster key. Set by the server only, never returned.
+    #[field(since = EDGE)]
+    pub secrets_sealed: Option<Sealed>,
 }
 
 /// A network that belongs to a region until it expires.
@@ -284,9 +287,26 @@ impl Spec for RegionSpec {
     }
 
     fn inherit(&mut self, previous: &Self) {
-        if self.loaded.is_none() && self.sources == previous.sources {
+        // Rollbacks and restores keep the newest list too, unless they change the sources.
+        if previous.loaded.is_some() && self.has_same_sources(previous) {
             self.loaded.clone_from(&previous.loaded);
         }
+    }
+
+    fn redact(&mut self) {
+        self.secrets_sealed = None;
+    }
+
+    fn sealed(&self) -> Option<&Sealed> {
+        self.secrets_sealed.as_ref()
+    }
+
+    fn sealed_mut(&mut self) -> Option<&mut Sealed> {
+        self.secrets_sealed.as_mut()
+    }
+
+    fn server_only_field(&self) -> Option<&'static str> {
+        self.secrets_sealed.is_some().then_some("secrets_sealed")
     }
 
     fn check_rules(&self, errors: &mut FieldErrors) {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::Cidr;
+use super::{Cidr, RegionSpec};
 use crate::base::limits::REGION_CIDR_MAX_COUNT;
+use crate::base::resource::Resource;
 use crate::base::settings::settings;
 use crate::base::validate::FieldErrors;
 use crate::message;
@@ -16,7 +17,8 @@ use crate::spec::tls::validate_ca_pem;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RegionSource {
-    /// HTTP or HTTPS URL of the list. Set either this or `file`.
+    /// HTTP or HTTPS URL of the list. Set either this or `file`. The query string may hold a key, so it is encrypted and
+    /// returned as `?(secret)`. Send that back to keep it.
     pub url: Option<String>,
     /// Absolute path of the list. It must exist on every node, below a directory that `filters.allowed_directories` in
     /// `node.toml` lists.
@@ -29,6 +31,9 @@ pub struct RegionSource {
     /// In a JSON list, selects the objects that have all these string values, such as `service: CLOUDFRONT`.
     #[field(omit_default, count = 0..=16)]
     pub json_match: BTreeMap<String, String>,
+    /// Whether a list without networks is valid. If false, it is an error, and the last good list stays in effect.
+    #[field(omit_default)]
+    pub allow_empty: bool,
 }
 
 /// The last good content of a region's sources.
@@ -39,12 +44,47 @@ pub struct LoadedNetworks {
     #[field(length = 1..=64)]
     pub sources_digest: String,
     /// Networks in CIDR notation.
-    #[field(count = 1..=REGION_CIDR_MAX_COUNT)]
+    #[field(count = 0..=REGION_CIDR_MAX_COUNT)]
     #[schema(value_type = Vec<String>)]
     pub cidrs: Vec<Cidr>,
+    /// The revision that the last refresh gave the region.
+    #[field(omit_default)]
+    pub refresh_revision: u64,
+    /// The revision of the last edit before that refresh.
+    #[field(omit_default)]
+    pub edit_revision: u64,
+}
+
+impl Resource<RegionSpec> {
+    /// The revision of the last change other than a refresh of the sources.
+    pub fn edit_revision(&self) -> u64 {
+        let refreshed = self.spec.loaded.as_ref().filter(|it| it.refresh_revision == self.revision);
+        refreshed.map_or(self.revision, |it| it.edit_revision)
+    }
+}
+
+impl RegionSpec {
+    /// Whether both load the same lists, with the same query strings.
+    pub fn has_same_sources(&self, other: &Self) -> bool {
+        self.sources == other.sources && self.secrets_sealed == other.secrets_sealed
+    }
 }
 
 impl RegionSource {
+    /// Whether the URL has a placeholder for an encrypted query string.
+    pub fn has_hidden_query(&self) -> bool {
+        self.query().is_some_and(|it| it.starts_with("(secret"))
+    }
+
+    /// Whether the URL has a query string that is not encrypted yet.
+    pub fn has_plain_query(&self) -> bool {
+        self.query().is_some() && !self.has_hidden_query()
+    }
+
+    fn query(&self) -> Option<&str> {
+        Some(self.url.as_ref()?.split_once('?')?.1)
+    }
+
     /// The path or URL, for messages. The query is left out, because it may hold a license key.
     pub fn location(&self) -> &str {
         let url = self.url.as_deref().and_then(|url| url.split('?').next());

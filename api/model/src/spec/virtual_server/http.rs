@@ -49,7 +49,8 @@ pub struct HttpSettings {
     #[field(omit_default, count = 0..=TRUSTED_SOURCE_MAX_COUNT)]
     #[schema(value_type = Vec<String>)]
     pub trusted_proxies: Vec<Cidr>,
-    /// Regions whose networks are trusted like `trusted_proxies`, such as the published address list of a CDN.
+    /// Regions whose networks are trusted like `trusted_proxies`, such as the published address list of a CDN. If this or
+    /// `client_address_header` is set, forwarding headers that visitors can forge, such as `X-Forwarded-Host`, are discarded.
     #[field(count = 0..=16, since = EDGE)]
     pub trusted_proxy_regions: Vec<String>,
     /// Header in which trusted proxies send the client's address, such as `CF-Connecting-IP`, `True-Client-IP`,
@@ -181,6 +182,11 @@ impl HttpSettings {
     /// Whether any proxies are trusted, by network or by region.
     pub fn has_trusted_proxies(&self) -> bool {
         !(self.trusted_proxies.is_empty() && self.trusted_proxy_regions.is_empty())
+    }
+
+    /// Whether trusted proxies are treated as a CDN, which passes on the forwarding headers that visitors send.
+    pub fn is_behind_cdn(&self) -> bool {
+        self.client_address_header.is_some() || !self.trusted_proxy_regions.is_empty()
     }
 
     /// The header with the client's address, unless it is `X-Forwarded-For`.

@@ -171,7 +171,9 @@ fn shared_part(resource: &AnyResource) -> Value {
         AnyResource::GlobalSite(it) => unordered(without(json!(it.spec), &["drained"])),
         AnyResource::Monitor(it) => without(json!(it.spec), &["password", "password_sealed"]),
         AnyResource::Pool(it) => unordered(pool_part(&it.spec)),
-        AnyResource::Region(it) => unordered(without(json!(it.spec), &["loaded", "temporary"])),
+        AnyResource::Region(it) => {
+            unordered(without(json!(it.spec), &["loaded", "secrets_sealed", "temporary"]))
+        }
         _ => Value::Null,
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! client ── Request: virtual servers of interest ──► server      JSON after a four-byte length,
 //!        ◄─ Report: health, load, round-trip times,              twice a second
-//!           digests and ACME orders ────────────────
+//!           digests, ACME orders, challenge key ────
 //! ```
 //! Invariant: a site is trusted by the fingerprint of its CA, and cannot change the configuration. Unknown fields are
 //! ignored, so sites can run different versions.
@@ -55,6 +55,10 @@ pub trait LocalNode: Send + Sync + 'static {
         &self,
         challenges: Vec<(ChallengeType, Challenge)>,
     ) -> oneshot::Receiver<()>;
+
+    /// Has the browser challenge accept passes signed with the `received` keys, and returns the key to share in turn.
+    /// `locations` identifies the other locations, and is empty if there are none.
+    fn exchange_pass_keys(&self, locations: &str, received: &[[u8; 32]]) -> Option<[u8; 32]>;
 }
 
 /// The node's certificate for mTLS.
@@ -91,6 +95,8 @@ pub(crate) struct Report {
     /// Older versions report neither digests nor orders.
     digests: Option<pages::Page>,
     orders: Option<OrderReport>,
+    /// Verifies this location's passes of the browser challenge.
+    pass_key: Option<[u8; 32]>,
 }
 
 impl Credentials {

@@ -167,6 +167,8 @@ impl Gslb {
             unused.0.clear();
         }
         let sites = sites.into_values().map(|it| it.status).collect();
+        // After `accept_sites`, which disconnects removed locations.
+        self.share_pass_keys();
         let deliveries = self.share_orders(snapshot, now_ms);
         self.view.observed.store(Arc::new(Observed { sites, listener_errors, deliveries }));
     }
@@ -258,6 +260,17 @@ impl Gslb {
         let deliveries = deliveries.collect();
         self.reporter.orders.store(Arc::new(report));
         deliveries
+    }
+
+    /// Makes a pass of the browser challenge valid at all locations.
+    fn share_pass_keys(&self) {
+        let others = || self.config.global_sites.iter().filter(|it| !self.is_local(&it.spec));
+        let locations: String =
+            others().flat_map(|it| &it.spec.ca_fingerprints).map(String::as_str).collect();
+        let received: Vec<_> =
+            others().filter_map(|it| self.links.get(&it.name)?.pass_key()).collect();
+        let own = self.reporter.node.exchange_pass_keys(&locations, &received);
+        self.reporter.pass_key.store(own.map(Arc::new));
     }
 
     fn is_changed(&self, config: &Config) -> bool {

@@ -12,6 +12,7 @@
 mod activity;
 mod bans;
 mod guard;
+mod location_keys;
 mod matches;
 mod proposals;
 mod rule_sets;
@@ -22,6 +23,7 @@ mod tests;
 pub use activity::{Counter, merge_reports};
 pub use bans::Bans;
 pub use guard::{Guard, Refusal, client_network, unambiguous_path};
+pub use location_keys::LocationKeys;
 pub use matches::MatchGroup;
 pub use proposals::propose;
 pub use rule_sets::{RuleSets, compile, waf_settings};

@@ -15,7 +15,7 @@ use ballast_telemetry::prometheus::{Metrics, families};
 
 use crate::activity::{Activity, Counter, merge_reports};
 use crate::bans::{Bans, ServerBans};
-use crate::{Guard, MatchGroup, RuleSets, lock};
+use crate::{Guard, LocationKeys, MatchGroup, RuleSets, lock};
 
 /// How much of each list a node contributes to a response.
 const TOP_COUNT: usize = 50;
@@ -46,6 +46,8 @@ pub struct SecurityStore {
     pub rule_sets: RuleSets,
     /// The bans.
     pub bans: Arc<Bans>,
+    /// The keys for challenge cookies that are valid at all locations.
+    pub location_keys: Arc<LocationKeys>,
     servers: Mutex<BTreeMap<String, Arc<Server>>>,
     cluster: OnceLock<(ClusterLimiter, hmac::Key)>,
 }
@@ -59,6 +61,13 @@ impl SecurityStore {
     /// The key that signs the cookies of the browser challenge.
     pub fn challenge_key(&self) -> Option<hmac::Key> {
         self.cluster.get().map(|it| it.1.clone())
+    }
+
+    /// The challenge key to share with a set of locations. Every node of the cluster derives the same one.
+    pub fn shared_challenge_key(&self, locations: &str) -> Option<[u8; 32]> {
+        // The message of a cookie never starts with a null byte.
+        let message = format!("\0locations {locations}");
+        hmac::sign(&self.cluster.get()?.1, message.as_bytes()).as_ref().try_into().ok()
     }
 
     /// Compiles a virtual server's settings.

@@ -78,9 +78,7 @@ fn behind_proxies(
     if !server.trusts_proxy(source) {
         return (source, ClientFacts::new(source, local, own));
     }
-    let announced = Announced::read(source, headers, http.custom_address_header(), |it| {
-        server.trusts_proxy(it)
-    });
+    let announced = Announced::read(source, headers, http, |it| server.trusts_proxy(it));
     let (client, told) = announced.client_behind(SocketAddr::new(source, 0), http.forwarded_for);
     (client.ip(), ClientFacts::announced(told, local, own, &announced))
 }

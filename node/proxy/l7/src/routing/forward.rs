@@ -156,7 +156,7 @@ pub(crate) fn build_request(
     has_marks && is_loop(&pseudonym, !request.body.is_empty(), received)
 }
 
-/// Removes the challenge cookie from the member's request, and client addresses that no trusted proxy has confirmed.
+/// Removes the challenge cookie from the member's request, and forwarding headers that no trusted proxy has confirmed.
 #[inline]
 pub(crate) fn sanitize(
     out: &mut RequestHead,
@@ -166,28 +166,8 @@ pub(crate) fn sanitize(
     if inbound.server.has_challenge {
         ballast_filters::remove_challenge_cookie(out);
     }
-    let http = &inbound.listener.http;
-    let Some(header) = http.custom_address_header() else { return };
-    let is_of_rule =
-        |name: &str| routing.is_some_and(|it| it.request.drops_for_applications(name.as_bytes()));
-    if !is_of_rule(header) {
-        // A proxy overwrites the header itself, but passes on look-alikes such as `X_Real_IP`.
-        let confirmed = inbound
-            .client
-            .proxy
-            .and_then(|_| out.headers.get_all(header).last().map(<[u8]>::to_vec));
-        out.headers.remove_with_aliases(header);
-        if let Some(value) = confirmed {
-            out.headers.append(header, value);
-        }
-    }
-    if let Some(proxy) = inbound.client.proxy
-        && http.forwarded_for == ForwardedFor::Append
-        && !is_of_rule("x-forwarded-for")
-    {
-        let (client, proxy) = (inbound.source.to_canonical(), proxy.to_canonical());
-        let chain = if client == proxy { proxy.to_string() } else { format!("{client}, {proxy}") };
-        out.headers.set("X-Forwarded-For", chain);
+    if inbound.listener.http.is_behind_cdn() {
+        super::cdn::remove_unconfirmed(out, inbound, routing);
     }
 }
 

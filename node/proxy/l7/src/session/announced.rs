@@ -12,6 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use ballast_http::{HeadersRef, list};
 use ballast_model::ForwardedFor;
+use ballast_model::spec::virtual_server::HttpSettings;
 use ballast_policy::authority::is_host;
 
 /// What the proxies in front say of a request.
@@ -30,16 +31,16 @@ pub(crate) struct Announced {
 }
 
 impl Announced {
-    /// Reads the `X-Forwarded-*` fields of a request from `proxy`. `header` replaces `X-Forwarded-For`; if it is
-    /// `Forwarded`, it replaces all of them.
+    /// Reads the `X-Forwarded-*` fields of a request from `proxy`. `client_address_header` replaces `X-Forwarded-For`; if
+    /// it is `Forwarded`, it replaces all of them.
     pub(crate) fn read(
         proxy: IpAddr,
         headers: HeadersRef<'_>,
-        header: Option<&str>,
+        http: &HttpSettings,
         is_trusted: impl Fn(IpAddr) -> bool,
     ) -> Self {
         let mut announced = Self { proxy: Some(proxy), ..Self::default() };
-        let header = header.unwrap_or("x-forwarded-for");
+        let header = http.custom_address_header().unwrap_or("x-forwarded-for");
         if header.eq_ignore_ascii_case("forwarded") {
             announced.read_forwarded(headers, is_trusted);
             return announced;
@@ -57,6 +58,10 @@ impl Announced {
             } else if name.eq_ignore_ascii_case(b"x-forwarded-host") {
                 announced.host = list(value).last().filter(|host| is_host(host)).map(Box::from);
             }
+        }
+        if http.is_behind_cdn() {
+            // CDNs do not set these, so they come from the visitor.
+            (announced.host, announced.port) = (None, None);
         }
         // CloudFront appends the port even to an IPv6 address, without brackets.
         let has_port = header.eq_ignore_ascii_case("cloudfront-viewer-address");
@@ -144,9 +149,14 @@ mod tests {
 
     fn client(fields: &str) -> Option<String> {
         let is_trusted = |address: IpAddr| address.to_string().starts_with("10.");
-        Announced::read(PROXY, parse(fields.as_bytes()).view(), None, is_trusted)
-            .client
-            .map(|address| address.to_string())
+        Announced::read(
+            PROXY,
+            parse(fields.as_bytes()).view(),
+            &HttpSettings::default(),
+            is_trusted,
+        )
+        .client
+        .map(|address| address.to_string())
     }
 
     #[test]
@@ -187,18 +197,26 @@ mod tests {
             ("Forwarded", "for=198.51.100.9, for=_hidden", None),
         ] {
             let fields = format!("X-Forwarded-For: 203.0.113.1\r\n{header}: {value}");
+            let http = HttpSettings {
+                client_address_header: Some(header.to_owned()),
+                ..HttpSettings::default()
+            };
             let found =
-                Announced::read(PROXY, parse(fields.as_bytes()).view(), Some(header), |it| {
-                    it == PROXY
-                });
+                Announced::read(PROXY, parse(fields.as_bytes()).view(), &http, |it| it == PROXY);
             assert_eq!(found.client.map(|it| it.to_string()).as_deref(), expected, "{fields}");
         }
     }
 
     #[test]
     fn the_nearest_proxy_says_how_the_client_has_asked() {
-        let read =
-            |fields: &str| Announced::read(PROXY, parse(fields.as_bytes()).view(), None, |_| true);
+        let read = |fields: &str| {
+            Announced::read(
+                PROXY,
+                parse(fields.as_bytes()).view(),
+                &HttpSettings::default(),
+                |_| true,
+            )
+        };
         let announced = read("X-Forwarded-Proto: http, HTTPS\r\nX-Forwarded-Port: 8443");
         assert_eq!((announced.scheme, announced.port), (Some("https"), Some(8_443)));
         let announced = read("X-Forwarded-Proto: gopher");

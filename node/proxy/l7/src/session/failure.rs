@@ -133,10 +133,15 @@ impl Failure {
             headers.append("Retry-After", "1");
         }
         // These depend on the client, so a CDN must not serve them to others.
-        if matches!(
-            self.reason,
-            FailureReason::Banned | FailureReason::RateLimited | FailureReason::SiteMaintenance
-        ) {
+        let is_refusal = matches!(self.status, 401 | 403)
+            || matches!(
+                self.reason,
+                FailureReason::Banned
+                    | FailureReason::PolicyDenied
+                    | FailureReason::RateLimited
+                    | FailureReason::SiteMaintenance
+            );
+        if is_refusal && !headers.contains("cache-control") {
             headers.append("Cache-Control", "no-store");
         }
         let (content_type, text) = match ErrorPage::of(pages, self.status) {

@@ -207,6 +207,13 @@ impl LocalNode for Serving {
         self.traffic.plane.serve_challenges(challenges)
     }
 
+    fn exchange_pass_keys(&self, locations: &str, received: &[[u8; 32]]) -> Option<[u8; 32]> {
+        let security = &self.traffic.filters.security;
+        let own = security.shared_challenge_key(locations).filter(|_| !locations.is_empty());
+        security.location_keys.set(own, received);
+        own
+    }
+
     fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)> {
         self.traffic.plane.sample_rtts(is_wanted)
     }

@@ -141,6 +141,16 @@ impl Link {
             .flatten()
     }
 
+    /// The latest key for the location's browser challenge. It outlasts an outage, when its visitors move here.
+    pub(crate) fn pass_key(&self) -> Option<[u8; 32]> {
+        let keys = self.hosts.iter().filter_map(|host| {
+            let state = host.borrow();
+            let (at, _, report) = state.report.as_ref()?;
+            Some((*at, report.pass_key?))
+        });
+        keys.max().map(|(_, key)| key)
+    }
+
     /// Adds the location `site` to `delivery`, unless all its nodes respond to the challenges of an order.
     pub(crate) fn check_delivery(
         &self,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_net::{Channel, Listener};
 use rustls::ServerConfig;
 use socket2::{Socket, Type};
@@ -39,6 +39,7 @@ pub(crate) struct Reporter {
     pub(crate) is_drained: AtomicBool,
     pub(crate) digests: ArcSwap<Digests>,
     pub(crate) orders: ArcSwap<OrderReport>,
+    pub(crate) pass_key: ArcSwapOption<[u8; 32]>,
     rtts: SharedRtts,
     samples_until_s: AtomicU64,
 }
@@ -60,6 +61,7 @@ impl Reporter {
             is_drained,
             digests,
             orders,
+            pass_key: ArcSwapOption::empty(),
             rtts: SharedRtts::default(),
             samples_until_s,
         }
@@ -101,6 +103,7 @@ impl Reporter {
             drained: self.is_drained.load(Relaxed),
             digests: Some(Page::of(&self.digests.load(), request.digests_after.as_deref())),
             orders: Some(OrderReport::clone(&self.orders.load())),
+            pass_key: self.pass_key.load().as_deref().copied(),
             rtts: self
                 .rtts
                 .read()

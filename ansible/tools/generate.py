@@ -25,7 +25,7 @@ NODE_SETTINGS = ["availability", "capacity", "interfaces"]
 # Keys of an option that its documentation does not have.
 UNDOCUMENTED = ("no_log", "options", "recursive", "shape", "values")
 # Words that people write in another way than paths.
-SPELLINGS = {"acme": "ACME", "jwt": "JWT"}
+SPELLINGS = {"acme": "ACME", "bgp": "BGP", "dns": "DNS", "jwt": "JWT", "waf": "WAF"}
 
 LICENCE = "# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)\n"
 MADE = "# Made by tools/generate.py from the OpenAPI document of the API.\n"

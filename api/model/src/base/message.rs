@@ -125,7 +125,11 @@ impl Message {
     /// Names a resource kind, as in `virtual server`.
     pub fn kind(kind: Kind) -> Self {
         let noun = if kind == Kind::GlobalSite { "location" } else { kind.singular() };
-        let noun = noun.replace('-', " ").replace("acme", "ACME").replace("jwt", "JWT");
+        let words = noun.split('-').map(|word| match word {
+            "acme" | "bgp" | "dns" | "jwt" | "waf" => word.to_uppercase(),
+            _ => word.to_owned(),
+        });
+        let noun = words.collect::<Vec<_>>().join(" ");
         Self::new(KIND, noun, vec![(KIND, kind.singular().into())])
     }
 

@@ -59,7 +59,7 @@ impl Config {
     /// With `dr` and `tunnel` a packet keeps its destination, so a traffic node that is a member would balance it again.
     ///
     /// # Errors
-    /// Each virtual server or pool that gets such a member.
+    /// Each virtual server or pool that gets such a member, or else an edit that removes a domain that is still needed.
     pub fn check_newer_rules(&self, before: &Self, edits: &[Edit]) -> Result<(), Rejection> {
         let puts = edits.iter().filter(|edit| matches!(edit.action, EditAction::Put { .. }));
         let puts: BTreeMap<_, _> = puts.map(|it| ((it.kind, it.name.as_str()), it)).collect();
@@ -110,7 +110,7 @@ impl Config {
             }
         }
         match errors.is_empty() {
-            true => Ok(()),
+            true => self.check_dns_dependents(before, edits),
             false => Err(Rejection::Invalid { errors: errors.into_vec() }),
         }
     }

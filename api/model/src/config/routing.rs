@@ -21,6 +21,8 @@ use crate::spec::node::NodeSpec;
 use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::virtual_server::VirtualServerSpec;
 
+mod dependents;
+
 impl Config {
     /// The traffic groups whose owner is elected by VRRP.
     pub fn vrrp_groups(&self) -> impl Iterator<Item = &Arc<Resource<TrafficGroupSpec>>> {
@@ -56,9 +58,8 @@ impl Config {
 
     /// Whether an enabled DNS zone can serve the TXT record of the dns-01 challenge for `name`.
     pub fn serves_dns_challenge(&self, name: &str) -> bool {
-        let record = format!("_acme-challenge.{}", name.trim_start_matches("*."));
-        let mut zones = self.dns_zones.iter().map(|it| &it.spec);
-        zones.any(|zone| zone.enabled && zone.contains(&record) && !zone.has_alias(&record))
+        let record = challenge_domain(name);
+        self.dns_zones.iter().any(|it| it.spec.enabled && can_hold(&it.spec, &record))
     }
 
     pub(super) fn check_bgp_peer(&self, draft: &Draft<BgpPeerSpec>, errors: &mut FieldErrors) {
@@ -191,6 +192,15 @@ impl Config {
             }
         }
     }
+}
+
+fn challenge_domain(name: &str) -> String {
+    format!("_acme-challenge.{}", name.trim_start_matches("*."))
+}
+
+/// Whether `zone` can have a TXT record at `domain`.
+fn can_hold(zone: &DnsZoneSpec, domain: &str) -> bool {
+    zone.contains(domain) && !zone.has_alias(domain)
 }
 
 fn fits(zone: &DnsZoneSpec, domain: &str) -> bool {

@@ -308,7 +308,7 @@ fn name_affected(problems: &mut [Diagnostic], explained: &BTreeMap<Key, Key>) {
         let named = all
             .iter()
             .take(NAMED_MAX_COUNT)
-            .map(|(kind, name)| format!("{} {name}", kind.singular().replace('-', " ")));
+            .map(|(kind, name)| ballast_model::Message::resource(*kind, name).text);
         let more = all
             .len()
             .checked_sub(NAMED_MAX_COUNT)

@@ -61,7 +61,7 @@ impl Feature for GlobalRouting {
     }
 
     fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
-        warnings::unshared_challenges(config, is_edited)
+        warnings::all(config, is_edited)
     }
 
     fn report(&self, status: &mut NodeStatus) {

@@ -1,12 +1,27 @@
-//! Plan warnings about the certificates of global names.
+//! Plan warnings about global DNS.
 
 use ballast_api::context::feature::Selector;
 use ballast_model::plan::Warning;
 use ballast_model::spec::site::{covers, specificity};
 use ballast_model::{ChallengeType, Config, GlobalTarget, Kind, Message, message};
 
+mod blocked;
+mod records;
+
+pub(crate) fn all(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    [
+        unshared_challenges(config, is_edited),
+        records::dangling_aliases(config, is_edited),
+        records::unknown_caa_tags(config, is_edited),
+        records::disabled_challenge_zones(config, is_edited),
+        blocked::probes(config, is_edited),
+        blocked::challenges(config, is_edited),
+    ]
+    .concat()
+}
+
 /// Finds the certificates whose validation can reach a third party, which does not get the challenges.
-pub(crate) fn unshared_challenges(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+fn unshared_challenges(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
     if config.global_sites.iter().all(|it| it.spec.is_cluster()) {
         return Vec::new();
     }
@@ -43,56 +58,4 @@ pub(crate) fn unshared_challenges(config: &Config, is_edited: Selector<'_>) -> V
 }
 
 #[cfg(test)]
-mod tests {
-    use ballast_model::{AnyDraft, Edit, testing};
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_dns_challenges_are_safe_with_a_third_party() {
-        for (challenge, expected) in [("http-01", 1), ("tls-alpn-01", 1), ("dns-01", 0)] {
-            let targets = ["fra", "cloud"].map(|site| json!({ "site": site, "pool": "p" }));
-            let resources = [
-                (Kind::Pool, "p", json!({})),
-                (
-                    Kind::GlobalSite,
-                    "fra",
-                    json!({ "ca_fingerprints": ["ab".repeat(32)], "hosts": ["192.0.2.1"] }),
-                ),
-                (Kind::GlobalSite, "cloud", json!({})),
-                (
-                    Kind::DnsZone,
-                    "g",
-                    json!({ "domain": "g.test", "addresses": ["192.0.2.1"], "name_servers": [{ "host": "ns.test" }] }),
-                ),
-                (
-                    Kind::GlobalName,
-                    "all",
-                    json!({ "zone": "g", "domain": "*.g.test", "targets": targets }),
-                ),
-                (
-                    Kind::AcmeAccount,
-                    "ca",
-                    json!({ "directory_url": "https://ca.test/dir", "challenge": challenge, "use_dns_zones": expected == 0 }),
-                ),
-                (
-                    Kind::Certificate,
-                    "www",
-                    json!({ "acme": { "account": "ca", "names": ["www.g.test"] } }),
-                ),
-            ];
-            let config = testing::config(resources.map(|(kind, name, spec)| {
-                Edit::put(
-                    AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap(),
-                    name,
-                )
-            }));
-            assert_eq!(
-                unshared_challenges(&config, &|kind, _| kind == Kind::GlobalName).len(),
-                expected
-            );
-            assert!(unshared_challenges(&config, &|kind, _| kind == Kind::Pool).is_empty());
-        }
-    }
-}
+mod tests;

@@ -206,6 +206,11 @@ impl Context {
         self.environment.context.as_deref()
     }
 
+    /// Makes the commands that `text` suggests run in this context.
+    fn with_option(&self, text: &str) -> String {
+        crate::contexts::add_option(text, self.name())
+    }
+
     /// The cluster, as whoever is signed in.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         let client = connection::client(&self.environment)?;
@@ -253,65 +258,71 @@ impl Cli {
                     note: self.note.clone(),
                 };
                 let contexts: Vec<_> = environments.into_iter().map(context).collect();
-                return locations::run(self.command, &contexts, output).await;
+                return locations::run(self.command, &contexts, output, self.selection.keep_going)
+                    .await;
             }
         };
-        let context = Context { output, environment, note: self.note };
-        match self.command {
-            Command::Apply(command) => command.run(&context).await,
-            Command::Audit(command) => command.run(&context).await,
-            Command::Backup(command) => command.run(&context).await,
-            Command::Convert(command) => command.run(&context).await,
-            Command::Cache(command) => command.run(&context).await,
-            Command::Security(command) => command.run(&context).await,
-            Command::Waf(command) => command.run(&context).await,
-            Command::Script(command) => command.run(&context).await,
-            Command::Capture(command) => command.run(&context).await,
-            Command::Connections(command) => command.run(&context).await,
-            Command::Certificate(command) => command.run(&context).await,
-            Command::Cluster(command) => command.run(&context).await,
-            Command::Completion(command) => command.run(&context),
-            Command::Confirm(command) => command.run(&context).await,
-            Command::Context(command) => command.run(&context).await,
-            Command::Delete(command) => command.run(&context).await,
-            Command::Diff(command) => command.run(&context).await.map_err(history::advised),
-            Command::Events(command) => command.run(&context).await,
-            Command::Explain(command) => command.run(&context).await,
-            Command::Export(command) => command.run(&context).await,
-            Command::Get(command) => command.run(&context).await,
-            Command::Graph(command) => command.run(&context).await,
-            Command::Ha(command) => command.run(&context).await,
-            Command::History(command) => command.run(&context).await.map_err(history::advised),
-            Command::IdentityProvider(command) => command.run(&context).await,
-            Command::Import(command) => command.run(&context),
-            Command::Login(command) => command.run(&context).await,
-            Command::Logout(command) => command.run(&context).await,
-            Command::Manual(command) => command.run(),
-            Command::Member(command) => command.run(&context).await,
-            Command::Node(command) => command.run(&context).await,
-            Command::Notifier(command) => command.run(&context).await,
-            Command::Password(command) => command.run(&context).await,
-            Command::Plan(command) => command.planned().run(&context).await,
-            Command::Autopilot(command) => command.run(&context).await,
-            Command::Simulate(command) => command.run(&context).await,
-            Command::Bgp(command) => command.run(&context).await,
-            Command::Gslb(command) => command.run(&context).await,
-            Command::Mesh(command) => command.run(&context).await,
-            Command::Region(command) => command.run(&context).await,
-            Command::Restore(command) => command.run(&context).await,
-            Command::Rollback(command) => command.run(&context).await.map_err(history::advised),
-            Command::Schema(command) => command.run(&context),
-            Command::Site(command) => command.run(&context).await,
-            Command::Status(command) => command.run(&context).await,
-            Command::SupportBundle(command) => command.run(&context).await,
-            Command::Requests(command) => command.run(&context).await,
-            Command::Server(command) => command.run(&context).await,
-            Command::Tail(command) => command.run(&context).await,
-            Command::Token(command) => command.run(&context).await,
-            Command::Totp(command) => command.run(&context).await,
-            Command::Undo(command) => command.run(&context).await,
-            Command::User(command) => command.run(&context).await,
-            Command::Validate(command) => command.run(&context),
+        self.command.run(&Context { output, environment, note: self.note }).await
+    }
+}
+
+impl Command {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            Self::Apply(command) => command.run(context).await,
+            Self::Audit(command) => command.run(context).await,
+            Self::Backup(command) => command.run(context).await,
+            Self::Convert(command) => command.run(context).await,
+            Self::Cache(command) => command.run(context).await,
+            Self::Security(command) => command.run(context).await,
+            Self::Waf(command) => command.run(context).await,
+            Self::Script(command) => command.run(context).await,
+            Self::Capture(command) => command.run(context).await,
+            Self::Connections(command) => command.run(context).await,
+            Self::Certificate(command) => command.run(context).await,
+            Self::Cluster(command) => command.run(context).await,
+            Self::Completion(command) => command.run(context),
+            Self::Confirm(command) => command.run(context).await,
+            Self::Context(command) => command.run(context).await,
+            Self::Delete(command) => command.run(context).await,
+            Self::Diff(command) => command.run(context).await.map_err(history::advised),
+            Self::Events(command) => command.run(context).await,
+            Self::Explain(command) => command.run(context).await,
+            Self::Export(command) => command.run(context).await,
+            Self::Get(command) => command.run(context).await,
+            Self::Graph(command) => command.run(context).await,
+            Self::Ha(command) => command.run(context).await,
+            Self::History(command) => command.run(context).await.map_err(history::advised),
+            Self::IdentityProvider(command) => command.run(context).await,
+            Self::Import(command) => command.run(context),
+            Self::Login(command) => command.run(context).await,
+            Self::Logout(command) => command.run(context).await,
+            Self::Manual(command) => command.run(),
+            Self::Member(command) => command.run(context).await,
+            Self::Node(command) => command.run(context).await,
+            Self::Notifier(command) => command.run(context).await,
+            Self::Password(command) => command.run(context).await,
+            Self::Plan(command) => command.planned().run(context).await,
+            Self::Autopilot(command) => command.run(context).await,
+            Self::Simulate(command) => command.run(context).await,
+            Self::Bgp(command) => command.run(context).await,
+            Self::Gslb(command) => command.run(context).await,
+            Self::Mesh(command) => command.run(context).await,
+            Self::Region(command) => command.run(context).await,
+            Self::Restore(command) => command.run(context).await,
+            Self::Rollback(command) => command.run(context).await.map_err(history::advised),
+            Self::Schema(command) => command.run(context),
+            Self::Site(command) => command.run(context).await,
+            Self::Status(command) => command.run(context).await,
+            Self::SupportBundle(command) => command.run(context).await,
+            Self::Requests(command) => command.run(context).await,
+            Self::Server(command) => command.run(context).await,
+            Self::Tail(command) => command.run(context).await,
+            Self::Token(command) => command.run(context).await,
+            Self::Totp(command) => command.run(context).await,
+            Self::Undo(command) => command.run(context).await,
+            Self::User(command) => command.run(context).await,
+            Self::Validate(command) => command.run(context),
         }
     }
 }

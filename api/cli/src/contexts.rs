@@ -25,6 +25,9 @@ pub(crate) struct Selection {
     /// Run at every named context in turn, in alphabetical order
     #[arg(long, global = true)]
     all_contexts: bool,
+    /// With several contexts: continue at the others after one fails, and then exit with 1 (not for `apply`)
+    #[arg(long, global = true)]
+    pub(crate) keep_going: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -128,6 +131,40 @@ pub(crate) fn not_signed_in(environment: &Environment) -> Option<Failure> {
             "no context is selected; pass --context or set BALLAST_CONTEXT (contexts: {known})"
         ),
     }))
+}
+
+/// Adds `--context` to the commands that `text` suggests, which would otherwise go to another cluster.
+pub(crate) fn add_option(text: &str, context: Option<&str>) -> String {
+    const PROGRAM: &str = "`ballastctl ";
+    let Some(name) = context else { return text.to_owned() };
+    let parts = text.split(PROGRAM).enumerate().map(|(at, part)| {
+        let (command, rest) = part.split_once('`').unwrap_or((part, ""));
+        let is_elsewhere = command.contains("--context")
+            || command.starts_with("context ")
+            || rest.starts_with(" at that location");
+        if at == 0 || is_elsewhere { part.to_owned() } else { format!("--context {name} {part}") }
+    });
+    parts.collect::<Vec<_>>().join(PROGRAM)
+}
+
+/// This process's command line for the contexts `names`, quoted for a POSIX shell.
+pub(crate) fn command_line(names: &[&str]) -> String {
+    let mut arguments = std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned());
+    let mut words = vec!["ballastctl".to_owned(), "--context".to_owned(), names.join(",")];
+    while let Some(argument) = arguments.next() {
+        match argument.as_str() {
+            "--" => words.extend([argument].into_iter().chain(arguments.by_ref())),
+            "--context" => drop(arguments.next()),
+            other if other == "--all-contexts" || other.starts_with("--context=") => {}
+            _ => words.push(argument),
+        }
+    }
+    let quoted = words.into_iter().map(|word| {
+        let is_plain = !word.is_empty()
+            && word.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.,:/=@".contains(&it));
+        if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    });
+    quoted.collect::<Vec<_>>().join(" ")
 }
 
 /// Replaces the placeholder in the paths of configuration files.

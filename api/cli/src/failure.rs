@@ -151,8 +151,13 @@ impl Failure {
         json!({ "error": { "code": code, "detail": detail } })
     }
 
-    /// What is printed, in as many lines as it takes.
+    #[cfg(test)]
     pub(crate) fn render(&self) -> String {
+        self.render_in(None)
+    }
+
+    /// The text for standard error. `context` is the named context that the command ran in.
+    pub(crate) fn render_in(&self, context: Option<&str>) -> String {
         let text = match self {
             Self::Client(error) | Self::Advised { error, .. } => match error.problem() {
                 Some(problem) => render_problem(problem, &[]),
@@ -169,32 +174,22 @@ impl Failure {
                 safe(&self.to_string()).into_owned()
             }
         };
-        let hint = self.hint().map(|hint| format!("\n  hint: {}", safe(&hint)));
-        format!("ballastctl: {text}{}", hint.unwrap_or_default())
+        let hint = self.hint(context.is_some()).map(|hint| format!("\n  hint: {}", safe(&hint)));
+        crate::contexts::add_option(
+            &format!("ballastctl: {text}{}", hint.unwrap_or_default()),
+            context,
+        )
     }
 
-    /// The same for a command that ran in a named context. Without the option, a suggested command would go to another
-    /// cluster.
-    pub(crate) fn render_in(&self, context: Option<&str>) -> String {
-        let text = self.render();
-        let Some(name) = context.filter(|_| !text.contains("--context")) else { return text };
-        let text = text.replace("`ballastctl ", &format!("`ballastctl --context {name} "));
-        match self.hint().is_some_and(|hint| hint.contains("BALLAST_")) {
-            true => format!(
-                "{text}\n  note: contexts ignore these variables; to change this one, run `ballastctl login URL --context {name}`"
-            ),
-            false => text,
-        }
-    }
-
-    fn hint(&self) -> Option<String> {
+    /// A named context ignores the `BALLAST_*` variables, so its hints do not mention them.
+    fn hint(&self, in_context: bool) -> Option<String> {
         match self {
             Self::Advised { hint, .. } => Some(hint.clone()),
             Self::Client(ClientError::Problem(problem)) | Self::Rejected { problem, .. } => {
                 hint_for_resource(problem)
-                    .or_else(|| next_after_problem(problem).map(str::to_owned))
+                    .or_else(|| next_after_problem(problem, in_context).map(str::to_owned))
             }
-            Self::Client(error) => next_after_no_answer(error).map(str::to_owned),
+            Self::Client(error) => next_after_no_answer(error, in_context).map(str::to_owned),
             _ => None,
         }
     }
@@ -289,10 +284,11 @@ fn hint_for_resource(problem: &Problem) -> Option<String> {
     })
 }
 
-fn next_after_problem(problem: &Problem) -> Option<&'static str> {
+fn next_after_problem(problem: &Problem, in_context: bool) -> Option<&'static str> {
     Some(match (problem.code.as_str(), problem.status) {
         ("credentials_invalid", _) => "check the username and password, then sign in again",
         ("too_many_attempts", _) => "wait a minute, then try again",
+        (_, 401) if in_context => "sign in again with `ballastctl login URL`",
         (_, 401) => "run `ballastctl login URL`, or update BALLAST_TOKEN if it is set",
         ("forbidden", _) => "sign in with a role that has this permission, or ask an administrator",
         ("not_found", _) if is_unknown_path(problem) => {
@@ -322,6 +318,7 @@ fn next_after_problem(problem: &Problem) -> Option<&'static str> {
         ("change_waits", _) => "run `ballastctl confirm` or `ballastctl undo`, then try again",
         ("too_large", _) => "apply the configuration in parts",
         ("internal", _) => "search the node's log for the request ID",
+        ("busy" | "not_ready" | "stopped", _) if in_context => "try again in a moment",
         ("busy" | "not_ready" | "stopped", _) => {
             "try again in a moment, or set BALLAST_URL to another node"
         }
@@ -337,11 +334,16 @@ fn is_unknown_path(problem: &Problem) -> bool {
     }
 }
 
-fn next_after_no_answer(error: &ClientError) -> Option<&'static str> {
+fn next_after_no_answer(error: &ClientError, in_context: bool) -> Option<&'static str> {
     if !matches!(error, ClientError::Transport { .. }) {
         return None;
     }
-    Some(if error.is_untrusted_certificate() {
+    Some(if in_context && error.is_untrusted_certificate() {
+        "the URL may lead to another cluster, or the cluster's CA was replaced; verify the CA fingerprint or \
+         certificate, then run `ballastctl login URL`"
+    } else if in_context {
+        "check that the node is running and the URL is correct, or list more nodes with `ballastctl login URL,URL`"
+    } else if error.is_untrusted_certificate() {
         "the URL may lead to another cluster, or the cluster's CA was replaced; verify the CA fingerprint or \
          certificate, then run `ballastctl login URL` or update BALLAST_CA_FINGERPRINT or BALLAST_CA_CERT"
     } else {

@@ -59,7 +59,7 @@ const ENTRIES_BEHIND_MAX_COUNT: u64 = 100;
 pub(crate) async fn cluster(call: &Call) -> Answer {
     let mut status = gather_for(&call.app, !call.scope().is_unlimited()).await;
     scoped::limit_status(call, &call.app.snapshot().state.config, &mut status);
-    unconfirmed::add_own_problems(call, &mut status);
+    unconfirmed::add_own_problems(call, &mut status).await;
     add_actions(call, &mut status);
     failure::json(StatusCode::OK, &status)
 }
@@ -145,7 +145,7 @@ async fn gather_for(app: &App, is_complete: bool) -> ClusterStatus {
     diagnostics.extend(list(&snapshot.state.config, &raft, &nodes, &of_features));
     diagnostics.extend(clocks.problem().map(Diagnostic::from));
     diagnostics.extend(store::dropped(&snapshot.state));
-    diagnostics.extend(unconfirmed::problems(app, &snapshot));
+    diagnostics.extend(unconfirmed::problems(app, &snapshot).await);
     diagnostics.extend(identity::problems(&snapshot.state));
     diagnostics.extend(audit);
     ClusterStatus {

@@ -51,6 +51,45 @@ async fn a_purge_reaches_every_node_or_fails() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purge_continues_at_the_next_location() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut fra, _, _member) = start(&lab).await?;
+    let plan = [("d", NodeOptions::new(NodeRole::Traffic))];
+    let sin = Cluster::form_at(&lab, ("operator-sin", 15), &plan, |_| ()).await?;
+    let (port, _member) = add_cache(&sin).await?;
+    let address = SocketAddr::from((sin.nodes[0].host().ip(), port));
+    for (name, cluster) in [("fra", &fra), ("sin", &sin)] {
+        let (api, ca) = (cluster.nodes[0].api(), &cluster.identity.ca_fingerprint_sha256);
+        let file = cluster.password_file().display();
+        let line = format!(
+            "login https://{api} -u admin --password-file {file} --ca-fingerprint {ca} --context {name}"
+        );
+        sin.ctl().run(line.split(' ')).await?;
+    }
+    sin.ctl().run("security ban shop 192.0.2.1 --all-contexts".split(' ')).await?;
+    let purge = async |options: &str| {
+        let line = format!("cache purge shop --all {options}");
+        anyhow::Ok(format!(
+            "{:#}",
+            sin.ctl().run(line.split(' ')).await.err().context("fra must fail")?
+        ))
+    };
+    ensure!(!is_hit(address).await? && is_hit(address).await?);
+    fra.nodes[1].sigkill()?;
+    let error = purge("--all-contexts").await?;
+    ensure!(error.contains("purge_incomplete") && !error.contains("--context fra"), "{error}");
+    ensure!(!is_hit(address).await?);
+
+    fra.nodes[0].sigkill()?;
+    let error = purge("--all-contexts").await?;
+    ensure!(error.contains("skipped: sin") && is_hit(address).await?, "{error}");
+    let error = purge("--all-contexts --keep-going").await?;
+    ensure!(error.contains("ballastctl --context fra cache purge shop --all"), "{error}");
+    ensure!(!is_hit(address).await?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_disk_cache_survives_its_process_and_missed_purges_are_applied_first() -> Result<()> {
     let lab = Lab::loopback()?;
     let (mut cluster, [_, b], _member) = start(&lab).await?;
@@ -104,6 +143,13 @@ async fn start(lab: &Lab) -> Result<(Cluster, [SocketAddr; 2], JoinSet<Result<()
     let traffic = || NodeOptions { workers: 2, ..NodeOptions::new(NodeRole::Traffic) };
     let nodes = [("a", traffic()), ("b", traffic()), ("c", NodeOptions::new(NodeRole::Witness))];
     let cluster = Cluster::form(lab, &nodes, |_| ()).await?;
+    let (port, tasks) = add_cache(&cluster).await?;
+    let addresses = [0, 1].map(|node| SocketAddr::from((cluster.nodes[node].host().ip(), port)));
+    Ok((cluster, addresses, tasks))
+}
+
+/// Returns the port of the new virtual server, and its member.
+async fn add_cache(cluster: &Cluster) -> Result<(u16, JoinSet<Result<()>>)> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (member, port) = (listener.local_addr()?, cluster.nodes[0].host().free_port()?);
     let mut tasks = JoinSet::new();
@@ -116,8 +162,7 @@ async fn start(lab: &Lab) -> Result<(Cluster, [SocketAddr; 2], JoinSet<Result<()
                 "cache": {}, "cache_purge": {"sources": ["127.0.0.0/8"], "all_nodes": true}}}}}],
     });
     cluster.apply(&config).await?;
-    let addresses = [0, 1].map(|node| SocketAddr::from((cluster.nodes[node].host().ip(), port)));
-    Ok((cluster, addresses, tasks))
+    Ok((port, tasks))
 }
 
 async fn serve(listener: TcpListener) -> Result<()> {

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use ballast_client::{ApplyOptions, ClientError, tolerant};
 use ballast_clock::now_ms;
 use ballast_model::api::ApplyReport;
-use ballast_model::{Kind, PlanOptions, Problem};
+use ballast_model::plan::PlanAction;
+use ballast_model::{Kind, Plan, PlanOptions, Problem, Rejection};
 use clap::Args;
 use serde_json::Value;
 
@@ -99,24 +100,27 @@ impl Apply {
         made.map_err(|failure| declaration.explained(failure))
     }
 
-    /// Fails if the cluster would refuse the change. It changes and prints nothing.
+    /// Fails if the cluster would refuse the change. It changes and prints nothing, and returns the cluster's index.
     pub(super) async fn check(
         &self,
         declaration: &Declaration,
         context: &Context,
-    ) -> Result<(), Failure> {
+    ) -> Result<u64, Failure> {
         let mut options = self.options(context)?;
         (options.write, options.confirm_within_ms) = (write_options(false), None);
         options.write.dry_run = true;
         let planned = context.client()?.apply_with(declaration, &options).await;
         let plan = planned.map_err(|error| declaration.explained(error.into()))?.value.plan;
+        if self.confirm_within.is_some() {
+            check_none_pending(&plan, context).await?;
+        }
         // A dry run only warns about this.
         match plan.diagnostics.iter().find(|it| it.code == "too_many_deletions") {
             Some(excess) => Err(Failure::Unfinished(format!(
                 "{}; if this is intended, pass --delete-max-percent 100",
                 excess.message
             ))),
-            None => Ok(()),
+            None => Ok(plan.index),
         }
     }
 
@@ -240,6 +244,19 @@ impl Apply {
             && problem.message_key.is_none()
             && problem.detail.contains("delete_max_percent")
     }
+}
+
+/// A resource can have only one change that awaits confirmation. A dry run does not check that.
+async fn check_none_pending(plan: &Plan, context: &Context) -> Result<(), Failure> {
+    for pending in context.client()?.unconfirmed().await? {
+        let mut changed = plan.items.iter().filter(|it| it.action != PlanAction::Unchanged);
+        if let Some(item) = changed.find(|it| pending.resources.contains(&it.resource)) {
+            let rejection =
+                Rejection::ChangeWaits { change: pending.change, resource: item.resource.clone() };
+            return Err(ClientError::Problem(Box::new(rejection.into())).into());
+        }
+    }
+    Ok(())
 }
 
 /// Parses `INDEX` or `CONTEXT=INDEX`.

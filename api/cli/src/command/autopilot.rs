@@ -99,7 +99,8 @@ impl Autopilot {
                 match found.items.first().filter(|_| apply) {
                     Some(best) => verification.apply(context, &pool, best.settings.clone()).await,
                     None if output.is_json() => output.json(&found),
-                    None => output.print(&recommendations(&found, output.colours())),
+                    None => output
+                        .print(&context.with_option(&recommendations(&found, output.colours()))),
                 }
             }
             Self::Score(Target { pool }) => {

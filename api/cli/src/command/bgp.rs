@@ -43,7 +43,7 @@ impl Bgp {
             ),
         };
         text += &problems(&status, &["bgp_", "bfd_"]);
-        output.print(&text)
+        output.print(&context.with_option(&text))
     }
 }
 

@@ -47,8 +47,8 @@ impl Capture {
         let file = context.client()?.capture_packets(&self.virtual_server, &query).await?;
         if file.len() <= EMPTY_BYTES {
             note(
-                "no packets captured; run `ballastctl status` to check that the kernel is forwarding for this \
-                virtual server",
+                &context.with_option("no packets captured; run `ballastctl status` to check that the kernel is forwarding for this \
+                virtual server"),
             );
         }
         output.bytes(&file)

@@ -62,7 +62,7 @@ impl Renew {
             let sentence = format!(
                 "renewal of {name} requested; follow it with `ballastctl certificate status {name}`"
             );
-            return print_written(context.output, &written, &sentence);
+            return print_written(context.output, &written, &context.with_option(&sentence));
         }
         let report = wait_for_renewal(&client, &written.value).await?;
         if context.output.is_json() {

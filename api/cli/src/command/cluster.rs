@@ -194,8 +194,9 @@ impl RotateKeys {
         if let Some(fingerprint) = new_authority(&info) {
             text += &format!(
                 "\nThe new CA fingerprint is {} (SHA-256). Once the nodes have switched to it, sign in again:\n  \
-                 ballastctl login URL --ca-fingerprint {}",
+                 ballastctl login URL{} --ca-fingerprint {}",
                 safe(fingerprint),
+                context.name().map(|name| format!(" --context {name}")).unwrap_or_default(),
                 safe(fingerprint)
             );
         }

@@ -66,6 +66,7 @@ async fn delete(context: &Context, name: &str) -> Result<(), Failure> {
             .await?;
     }
     Settings::remove(&path)?;
+    Settings::remove(&super::locations::rollout::record_path(&path))?;
     note(&format!("deleted context {name}"));
     Ok(())
 }

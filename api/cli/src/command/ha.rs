@@ -96,7 +96,7 @@ impl Ha {
                 if output.is_json() {
                     return output.json(&overview);
                 }
-                output.print(&render::status(&overview, output.colours()))
+                output.print(&context.with_option(&render::status(&overview, output.colours())))
             }
             Self::Events(Events { limit, group, node }) => {
                 warn_if_missing(&client, Kind::TrafficGroup, group.as_deref()).await;
@@ -134,16 +134,17 @@ async fn set(context: &Context, timed: Timed, action: Option<ActionType>) -> Res
         && let Ok(preview) = context.client()?.ha_preview(std::slice::from_ref(&node)).await
     {
         for group in preview.moves.iter().filter(|it| it.to.is_none()).map(|it| &it.group) {
-            crate::output::note(&format!(
+            crate::output::note(&context.with_option(&format!(
                 "warning: no other node can own traffic group {group}, so its clients will fail; to undo this, run \
-                 `ballastctl ha available {node}`"
+                 `ballastctl ha available {node}`")
             ));
         }
     }
     if action.is_some()
         && let Ok(overview) = context.client()?.ha().await
     {
-        render::degraded_successors(&overview, &node).for_each(|it| crate::output::note(&it));
+        render::degraded_successors(&overview, &node)
+            .for_each(|it| crate::output::note(&context.with_option(&it)));
     }
     let written = deadline.set(context, (Kind::Node, &node), action, wait).await?;
     let state = action.map_or("available", ActionType::as_str);

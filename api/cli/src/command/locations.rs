@@ -6,56 +6,106 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use ballast_client::ClientError;
+use clap::Parser;
 use serde_json::{Value, json};
 
 use super::apply::Apply;
 use super::cache::Cache;
-use super::{Command, Context};
+use super::certificate::Certificate;
+use super::cluster::Cluster;
+use super::gslb::Gslb;
+use super::ha::Ha;
+use super::node::Node;
+use super::security::Security;
+use super::server::Server;
+use super::waf::Waf;
+use super::{Cli, Command, Context};
 use crate::failure::Failure;
 use crate::output::{self, Output, note};
+use crate::text::safe;
+
+pub(super) mod rollout;
 
 /// Runs `command` at each of the `contexts`, whose outputs are [parts](Output::part) of `output`.
 pub(super) async fn run(
     command: Command,
     contexts: &[Context],
     output: Output,
+    keep_going: bool,
 ) -> Result<(), Failure> {
-    let mut run = Run { contexts, outcomes: BTreeMap::new(), has_changes: false };
+    let default = on_failure(&command).ok_or_else(|| {
+        let why = "this command takes a single --context; run it for each context in turn";
+        Failure::Usage(why.to_owned())
+    })?;
+    let mut run = Run {
+        contexts,
+        on_failure: if keep_going { OnFailure::Continue } else { default },
+        is_offline: matches!(command, Command::Validate(_)),
+        outcomes: BTreeMap::new(),
+        has_changes: false,
+    };
+    if run.on_failure == OnFailure::Stop {
+        contexts.iter().try_for_each(|context| context.client().map(drop))?;
+    }
+    let can_keep_going = !matches!(&command, Command::Apply(it) if !it.dry_run);
+    if keep_going && !can_keep_going {
+        let why = "apply does not accept --keep-going; to leave a location out, list the others in --context";
+        return Err(Failure::Usage(why.to_owned()));
+    }
     match command {
         Command::Apply(command) => run.apply(&command).await?,
         Command::Plan(command) => run.apply(&command.planned()).await?,
-        Command::Cache(command @ Cache::Purge { .. }) => {
-            run.check_signed_in()?;
-            run.each(OnFailure::Stop, async |_, it| command.clone().run(it).await).await;
-            if run.outcomes.values().any(|it| it.failure.is_some()) {
-                note(
-                    "locations do not pass purges on: purge any skipped one now with --context, and an unreachable one when it is back",
-                );
-            }
-        }
-        Command::Cache(command) => {
-            run.each(OnFailure::Continue, async |_, it| command.clone().run(it).await).await;
-        }
-        Command::Status(command) => {
-            run.each(OnFailure::Continue, async |_, it| command.run(it).await).await;
-        }
         Command::Validate(command) => {
             check_rereadable(&command.files)?;
-            run.each(OnFailure::Continue, async |_, it| command.run(it)).await;
+            run.each(async |_, it, _| command.run(it)).await;
         }
-        Command::Confirm(command) if command.change.is_none() => {
-            run.each(OnFailure::Continue, async |_, it| command.run(it).await).await;
+        Command::Confirm(command) => {
+            run.each(async |_, it, cluster| rollout::confirm(&command, it, cluster).await).await
         }
-        Command::Undo(command) if command.change.is_none() => {
-            run.each(OnFailure::Continue, async |_, it| command.run(it).await).await;
+        Command::Undo(command) => {
+            run.each(async |_, it, cluster| rollout::undo(&command, it, cluster).await).await
         }
-        _ => {
-            let why = "this command takes a single --context; several are accepted by validate, plan, apply, status and \
-                       cache, and by confirm and undo without an index";
-            return Err(Failure::Usage(why.to_owned()));
-        }
+        // Running a command consumes it, so each context parses the arguments again.
+        _ => run.each(async |_, it, _| Box::pin(Cli::parse().command.run(it)).await).await,
+    }
+    if default == OnFailure::Stop {
+        run.suggest_retry(can_keep_going);
     }
     run.report(output)
+}
+
+/// Changes stop at the first failure, and reads continue. None for a command that streams, writes a file, or takes an
+/// argument that belongs to one cluster, such as an index or a node.
+fn on_failure(command: &Command) -> Option<OnFailure> {
+    match command {
+        Command::Confirm(it) => it.change.is_none().then_some(OnFailure::Continue),
+        Command::Undo(it) => it.change.is_none().then_some(OnFailure::Continue),
+        Command::Bgp(_)
+        | Command::Cache(Cache::Stats { .. })
+        | Command::Certificate(Certificate::Status(_))
+        | Command::Cluster(Cluster::Status)
+        | Command::Get(_)
+        | Command::Gslb(Gslb::Status | Gslb::Explain(_))
+        | Command::Ha(Ha::Status)
+        | Command::Node(Node::List)
+        | Command::Security(Security::Report { .. } | Security::Bans { .. })
+        | Command::Server(Server::List | Server::Show { .. })
+        | Command::Status(_)
+        | Command::Validate(_)
+        | Command::Waf(Waf::Events { .. }) => Some(OnFailure::Continue),
+        Command::Apply(_)
+        | Command::Cache(_)
+        | Command::Certificate(_)
+        | Command::Gslb(_)
+        | Command::Member(_)
+        | Command::Plan(_)
+        | Command::Region(_)
+        | Command::Security(_)
+        | Command::Server(_)
+        | Command::Site(_) => Some(OnFailure::Stop),
+        _ => None,
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,6 +116,8 @@ enum OnFailure {
 
 struct Run<'a> {
     contexts: &'a [Context],
+    on_failure: OnFailure,
+    is_offline: bool,
     /// By the position of the context. The others were skipped.
     outcomes: BTreeMap<usize, Outcome>,
     /// For `--detailed-exitcode`.
@@ -78,25 +130,32 @@ struct Outcome {
     failure: Option<Failure>,
 }
 
+impl Outcome {
+    /// Whether the command must be repeated. After `purge_incomplete`, the missing node catches up automatically.
+    fn needs_retry(&self) -> bool {
+        self.failure.as_ref().is_some_and(|it| it.document()["error"]["code"] != "purge_incomplete")
+    }
+}
+
 impl Run<'_> {
     /// Reads all files and plans everywhere before it changes anything, so that most errors leave all locations alike.
     async fn apply(&mut self, command: &Apply) -> Result<(), Failure> {
         check_rereadable(&command.files)?;
-        self.check_signed_in()?;
         let mut steps = Vec::new();
         for context in self.contexts {
             let step = command.for_one_of_several(context)?;
             let declaration = step.read(context).inspect_err(|_| note(&heading(context)))?;
             steps.push((step, declaration));
         }
+        let mut indexes = Vec::new();
         if !command.dry_run {
             let mut clusters = BTreeMap::new();
             for (position, context) in self.contexts.iter().enumerate() {
                 note(&format!("checking the plan at {}", name(context)));
                 let (step, declaration) = &steps[position];
                 let checked = async {
-                    step.check(declaration, context).await?;
-                    check_distinct(context, &mut clusters).await
+                    identify(context, &mut clusters).await?;
+                    step.check(declaration, context).await.map(|index| indexes.push(index))
                 };
                 if !self.record(position, checked.await) {
                     note("nothing was applied at any context");
@@ -105,38 +164,58 @@ impl Run<'_> {
                 self.outcomes.clear();
             }
         }
-        self.each(OnFailure::Stop, async |at, context| {
-            steps[at].0.send(&steps[at].1, context).await
+        self.each(async |at, context, cluster| {
+            steps[at].0.send(&steps[at].1, context).await?;
+            if let Some(index) = indexes.get(at) {
+                rollout::record_apply(context, cluster, *index);
+            }
+            Ok(())
         })
         .await;
         Ok(())
     }
 
-    fn check_signed_in(&self) -> Result<(), Failure> {
-        self.contexts.iter().try_for_each(|context| context.client().map(drop))
-    }
-
-    async fn each(
-        &mut self,
-        on_failure: OnFailure,
-        step: impl AsyncFn(usize, &Context) -> Result<(), Failure>,
-    ) {
+    /// Calls `step` with the position of each context, the context, and the [identity](identify) of its cluster.
+    async fn each(&mut self, step: impl AsyncFn(usize, &Context, &str) -> Result<(), Failure>) {
+        let mut clusters = BTreeMap::new();
         for (position, context) in self.contexts.iter().enumerate() {
             let result = async {
                 match context.output.is_json() {
                     true => note(&heading(context)),
                     false => context.output.print(&heading(context))?,
                 }
-                step(position, context).await
+                let cluster = if self.is_offline {
+                    String::new()
+                } else {
+                    identify(context, &mut clusters).await?
+                };
+                step(position, context, &cluster).await
             };
             let result = result.await;
-            // That location has accepted the purge, and its missing node will catch up.
-            let is_accepted = result
-                .as_ref()
-                .is_err_and(|it| it.document()["error"]["code"] == "purge_incomplete");
-            if !self.record(position, result) && on_failure == OnFailure::Stop && !is_accepted {
+            self.record(position, result);
+            if self.on_failure == OnFailure::Stop && self.is_left(position) {
                 break;
             }
+        }
+    }
+
+    fn is_left(&self, position: usize) -> bool {
+        self.outcomes.get(&position).is_none_or(Outcome::needs_retry)
+    }
+
+    fn suggest_retry(&self, can_keep_going: bool) {
+        let left = self.contexts.iter().enumerate().filter(|it| self.is_left(it.0));
+        let left: Vec<_> = left.map(|it| name(it.1)).collect();
+        if left.is_empty() {
+            return;
+        }
+        let line = crate::contexts::command_line(&left);
+        note(&format!(
+            "locations do not catch up automatically; when the cause is fixed, run:\n  {}",
+            safe(&line)
+        ));
+        if can_keep_going && self.outcomes.len() < self.contexts.len() {
+            note("add --keep-going to reach the skipped locations now");
         }
     }
 
@@ -183,22 +262,28 @@ impl Run<'_> {
     }
 }
 
-/// Two contexts for one cluster would overwrite each other's resources, and leave a location unchanged.
-async fn check_distinct<'a>(
+/// Returns the cluster's ID, or its URL if the account cannot read the ID. It fails for a cluster that was `seen` before,
+/// because two contexts for one cluster would overwrite each other's resources, and leave a location unchanged.
+async fn identify<'a>(
     context: &'a Context,
     seen: &mut BTreeMap<String, &'a str>,
-) -> Result<(), Failure> {
+) -> Result<String, Failure> {
     let client = context.client()?;
-    let cluster = match client.cluster().await {
-        Err(error) if error.status() == Some(403) => client.base_url().to_string(),
-        cluster => cluster?.uid,
+    // A scoped account must not try, because each refusal enters the audit trail.
+    let uid = match client.account().await {
+        Err(error @ ClientError::Transport { .. }) => return Err(error.into()),
+        Ok(account) if account.scope.is_empty() => Some(client.cluster().await?.uid),
+        _ => None,
     };
-    seen.insert(cluster, name(context)).map_or(Ok(()), |other| {
-        Err(Failure::Usage(format!(
+    let url = client.base_url().to_string();
+    let earlier = uid.iter().chain([&url]).find_map(|it| seen.insert(it.clone(), name(context)));
+    match earlier {
+        None => Ok(uid.unwrap_or(url)),
+        Some(other) => Err(Failure::Usage(format!(
             "contexts {other} and {} are the same cluster; check their URLs with `ballastctl context list`",
             name(context)
-        )))
-    })
+        ))),
+    }
 }
 
 /// Each context reads the files again, and would find a pipe empty.

@@ -36,7 +36,7 @@ impl Logout {
             match client.log_out().await {
                 Err(error) if error.status() != Some(401) => output::note(&format!(
                     "the saved session was removed, but the server could not end it:\n{}",
-                    Failure::from(error).render()
+                    Failure::from(error).render_in(context.name())
                 )),
                 _ => {}
             }

@@ -38,7 +38,9 @@ impl Status {
         if context.output.is_json() {
             context.output.json(&status)?;
         } else {
-            context.output.print(&render(&status, context.output.colours()))?;
+            context
+                .output
+                .print(&context.with_option(&render(&status, context.output.colours())))?;
         }
         match self.check.map_or(0, |level| failing_count(&status, level)) {
             0 => Ok(()),

@@ -100,6 +100,9 @@ async fn nothing_is_applied_if_any_location_would_refuse() {
 
     sign_in(home, &all[1], "--context c").await;
     assert!(home.fails(1, &words(&apply)).await.contains("b and c are the same cluster"));
+    for line in [&*apply.replacen("apply", "plan", 1), "status --all-contexts"] {
+        expect(home, line, 1, "done done failed").await;
+    }
     home.succeeds(&words("logout --context c")).await;
     assert!(home.fails(2, &words(&apply)).await.contains("context c is signed out"));
     assert_eq!(has_pool(&all, "web"), [false; 3]);
@@ -168,4 +171,69 @@ async fn a_context_uses_only_its_own_cluster_and_credential() {
         list[1],
         json!({"name": "b", "url": all[1].url, "user": "admin", "selected": false})
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn incident_commands_can_continue_past_a_location_that_is_down() {
+    let [home, b, c] = locations().await;
+    let file = json!({"regions": [{"name": "deny", "spec": {"cidrs": []}}], "global_sites": [{"name": "fra", "spec": {}}]});
+    let apply = format!("apply --all-contexts -f {}", home.file("new.json", &file.to_string()));
+    home.fails(2, &words(&format!("{apply} --keep-going"))).await;
+    home.succeeds(&words(&apply)).await;
+    b.stop().await;
+    for line in ["gslb status", "certificate status", "get regions"] {
+        expect(&home, &format!("{line} --all-contexts"), 1, "done failed done").await;
+    }
+    for line in ["gslb drain fra", "gslb enable fra", "region add deny 192.0.2.1"] {
+        expect(&home, &format!("{line} --all-contexts"), 1, "done failed skipped").await;
+        expect(&home, &format!("{line} --all-contexts --keep-going"), 1, "done failed done").await;
+    }
+    assert_eq!(
+        c.store.snapshot().state.config.regions.get("deny").unwrap().spec.networks(0).count(),
+        1
+    );
+    for selection in ["--all-contexts", "--context a,b,c", "--context=a,b,c"] {
+        let errors = home.fails(1, &words(&format!("gslb drain {selection} fra -m it's"))).await;
+        assert!(
+            errors.contains("\n  ballastctl --context b,c gslb drain fra -m 'it'\\''s'\n"),
+            "{errors}"
+        );
+        assert!(
+            errors.contains("`ballastctl --context b login") && !errors.contains("BALLAST_"),
+            "{errors}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn confirm_accepts_an_unchanged_location_but_not_a_rollback() {
+    let all = locations().await;
+    let home = &all[0];
+    let apply = format!("apply -f {} --confirm-within", home.file("new.json", DECLARATION));
+    let run = async |line: &str| home.succeeds(&words(line)).await;
+    run(&format!("{apply} 1s --context b")).await;
+    let mut watch = all[1].store.watch();
+    let undone = watch.wait_for(|it| !it.state.cluster.undone.is_empty());
+    drop(tokio::time::timeout(std::time::Duration::from_secs(60), undone).await.unwrap().unwrap());
+    run(&format!("{apply} 1h --context a")).await;
+    assert!(run("status --context a").await.contains("`ballastctl --context a confirm "));
+    let contexts = expect(home, "confirm --all-contexts", 1, "done failed done").await;
+    assert_eq!(contexts[1]["error"]["code"], "change_undone");
+    assert!(run("status --context b").await.contains("was rolled back"));
+
+    run(&format!("{apply} 1h --all-contexts")).await;
+    assert!(!run("status --context b").await.contains("was rolled back"));
+    let other = json!({"pools": [{"name": "web", "spec": {"members": []}}]}).to_string();
+    let other =
+        format!("apply -f {} --confirm-within 1h --all-contexts", home.file("other.json", &other));
+    expect(home, &other, 1, "skipped failed skipped").await;
+    run("undo --context c").await;
+    expect(home, "confirm --all-contexts", 1, "done done failed").await;
+    expect(home, "undo --all-contexts", 1, "done failed done").await;
+
+    // After the files are reverted too, the rollback no longer matters.
+    run(&other).await;
+    run("undo --all-contexts").await;
+    run(&format!("{apply} 1h --context a,b")).await;
+    expect(home, "confirm --context a,b", 0, "done done").await;
 }

@@ -1,5 +1,6 @@
 //! Problems about changes that await confirmation or were rolled back.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ballast_clock::now_ms;
@@ -9,6 +10,7 @@ use ballast_model::{
     Command, CommandBody, Diagnostic, Message, Origin, ProvisionalChange, ResourceRef, Snapshot,
     UndoneChange,
 };
+use ballast_raft_store::History;
 
 use crate::context::app::App;
 use crate::context::call::Call;
@@ -21,8 +23,14 @@ pub(crate) fn left(app: &App, change: &ProvisionalChange) -> Duration {
 }
 
 /// Returns the status problems for unconfirmed and recently rolled back changes.
-pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
+pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
     let cluster = &snapshot.state.cluster;
+    let mut undone: Vec<_> =
+        cluster.undone.iter().filter(|it| should_report(it, now_ms())).collect();
+    if !undone.is_empty() {
+        let history = app.store.history().await;
+        undone.retain(|it| !is_superseded(it, &history));
+    }
     let waiting = cluster.provisional.iter().map(|change| {
         let left = left(app, change);
         let refusal = if left.is_zero() { refusal(snapshot, change.index) } else { None };
@@ -42,9 +50,7 @@ pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
             .into(),
         }
     });
-    let now_ms = now_ms();
-    let undone = cluster.undone.iter().filter(|undone| should_report(undone, now_ms));
-    let undone = undone.map(|undone| ClusterProblem::ChangeUndone {
+    let undone = undone.into_iter().map(|undone| ClusterProblem::ChangeUndone {
         change: undone.index,
         actor: undone.actor.clone(),
         undone_index: undone.undone_index,
@@ -56,7 +62,7 @@ pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
 }
 
 /// Adds a scoped account's own changes to its status, from which all cluster-wide problems were removed.
-pub(crate) fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
+pub(crate) async fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
     let (scope, snapshot) = (call.scope(), call.app.snapshot());
     if scope.is_unlimited() {
         return;
@@ -68,7 +74,7 @@ pub(crate) fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
             .iter()
             .any(|it| it.index == index && scope::owns_change(scope, config, it))
     };
-    for diagnostic in problems(&call.app, &snapshot) {
+    for diagnostic in problems(&call.app, &snapshot).await {
         let own = match diagnostic.read() {
             Some(ClusterProblem::ChangeUnconfirmed { change, .. }) if is_own(change) => diagnostic,
             Some(ClusterProblem::ChangeNotUndone { change, actor, .. }) if is_own(change) => {
@@ -89,6 +95,19 @@ pub(crate) fn should_report(undone: &UndoneChange, now_ms: u64) -> bool {
     let is_plain = undone.overwritten.is_empty() && undone.left.is_empty();
     let is_known = is_plain && !undone.undone_by.starts_with("node/");
     !is_known && now_ms.saturating_sub(undone.undone_at_ms) < ROLLBACK_REPORTED_MS
+}
+
+/// Whether operators have since edited everything that a rollback reverted. Other people's lost changes stay reported.
+fn is_superseded(undone: &UndoneChange, history: &History) -> bool {
+    let later = history.records().rev().take_while(|it| it.index > undone.undone_index);
+    let edits =
+        later.filter(|it| it.action.starts_with("edit") && !it.origin.actor.starts_with("node/"));
+    let edited: BTreeSet<_> = edits.flat_map(|it| &it.changed).map(|it| &it.resource).collect();
+    undone.overwritten.is_empty()
+        && history.record(undone.undone_index).is_some_and(|rollback| {
+            !rollback.changed.is_empty()
+                && rollback.changed.iter().all(|it| edited.contains(&it.resource))
+        })
 }
 
 /// Returns the reason why a change cannot currently be rolled back, if there is one.

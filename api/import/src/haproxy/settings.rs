@@ -331,7 +331,7 @@ pub(super) fn cache(cx: &mut Context<'_>, config: &Config<'_>, name: &str) -> Co
     crate::defaults::describe_cache(cx, section.id);
     let ttl = json!([{ "statuses": ["200"], "ttl_s": value("max-age").unwrap_or(60).max(1) }]);
     Ok(
-        json!({ "default_ttl": ttl, "ignore_cookies": true, "max_object_bytes": value("max-object-size").map(|it| it.max(1_024)) }),
+        json!({ "default_ttl": ttl, "ignore_cookie_names": ["*"], "max_object_bytes": value("max-object-size").map(|it| it.max(1_024)) }),
     )
 }
 

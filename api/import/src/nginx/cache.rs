@@ -12,6 +12,8 @@ use crate::units::duration_ms;
 
 /// How long an expired response is used where nginx sets no limit, in seconds.
 const STALE_S: u64 = 86_400;
+/// The largest sliced response, where nginx sets no limit: 1 TiB.
+const SLICED_MAX_BYTES: u64 = 1 << 40;
 
 /// Adds the rule that enables the cache. `module` is the prefix of the directives.
 pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>, module: &str) {
@@ -26,7 +28,7 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         .own(&name("cache_path"))
         .find(is_zone)
         .inspect(|it| crate::defaults::describe_cache(cx, it.id));
-    let mut filter = json!({ "ignore_cookies": true, "ignore_request_directives": true });
+    let mut filter = json!({ "ignore_request_directives": true });
     for line in scope.list(&[&name("cache_valid")]) {
         let Some((time, statuses)) = line.args().split_last() else { continue };
         let statuses = match statuses {
@@ -57,14 +59,13 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
             cx.differs(line.id, note!("Responses to POST are never cached."));
         }
     }
-    if let Some(line) = scope.peek(&name("ignore_headers")) {
-        cx.unconverted(
-            line.id,
-            note!("To store responses despite these headers, set overrides in the cache filter."),
-        );
+    slices(cx, pass, &mut filter);
+    overrides(cx, pass, module, &mut filter);
+    if filter.get("overrides").is_none() {
+        filter["ignore_cookie_names"] = json!(["*"]);
     }
     if let Some(line) = scope.take(cx, &name("cache_key"))
-        && key(&pass.expand(cx, line.arg(0)), &mut filter).is_none()
+        && key(&pass.expand(cx, &without_slice_range(line.arg(0))), &mut filter).is_none()
     {
         let why = note!(
             "A cache key can contain only the URL, headers and cookies. Responses are not cached, so that no client gets those of another."
@@ -84,6 +85,81 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         &pass.step.part(line.id, "cache", &is_cached),
         json!({ "filters": { "cache": filter } }),
     );
+}
+
+/// Whether a request header only asks for the current slice, which the cache does automatically.
+pub(super) fn is_slice_header(name: &str, value: &str) -> bool {
+    name.eq_ignore_ascii_case("range") && !value.is_empty() && without_slice_range(value).is_empty()
+}
+
+fn without_slice_range(text: &str) -> String {
+    text.replace("${slice_range}", "").replace("$slice_range", "")
+}
+
+fn slices(cx: &mut Context<'_>, pass: &Pass<'_, '_>, filter: &mut Value) {
+    let Some(line) = pass.scope.take(cx, "slice").filter(|it| it.arg(0) != "0") else { return };
+    cx.differs(line.id, note!("Ballast chooses the size of slices. They are kept in memory unless the nodes have a disk cache."));
+    filter["max_sliced_bytes"] = json!(SLICED_MAX_BYTES);
+    // nginx gives a lifetime to each slice (206), and Ballast to the whole response (200).
+    for entry in filter["default_ttl"].as_array_mut().into_iter().flatten() {
+        let has =
+            |status| entry["statuses"].as_array().is_some_and(|it| it.contains(&json!(status)));
+        if has("206") && !has("200") {
+            push(&mut entry["statuses"], json!("200"));
+        }
+    }
+}
+
+/// Converts `proxy_ignore_headers`.
+fn overrides(cx: &mut Context<'_>, pass: &Pass<'_, '_>, module: &str, filter: &mut Value) {
+    let list = |suffix: &str| pass.scope.list(&[&format!("{module}_{suffix}")]);
+    let lists = |suffix, header: &str| {
+        list(suffix).iter().flat_map(|it| it.args()).any(|it| it.eq_ignore_ascii_case(header))
+    };
+    // `overrides.ttl` replaces both headers, and cannot exempt a status as a time of 0 does.
+    let replaces_lifetime = lists("ignore_headers", "cache-control")
+        && lists("ignore_headers", "expires")
+        && filter["default_ttl"].as_array().is_some_and(|it| it.len() == list("cache_valid").len());
+    if replaces_lifetime {
+        filter["overrides"] = json!({ "ttl": filter["default_ttl"], "ignore_no_store": true, "ignore_private": true });
+    }
+    let (hides_cookies, ignores_accel) =
+        (lists("hide_header", "set-cookie"), lists("ignore_headers", "x-accel-expires"));
+    for line in list("ignore_headers") {
+        for header in line.args() {
+            match header.to_ascii_lowercase().as_str() {
+                "set-cookie" => {
+                    filter["overrides"]["strip_set_cookie"] = json!(true);
+                    if !hides_cookies {
+                        let why = note!(
+                            "nginx sends a stored Set-Cookie header to every client. Ballast stores the response without it."
+                        );
+                        cx.differs(line.id, why.visible().affects("response-header:set-cookie"));
+                    }
+                }
+                "cache-control" | "expires" | "x-accel-expires" if replaces_lifetime => {
+                    if !ignores_accel {
+                        cx.differs(
+                            line.id,
+                            note!("The configured lifetime also replaces X-Accel-Expires."),
+                        );
+                    }
+                }
+                "cache-control" | "expires" | "x-accel-expires" => {
+                    cx.unconverted(line.id, note!("To store responses despite these headers, set overrides in the cache filter."));
+                    continue;
+                }
+                _ => {
+                    cx.unconverted(line.id, note!("The parameter `{}` is left out.", header));
+                    continue;
+                }
+            }
+            let why = note!(
+                "Requests with cookies or credentials still follow the member's headers, so that personal pages are not shared. List the cookies that do not affect responses in ignore_cookie_names."
+            );
+            cx.differs(line.id, why.visible().affects("cache"));
+        }
+    }
 }
 
 /// The requests that are not cached.

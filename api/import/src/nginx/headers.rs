@@ -300,7 +300,8 @@ pub(super) fn request(
     from_service.retain(|it| it.arg(1).starts_with("$upstream_http_"));
     for line in pass.scope.list(&[&format!("{module}_set_header")]) {
         cx.converted(line.id);
-        let is_automatic = is_in("connection upgrade", &line.arg(0).to_ascii_lowercase());
+        let is_automatic = is_in("connection upgrade", &line.arg(0).to_ascii_lowercase())
+            || super::cache::is_slice_header(line.arg(0), line.arg(1));
         let copied = from_service.iter().find(|it| it.arg(0) == line.arg(1)).map(|it| it.arg(1));
         from_service.retain(|it| Some(it.arg(1)) != copied);
         let is_user = super::access::user_header(pass).is_some_and(|it| it.id == line.id);

@@ -21,7 +21,7 @@ const HANDLED: &str = "disable_symlinks http stream server location upstream if 
     proxy_timeout proxy_responses proxy_protocol proxy_redirect proxy_cookie_path proxy_cookie_flags proxy_cookie_domain proxy_bind \
     proxy_http_version proxy_pass_request_headers proxy_ssl proxy_ssl_verify proxy_ssl_name proxy_ssl_server_name \
     proxy_ssl_trusted_certificate proxy_ssl_certificate proxy_ssl_certificate_key proxy_ssl_protocols *_buffering *_cache \
-    *_cache_path *_cache_key *_cache_valid *_cache_bypass *_no_cache *_cache_min_uses *_cache_use_stale *_cache_methods \
+    slice *_cache_path *_cache_key *_cache_valid *_cache_bypass *_no_cache *_cache_min_uses *_cache_use_stale *_cache_methods \
     *_cache_lock *_cache_revalidate *_cache_background_update *_cache_purge *_ignore_headers fastcgi_param uwsgi_param \
     fastcgi_index fastcgi_split_path_info least_conn least_time ip_hash hash random sticky session_sticky jvm_route \
     health_check check check_http_send check_http_expect_alive queue ntlm underscores_in_headers server_tokens \

@@ -274,3 +274,47 @@ fn expires_can_depend_on_the_media_type() {
         [&images, &json!({ "expires_s": 3_600, "except_content_types": ["text/html", "image/*"] })]
     );
 }
+
+/// The cache filter of a location, and whether all directives were converted.
+fn cache(text: &str) -> (Value, bool) {
+    let imported = server(&format!("location / {{ PROXY proxy_cache a; {text} }}"));
+    let site = &resource(&imported, "sites", "default")["spec"];
+    assert!(!site.to_string().contains("Range"), "{site}");
+    let mut places = site["routes"].as_array().into_iter().flatten().chain([site]);
+    let filter = places.find_map(|it| it["filters"].get("cache")).unwrap();
+    (filter.clone(), lines(&imported, Outcome::Unconverted).is_empty())
+}
+
+#[test]
+fn ignored_headers_become_overrides_only_for_requests_without_cookies() {
+    let ttl = json!([{ "statuses": ["200"], "ttl_s": 60 }]);
+    for (text, expected) in [
+        ("set-cookie; proxy_hide_header Set-Cookie", json!({ "strip_set_cookie": true })),
+        (
+            "Expires; proxy_ignore_headers Cache-Control",
+            json!({ "ttl": ttl, "ignore_no_store": true, "ignore_private": true }),
+        ),
+        ("Cache-Control", Value::Null),
+        ("Cache-Control Expires; proxy_cache_valid 404 0", Value::Null),
+        ("Vary; proxy_hide_header Set-Cookie", Value::Null),
+    ] {
+        let (filter, is_converted) =
+            cache(&format!("proxy_cache_valid 200 1m; proxy_ignore_headers {text};"));
+        assert_eq!(
+            (&filter["overrides"], is_converted),
+            (&expected, !expected.is_null()),
+            "{text}"
+        );
+        assert_eq!(filter["ignore_cookie_names"], json!(expected.is_null().then_some(["*"])));
+        assert!(filter.get("ignore_cookies").is_none());
+    }
+}
+
+#[test]
+fn slices_keep_the_cache_and_the_range_of_the_client() {
+    let (filter, is_converted) = cache(
+        "slice 1m; proxy_cache_key $uri$slice_range; proxy_set_header Range $slice_range; proxy_cache_valid 206 1h;",
+    );
+    assert!(is_converted && filter["max_sliced_bytes"].is_u64(), "{filter}");
+    assert_eq!(filter["default_ttl"][0]["statuses"], json!(["206", "200"]));
+}

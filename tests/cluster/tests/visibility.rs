@@ -36,6 +36,8 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_bgp_route_peers", "there are no BGP peers"),
     ("ballast_bgp_session_up", "there are no BGP peers"),
     ("ballast_certificate_order_failed", "no certificate is ordered by ACME"),
+    ("ballast_gslb_site_differences", "there are no locations"),
+    ("ballast_region_refresh_failing", "no region has sources"),
     ("ballast_gslb_target_up", "there are no global names"),
     ("ballast_gslb_zone_up", "there are no DNS zones"),
     ("ballast_ha_group_state", "there are no floating addresses; tests/failover has some"),

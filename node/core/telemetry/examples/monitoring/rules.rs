@@ -1,6 +1,6 @@
 //! Generates the Prometheus rule file and the manual's description of each alert.
 
-use crate::alerts::{ALERTS, Alert, RECORDS, REJECTION_REASONS};
+use crate::alerts::{ALERTS, Alert, RECORDS, REJECTION_REASONS, features};
 use crate::query::{QueryRefs, check_text};
 
 /// Where the package installs the runbooks.
@@ -29,7 +29,7 @@ pub(crate) fn file() -> Result<String, String> {
         text += &format!("      # {}\n      - record: {}\n", record.reason, record.name);
         text += &block("        ", "expr", &query);
     }
-    for alert in ALERTS {
+    for alert in ALERTS.iter().chain(features::ALERTS) {
         let query = checked(alert.name, alert.query, alert.summary)?;
         text += &format!("      # {}\n      - alert: {}\n", alert.reason, alert.name);
         text += &block("        ", "expr", &query);
@@ -51,7 +51,9 @@ pub(crate) fn file() -> Result<String, String> {
 /// The manual's description of each alert, under the heading that the alert's `runbook_url` links to.
 pub(crate) fn guide() -> String {
     let mut text = String::new();
-    for Alert { name, severity, hold, summary, advice, reason, page, .. } in ALERTS {
+    for Alert { name, severity, hold, summary, advice, reason, page, .. } in
+        ALERTS.iter().chain(features::ALERTS)
+    {
         let (severity, summary) = (severity.as_str(), without_labels(summary));
         let after = if *hold == "0m" { "immediately".to_owned() } else { format!("after {hold}") };
         text += &format!(

@@ -521,3 +521,20 @@ tests:
         eval_time: 6m
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastDnsZoneNotServed", alertstate="firing", severity="critical", job="lb", cluster="a", instance="a1", zone="g"}', value: 1 }
+
+  - name: locations, regions and the disk cache
+    interval: 15s
+    input_series:
+      - { series: 'ballast_gslb_site_differences{job="lb", cluster="a", instance="a1", site="sin"}', values: "1x80" }
+      - { series: 'ballast_gslb_site_differences{job="lb", cluster="a", instance="a1", site="syd"}', values: "0x60 1x20" }
+      - { series: 'ballast_region_refresh_failing{job="lb", cluster="a", instance="a1", region="cdn"}', values: "1x80" }
+      - { series: 'ballast_region_refresh_failing{job="lb", cluster="a", instance="a1", region="deny"}', values: "0x80" }
+      - { series: 'ballast_cache_disk_errors_total{job="lb", cluster="a", instance="a1"}', values: "0+1x80" }
+      - { series: 'ballast_cache_disk_errors_total{job="lb", cluster="a", instance="a2"}', values: "0x60 1x20" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 18m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastLocationsDiffer", alertstate="firing", severity="warning", job="lb", cluster="a", site="sin"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastRegionRefreshFailing", alertstate="firing", severity="warning", job="lb", cluster="a", region="cdn"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastDiskCacheFailing", alertstate="firing", severity="warning", job="lb", cluster="a", instance="a1"}', value: 1 }

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use ballast_test_support::Lab;
 use clap::Args;
 
+use super::certificate::Certificate;
 use super::scenario::SCENARIOS;
 use super::{Metrics, PEER_RATIO, TURN_COUNT, TURN_S, expect_two_cpus, medians, metrics, wrk};
 use crate::Options;
@@ -30,15 +31,32 @@ const RATIO_LIMIT: f64 = 0.9;
 /// A cache may skip writes while its disk is busy, so filling it can take several passes.
 const FILL_PASS_MAX_COUNT: usize = 6;
 
-const ROWS: [Row; 3] = [
-    Row { name: "memory", object_count: 1_000, object_bytes: 4 * KIB, range_bytes: None },
-    Row {
-        name: "disk",
-        object_count: 10 * MEMORY_BYTES / (64 * KIB),
-        object_bytes: 64 * KIB,
-        range_bytes: None,
-    },
-    Row { name: "ranges", object_count: 1, object_bytes: 1024 * MIB, range_bytes: Some(256 * KIB) },
+const MEMORY: Row = Row {
+    name: "memory",
+    object_count: 1_000,
+    object_bytes: 4 * KIB,
+    range_bytes: None,
+    has_tls: false,
+};
+const DISK: Row = Row {
+    name: "disk",
+    object_count: 10 * MEMORY_BYTES / (64 * KIB),
+    object_bytes: 64 * KIB,
+    ..MEMORY
+};
+const RANGES: Row = Row {
+    name: "ranges",
+    object_count: 1,
+    object_bytes: 1024 * MIB,
+    range_bytes: Some(256 * KIB),
+    ..MEMORY
+};
+const ROWS: [Row; 5] = [
+    MEMORY,
+    DISK,
+    RANGES,
+    Row { name: "disk-tls", has_tls: true, ..DISK },
+    Row { name: "ranges-tls", has_tls: true, ..RANGES },
 ];
 
 #[derive(Clone, Debug, Args)]
@@ -46,7 +64,7 @@ pub(crate) struct CacheOptions {
     #[command(flatten)]
     pub(crate) common: Options,
     /// Rows to measure, separated by commas; all without it.
-    #[arg(long, value_delimiter = ',', value_parser = ["memory", "disk", "ranges", "sigkill"])]
+    #[arg(long, value_delimiter = ',', value_parser = ["memory", "disk", "ranges", "disk-tls", "ranges-tls", "sigkill"])]
     only: Vec<String>,
 }
 
@@ -57,6 +75,8 @@ struct Row {
     object_bytes: usize,
     /// If set, each request is for this many bytes at a random offset.
     range_bytes: Option<usize>,
+    /// Varnish has no TLS of its own, so only nginx is compared.
+    has_tls: bool,
 }
 
 pub(crate) async fn run(options: &CacheOptions, rounds: u32) -> Result<Report> {
@@ -81,12 +101,18 @@ impl Row {
     async fn compare(&self, rounds: u32) -> Result<Report> {
         let lab = Lab::loopback()?;
         let origin = Origin::start(&lab).await?;
-        let (nginx, _nginx) = subjects::nginx(&lab, &origin, self).await?;
-        let (varnish, _varnish) = subjects::varnish(&lab, &origin, self).await?;
-        let (ballast, _cluster) = subjects::ballast(&lab, &origin, self.needs_disk()).await?;
-        let caches = [nginx, varnish, ballast];
+        let certificate = self.has_tls.then(|| Certificate::issue(&lab)).transpose()?;
+        let certificate = certificate.as_ref();
+        let (nginx, _nginx) = subjects::nginx(&lab, &origin, self, certificate).await?;
+        let (varnish, _varnish) = match self.has_tls {
+            true => (None, None),
+            false => Some(subjects::varnish(&lab, &origin, self).await?).unzip(),
+        };
+        let (ballast, _cluster) =
+            subjects::ballast(&lab, &origin, self.needs_disk(), certificate).await?;
+        let caches: Vec<_> = [nginx, ballast].into_iter().chain(varnish).collect();
         for cache in &caches {
-            self.fill(cache, &origin).await.context(cache.name)?;
+            self.fill(cache, &origin, certificate).await.context(cache.name)?;
             self.measure(&lab, cache, &origin, 0).await.context(cache.name)?;
         }
         let mut samples: BTreeMap<&str, Vec<Metrics>> = BTreeMap::new();
@@ -99,7 +125,7 @@ impl Row {
             eprintln!("µs per request ({} {turn})", self.name);
         }
         let mut report = Report::new(self.name, rounds);
-        report.versions = caches.map(|cache| cache.version).into();
+        report.versions = caches.into_iter().map(|cache| cache.version).collect();
         report.subjects =
             samples.iter().map(|(name, turns)| ((*name).to_owned(), medians(turns))).collect();
         let ratio = report
@@ -115,8 +141,13 @@ impl Row {
     }
 
     /// Fetches everything until a whole pass consists of hits.
-    async fn fill(&self, cache: &Cache, origin: &Origin) -> Result<()> {
-        let mut client = Client::connect(cache.address).await?;
+    async fn fill(
+        &self,
+        cache: &Cache,
+        origin: &Origin,
+        certificate: Option<&Certificate>,
+    ) -> Result<()> {
+        let mut client = Client::connect(cache.address, certificate).await?;
         let step = self.range_bytes.unwrap_or(self.object_bytes);
         for pass in 1..=FILL_PASS_MAX_COUNT {
             let before = origin.request_count();
@@ -160,8 +191,10 @@ impl Row {
             include_str!("cache/load.lua"),
         );
         let (before, request_count) = (Usage::of(cache.pid)?, origin.request_count());
+        let scheme = if self.has_tls { "https" } else { "http" };
         let outcome =
-            wrk::with_script(lab, &format!("http://{}/", cache.address), &script, TURN_S).await?;
+            wrk::with_script(lab, &format!("{scheme}://{}/", cache.address), &script, TURN_S)
+                .await?;
         let mut metrics = metrics(&SCENARIOS[0], &outcome, &Usage::of(cache.pid)?.since(before))?;
         let (failures, misses) = (outcome.failures, origin.request_count() - request_count);
         // Ballast's own failures are reported as bars. A peer's would make the comparison meaningless.

@@ -2,21 +2,48 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 
 use super::objects::{Object, field, read_head};
+use crate::l7::certificate::Certificate;
 
 const RESPONSE_LIMIT: Duration = Duration::from_secs(60);
 
-pub(super) struct Client(BufReader<TcpStream>);
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+pub(super) struct Client(BufReader<Box<dyn Stream>>);
 
 impl Client {
-    pub(super) async fn connect(address: SocketAddr) -> Result<Self> {
-        Ok(Self(BufReader::new(TcpStream::connect(address).await?)))
+    /// Uses TLS if the server has a certificate.
+    pub(super) async fn connect(
+        address: SocketAddr,
+        certificate: Option<&Certificate>,
+    ) -> Result<Self> {
+        let mut stream: Box<dyn Stream> = Box::new(TcpStream::connect(address).await?);
+        if let Some(certificate) = certificate {
+            let mut roots = RootCertStore::empty();
+            roots.add(CertificateDer::from_pem_file(&certificate.ca)?)?;
+            let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+                .with_safe_default_protocol_versions()?
+                .with_root_certificates(roots)
+                .with_no_client_auth();
+            stream = Box::new(
+                TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream).await?,
+            );
+        }
+        Ok(Self(BufReader::new(stream)))
     }
 
     /// Whether the status, the validator and every byte are right. An incomplete response is an error.
@@ -44,6 +71,7 @@ impl Client {
 
     async fn exchange(&mut self, request: &str) -> Result<(String, Vec<u8>)> {
         self.0.write_all(request.as_bytes()).await?;
+        self.0.flush().await?;
         let head = read_head(&mut self.0).await?;
         let length =
             field(&head, "content-length").with_context(|| format!("no length in:\n{head}"))?;

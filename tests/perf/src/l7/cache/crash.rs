@@ -21,11 +21,11 @@ const LOST_MAX_PERCENT: f64 = 10.0;
 pub(super) async fn row() -> Result<Report> {
     let lab = Lab::loopback()?;
     let origin = Origin::start(&lab).await?;
-    let (cache, mut cluster) = subjects::ballast(&lab, &origin, true).await?;
+    let (cache, mut cluster) = subjects::ballast(&lab, &origin, true, None).await?;
     let (sender, mut results) = mpsc::channel(OBJECT_COUNT);
     let mut clients = JoinSet::new();
     for first in 0..CLIENT_COUNT {
-        let (mut client, sender) = (Client::connect(cache.address).await?, sender.clone());
+        let (mut client, sender) = (Client::connect(cache.address, None).await?, sender.clone());
         clients.spawn(async move {
             for id in (first..).step_by(CLIENT_COUNT) {
                 let result = fetch(&mut client, id).await;
@@ -51,7 +51,7 @@ pub(super) async fn row() -> Result<Report> {
     }
     cluster.nodes[0].restart(START_LIMIT).await?;
     listening(cache.address).await?;
-    let mut client = Client::connect(cache.address).await?;
+    let mut client = Client::connect(cache.address, None).await?;
     let (mut wrong_count, mut hit_count) = (0_u32, 0_u32);
     for id in interrupted.iter().chain(&fetched) {
         let before = origin.request_count();

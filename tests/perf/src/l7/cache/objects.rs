@@ -113,7 +113,7 @@ async fn serve(stream: TcpStream, request_count: Arc<AtomicU64>) -> Result<()> {
 }
 
 /// Reads the head of a message, and returns it in lowercase.
-pub(super) async fn read_head(stream: &mut BufReader<TcpStream>) -> Result<String> {
+pub(super) async fn read_head(stream: &mut (impl AsyncBufReadExt + Unpin)) -> Result<String> {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         ensure!(stream.read_line(&mut head).await? > 0, "the connection was closed");

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::objects::Origin;
 use super::{MIB, Row};
+use crate::l7::certificate::Certificate;
 use crate::l7::origin::run_nginx;
 use crate::l7::{PROXY_CPU, START_LIMIT, listening, program};
 use crate::procfs;
@@ -31,19 +32,25 @@ pub(super) async fn ballast(
     lab: &Lab,
     origin: &Origin,
     has_disk: bool,
+    certificate: Option<&Certificate>,
 ) -> Result<(Cache, Cluster)> {
     let options =
         NodeOptions { wrapper: PROXY_CPU.to_vec(), ..NodeOptions::new(NodeRole::Traffic) };
     let mut cluster = Cluster::form(lab, &[("ballast", options)], |_| ()).await?;
     let host = cluster.nodes[0].host();
     let (address, member) = (host.socket(host.free_port()?), origin.address);
-    let declaration = json!({
+    let mut declaration = json!({
         "pools": [{"name": "origin", "spec": {"members": [{"address": member.ip(), "port": member.port()}]}}],
         "virtual_servers": [{"name": "cache", "spec": {
             "protocol": "http", "addresses": [address.ip()], "ports": [address.port()], "pool": "origin",
             "http": {"access_log": false, "request_id": {"enabled": false}, "filters": {"cache": {}}},
         }}],
     });
+    if let Some(Certificate { chain_pem, key_pem, .. }) = certificate {
+        declaration["certificates"] = json!([{"name": "bench", "spec": {"chain_pem": chain_pem, "private_key_pem": key_pem}}]);
+        let spec = &mut declaration["virtual_servers"][0]["spec"];
+        (spec["protocol"], spec["certificates"]) = (json!("https"), json!(["bench"]));
+    }
     cluster.apply(&declaration).await?;
     let version = format!("Ballast {}", cluster.client().node_status().await?.version);
     let node = &mut cluster.nodes[0];
@@ -60,7 +67,12 @@ pub(super) async fn ballast(
     Ok((Cache { name: "ballast", version, pid, address }, cluster))
 }
 
-pub(super) async fn nginx(lab: &Lab, origin: &Origin, row: &Row) -> Result<(Cache, Process)> {
+pub(super) async fn nginx(
+    lab: &Lab,
+    origin: &Origin,
+    row: &Row,
+    certificate: Option<&Certificate>,
+) -> Result<(Cache, Process)> {
     let host = lab.host("nginx", 42)?;
     let address = host.socket(host.free_port()?);
     // It keeps every file open, and without a master process it does not raise the limit itself.
@@ -74,10 +86,16 @@ pub(super) async fn nginx(lab: &Lab, origin: &Origin, row: &Row) -> Result<(Cach
         }
         None => "",
     };
+    let mut tls = String::new();
+    if let Some(Certificate { chain_pem, key_pem, .. }) = certificate {
+        let path = host.dir()?.join("site.pem");
+        fs::write(&path, format!("{chain_pem}{key_pem}"))?;
+        tls = format!("ssl; ssl_certificate {0}; ssl_certificate_key {0}", path.display());
+    }
     let http = format!(
         "upstream origin {{ server {}; keepalive 16; }}\n\
          proxy_cache_path {} levels=1 keys_zone=objects:16m inactive=1d use_temp_path=off;\n\
-         server {{ listen {address}; open_file_cache max=16384 inactive=1h; open_file_cache_valid 1h; {sendfile}\n\
+         server {{ listen {address} {tls}; open_file_cache max=16384 inactive=1h; open_file_cache_valid 1h; {sendfile}\n\
          location / {{ proxy_pass http://origin; proxy_http_version 1.1; proxy_set_header Connection \"\"; \
          proxy_cache objects; {slices} }} }}",
         origin.address,

@@ -38,6 +38,9 @@ pub(crate) fn reason(error: &PeerError) -> Message {
         PeerError::Refused { status: 404, .. } => {
             message!("cache.node_too_old", "runs an older version")
         }
+        PeerError::Refused { status: 507, .. } => {
+            message!("cache.node_cannot_write", "cannot write to its state directory")
+        }
         PeerError::Refused { .. } | PeerError::Format { .. } => {
             message!("cache.node_failed", "internal error")
         }

@@ -156,5 +156,5 @@ async fn receive(
         }
         None => node.issue(LOCAL, caches, request, false).1,
     });
-    applied.await.flatten().map(Json).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
+    applied.await.flatten().map(Json).map_err(|_| StatusCode::INSUFFICIENT_STORAGE)
 }

@@ -202,7 +202,8 @@ impl CacheFilter {
             let status = Status::new(entry.result_at(now_ms));
             if !cx.is_dry_run() {
                 if let Some(range) = &reply.range {
-                    let Some(bytes) = reader::read_now(&self.store, partition, entry, range) else {
+                    let Some(bytes) = reader::read_now(&self.store, partition, &key, entry, range)
+                    else {
                         return Begun::Miss(Box::new(Fetch::new(
                             self, partition, key, head, facts,
                         )));

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
@@ -29,6 +29,10 @@ impl Content {
         }
     }
 
+    pub(super) fn slices(&self) -> Option<&Slices> {
+        if let Self::Sliced(slices) = self { Some(slices) } else { None }
+    }
+
     pub(super) fn blob(&self) -> Option<&Arc<Blob>> {
         if let Self::Whole(blob) = self { Some(blob) } else { None }
     }
@@ -41,13 +45,16 @@ pub(super) struct Slices {
     pub(super) length: u64,
     pub(super) slice_bytes: u64,
     /// A member that has this version. Others may have another `ETag` for the same file.
-    pub(super) member: Mutex<Option<MemberId>>,
-    pub(super) disk_use: Use,
+    member: Mutex<Option<MemberId>>,
 }
 
 impl Slices {
     pub(super) fn new(id: u64, length: u64, slice_bytes: u64) -> Self {
-        Self { id, length, slice_bytes, member: Mutex::default(), disk_use: Use::default() }
+        Self { id, length, slice_bytes, member: Mutex::default() }
+    }
+
+    pub(super) fn member(&self) -> MutexGuard<'_, Option<MemberId>> {
+        self.member.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

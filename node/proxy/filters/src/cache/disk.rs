@@ -39,7 +39,7 @@ const INVALIDATED_MAX_COUNT: usize = 100_000;
 const ERROR_KEPT: Duration = Duration::from_secs(60);
 /// After this time without progress, the writer counts as stuck.
 const STALL_LIMIT: Duration = Duration::from_secs(10);
-/// The longest wait of a slice for the writer.
+/// The longest wait of a miss for the writer.
 const PACING_LIMIT: Duration = Duration::from_millis(50);
 
 /// Returns the purges since a [checkpoint](Disk::checkpoint), each with the name of its cache.

@@ -10,7 +10,7 @@ use super::content::Content;
 use super::control::{self, CacheControl};
 use super::partition::CacheResult;
 use super::query::QueryRules;
-use super::request::{RequestFacts, has_credential_header};
+use super::request::{RequestFacts, credential_names};
 use super::settings::{Settings, ttl_ms};
 use super::targeted;
 use super::vary::Vary;
@@ -92,10 +92,10 @@ impl Entry {
         // Here `no-store` is meant only for caches that do not know the status (RFC 9111 §5.2.2.3).
         control.no_store &=
             !(control.must_understand && (*status == 200 || STATUSES.contains(status)));
+        let mut credentials: Vec<_> = credential_names(settings, origin.headers).collect();
         // A web server often adds a targeted header to all responses, including those that the application marks.
         if origin.facts.is_personal
-            || (targeted.is_some()
-                && (origin.facts.is_per_user || has_credential_header(settings, origin.headers)))
+            || (targeted.is_some() && (origin.facts.is_per_user || !credentials.is_empty()))
         {
             control.restrict(&standard);
         }
@@ -150,7 +150,11 @@ impl Entry {
             Some(age_ms) if forced_ms.is_none() => origin.sent_ms.saturating_sub(age_ms),
             _ => now_ms,
         };
-        let vary = Vary::new(headers, origin.headers).ok_or("vary")?;
+        // A response for an API key varies by that key, unless it is public or the cache key identifies the user.
+        if is_public || origin.facts.is_per_user {
+            credentials.clear();
+        }
+        let vary = Vary::new(headers, origin.headers, &credentials).ok_or("vary")?;
         let mut stored = Headers::new();
         stored.extend_from(headers.view(), |field| !field.name.is_hop_by_hop());
         // RFC 9111 §3.1
@@ -188,6 +192,20 @@ impl Entry {
         headers.retain(|name, _| !updates.clone().any(|(new, _)| new.eq_ignore_ascii_case(name)));
         updates.for_each(|(name, value)| headers.append(name, value));
         ResponseHead { status: self.status, headers }
+    }
+
+    /// Replaces the validators in `request` with its own. Returns false if it has none.
+    pub(super) fn set_validators(&self, request: &mut Headers) -> bool {
+        let validators = [("If-None-Match", "etag"), ("If-Modified-Since", "last-modified")]
+            .map(|(name, validator)| (name, self.headers.get(validator)));
+        let has_any = validators.iter().any(|(_, value)| value.is_some());
+        for (name, value) in validators.into_iter().filter(|_| has_any) {
+            request.remove(name);
+            if let Some(value) = value {
+                request.append(name, value);
+            }
+        }
+        has_any
     }
 
     /// An entry for one of its slices. It has what a purge needs to remove it together with the response.

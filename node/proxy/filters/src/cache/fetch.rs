@@ -2,14 +2,13 @@
 //!
 //! A [`Fetch`] owns everything that it needs, so it can continue in the background after its exchange has ended.
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use ballast_http::{Method, RequestHead, Response, ResponseHead};
+use futures_util::{FutureExt, TryFutureExt};
 use tokio::time::Instant;
 
 use super::CacheFilter;
-use super::content::{Content, Slices};
 use super::control;
 use super::entry::{Entry, Origin};
 use super::fill::Fill;
@@ -25,10 +24,10 @@ use super::stream::Stream;
 use super::vary::Vary;
 use crate::{Context, Upstream};
 
+mod slicing;
+
 /// How long a background fetch waits for the response head, in ms.
 const BACKGROUND_HEAD_TIMEOUT_MS: u64 = 60_000;
-/// The size of a slice, unless `max_object_bytes` is smaller.
-const SLICE_BYTES: usize = 1024 * 1024;
 
 /// The statuses that `stale-if-error` applies to (RFC 5861 §4).
 pub(super) fn is_error(status: u16) -> bool {
@@ -193,19 +192,8 @@ impl Fetch {
     /// Replaces the client's validators in `head` with those of the stored response (RFC 9111 §4.3.1).
     pub(super) fn prepare(&mut self, head: &mut RequestHead, now_ms: u64) {
         (self.version, self.sent_ms) = (self.store.version(&self.partition, &self.key), now_ms);
-        self.is_revalidating = false;
-        let Some(stored) = self.stored.as_ref().filter(|_| !self.facts.control.no_store) else {
-            return;
-        };
-        let validators = [("If-None-Match", "etag"), ("If-Modified-Since", "last-modified")]
-            .map(|(name, validator)| (name, stored.headers.get(validator)));
-        self.is_revalidating = validators.iter().any(|(_, value)| value.is_some());
-        for (name, value) in validators.into_iter().filter(|_| self.is_revalidating) {
-            head.headers.remove(name);
-            if let Some(value) = value {
-                head.headers.append(name, value);
-            }
-        }
+        self.is_revalidating = !self.facts.control.no_store
+            && self.stored.as_ref().is_some_and(|it| it.set_validators(&mut head.headers));
     }
 
     /// The status if the member's response is passed on.
@@ -227,7 +215,7 @@ impl Fetch {
     /// Releases the followers after an error. The stored response stays.
     pub(super) fn fail(&mut self, now_ms: u64) {
         if self.stored.is_none() {
-            self.stop_collapsing(now_ms);
+            self.store.hints.mark_failing(self.hint_id(), now_ms);
         }
         if let Some(flight) = self.flight.take() {
             flight.fail();
@@ -291,59 +279,6 @@ impl Fetch {
         Err(detail)
     }
 
-    /// The entry for a response that is too large to be stored whole, if it can be stored in slices.
-    pub(super) fn sliced_entry(&self, response: &Response, now_ms: u64) -> Option<Arc<Entry>> {
-        let head = &response.head;
-        let length = match head.status {
-            200 if head
-                .headers
-                .list("accept-ranges")
-                .any(|it| it.eq_ignore_ascii_case(b"bytes")) =>
-            {
-                response.body.length()?
-            }
-            206 => total_length(head)?,
-            _ => return None,
-        };
-        let max_bytes = self.settings.cache.max_sliced_bytes.unwrap_or(self.store.disk_max_bytes());
-        let slice_bytes = self.max_object_bytes().min(SLICE_BYTES) as u64;
-        if !(self.max_object_bytes() as u64 + 1..=max_bytes).contains(&length)
-            || slice_bytes == 0
-            || !self.may_store()
-            || self.store.hints.is_uncacheable(self.slicing_hint_id(), now_ms)
-        {
-            return None;
-        }
-        let entry = self.judge(&as_whole(head), now_ms).ok().filter(Entry::has_strong_validator)?;
-        let content = match &self.stored {
-            Some(old)
-                if old.content.length() == Some(length) && old.is_same_version(&head.headers) =>
-            {
-                old.content.clone()
-            }
-            _ => Content::Sliced(Arc::new(Slices::new(
-                RandomState::new().hash_one(length),
-                length,
-                slice_bytes,
-            ))),
-        };
-        Some(Arc::new(Entry { content, ..entry }))
-    }
-
-    /// Forwards this URL's large responses for a while, because a range request has failed.
-    pub(super) fn stop_slicing(&self, now_ms: u64) {
-        self.store.hints.mark_uncacheable(self.slicing_hint_id(), now_ms);
-    }
-
-    fn slicing_hint_id(&self) -> u64 {
-        self.store.hash(&self.key.bytes)
-    }
-
-    /// Whether a 206 response to this request may be shared.
-    pub(super) fn admits_part(&self, head: &ResponseHead, now_ms: u64) -> bool {
-        self.judge(&as_whole(head), now_ms).is_ok()
-    }
-
     /// Handles a new response that cannot be stored. It outdates the stored one, unless it may be personal.
     pub(super) fn give_up(&mut self, now_ms: u64) {
         if let Some(entry) = self.stored.take().filter(|_| !self.facts.is_personal) {
@@ -397,7 +332,12 @@ impl Fetch {
         }
         let mut head = self.unconditional_request();
         self.prepare(&mut head, cx.now_ms());
-        let fetched = cx.fetch(Upstream::Same, head.into(), BACKGROUND_HEAD_TIMEOUT_MS);
+        let fetched = match self.source(cx) {
+            Some((fetcher, member)) => {
+                fetcher.fetch(head, Some(member)).map_ok(|(response, _)| response).boxed_local()
+            }
+            None => cx.fetch(Upstream::Same, head.into(), BACKGROUND_HEAD_TIMEOUT_MS),
+        };
         let started = Instant::now();
         // If the worker has too many tasks, a later request tries again.
         let _is_running = cx.spawn(async move {

@@ -9,6 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// How long requests do not collapse after an uncacheable response, in seconds.
 const UNCACHEABLE_S: u64 = 120;
+/// The same after an error. It is short, because a member that recovers needs collapsing most.
+const FAILING_S: u64 = 2;
 /// How long a request counts toward `min_uses`, in seconds.
 const USE_S: u64 = 600;
 /// The count that marks an uncacheable response.
@@ -37,6 +39,10 @@ impl Hints {
 
     pub(super) fn mark_uncacheable(&self, id: u64, now_ms: u64) {
         self.set(id, now_ms / 1_000 + UNCACHEABLE_S, UNCACHEABLE);
+    }
+
+    pub(super) fn mark_failing(&self, id: u64, now_ms: u64) {
+        self.set(id, now_ms / 1_000 + FAILING_S, UNCACHEABLE);
     }
 
     /// Counts a request, and returns the number of recent ones.

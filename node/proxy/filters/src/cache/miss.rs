@@ -17,8 +17,8 @@ use crate::{Context, Flow, Rejection};
 
 /// How many times a request waits for other requests before it is forwarded itself.
 const WAIT_MAX_COUNT: usize = 3;
-/// How long a large response waits for its first slice. A member that serves one request at a time never sends it.
-const FIRST_SLICE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a large response waits for a second request. A member that serves one request at a time never responds.
+const SECOND_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves a stored response, waits for another request, or prepares `head` to be forwarded.
 pub(super) async fn resolve(
@@ -139,10 +139,14 @@ pub(super) async fn receive(
             return Ok(Flow::Respond(stale));
         }
     }
-    if code == 304
-        && let Some(entry) = fetch.refresh(&response.head, now_ms)
+    let of_source =
+        timeout(SECOND_REQUEST_TIMEOUT, fetch.ask_source(cx, response)).await.ok().flatten();
+    let update = of_source.as_ref().unwrap_or(&response.head);
+    if update.status == 304
+        && let Some(entry) = fetch.refresh(update, now_ms)
     {
-        let revalidated = Status { result: CacheResult::Revalidated, ..status };
+        let revalidated =
+            Status { result: CacheResult::Revalidated, member_status: Some(304), ..status };
         return match serve(state, cx, &fetch, &entry, revalidated).await {
             Some(served) => Ok(with_cookies(served, &response.head.headers)),
             None => fetch_again(state, cx, &fetch).await,
@@ -153,7 +157,7 @@ pub(super) async fn receive(
     {
         // The member's response is kept until a range request has succeeded.
         let served = serve(state, cx, &fetch, &entry, Status { is_stored: true, ..status });
-        if let Ok(Some(served)) = timeout(FIRST_SLICE_TIMEOUT, served).await {
+        if let Ok(Some(served)) = timeout(SECOND_REQUEST_TIMEOUT, served).await {
             fetch.insert(entry, charge, None);
             return Ok(with_cookies(served, &response.head.headers));
         }
@@ -167,8 +171,10 @@ pub(super) async fn receive(
         status.detail = fetch.complete_in_background(cx, &response.head);
     } else {
         let range = 0..response.body.length().unwrap_or(u64::MAX);
+        let store = Arc::clone(&fetch.store);
         match fetch.start_fill(response, now_ms) {
             Ok(fill) => {
+                store.pace_writes().await;
                 status.is_stored = true;
                 cx.keep_response_body();
                 response.body = fill.share(range, |task| cx.spawn(task));

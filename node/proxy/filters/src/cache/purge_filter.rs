@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::key;
 use super::purge_queue::PurgeQueue;
 use super::store::CacheStore;
-use crate::{Context, Dependencies, Environment, Filter, Flow, Rejection, RunsFor};
+use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
 /// Longer than the control plane waits for a node, so that its error is the one that is reported.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(15);
@@ -43,7 +43,8 @@ struct Scope<'a> {
 
 impl Filter for PurgeFilter {
     type Settings = CachePurge;
-    type State = ();
+    /// Why the purge failed.
+    type State = Option<Box<Rejection>>;
     const RUNS_FOR: RunsFor = RunsFor::Admitted;
 
     fn new(settings: &CachePurge, environment: &Environment<'_>) -> Result<Self, String> {
@@ -55,7 +56,7 @@ impl Filter for PurgeFilter {
         })
     }
 
-    fn depends_on(&self, (): &(), _head: &RequestHead, _record: &mut Dependencies) {}
+    fn depends_on(&self, _failure: &Self::State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     fn accepts_purge(&self, cx: &Context<'_>) -> bool {
         let address = cx.client.address.ip().to_canonical();
@@ -65,7 +66,7 @@ impl Filter for PurgeFilter {
 
     async fn request_head(
         &self,
-        (): &mut (),
+        failure: &mut Self::State,
         cx: &Context<'_>,
         _head: &mut RequestHead,
     ) -> Result<Flow, Rejection> {
@@ -87,12 +88,22 @@ impl Filter for PurgeFilter {
                 });
                 return Ok(Flow::Respond(Response::new(200)));
             }
-            Some(scope) => Box::pin(self.purge(cx, &scope)).await?,
+            Some(scope) => match Box::pin(self.purge(cx, &scope)).await {
+                Ok(count) => count,
+                Err(rejection) => {
+                    // The client is one of `sources`, so it may know the cause.
+                    let rejection = failure.insert(Box::new(rejection));
+                    return Ok(respond(rejection.status, &rejection.detail));
+                }
+            },
         };
-        let response = Response::new(if count > 0 { 200 } else { 404 })
-            .with_header("Content-Type", "text/plain")
-            .with_body(format!("Purged: {count}\n"));
-        Ok(Flow::Respond(response))
+        Ok(respond(if count > 0 { 200 } else { 404 }, &format!("Purged: {count}")))
+    }
+
+    fn log(&self, failure: &mut Self::State, fields: &mut LogFields) {
+        if let Some(rejection) = failure.take() {
+            (fields.reason, fields.detail) = (Some(rejection.reason), rejection.detail);
+        }
     }
 }
 
@@ -183,6 +194,14 @@ impl<'a> Scope<'a> {
             .then_some(request)
             .ok_or_else(|| invalid("the URL is invalid or too long"))
     }
+}
+
+fn respond(status: u16, text: &str) -> Flow {
+    Flow::Respond(
+        Response::new(status)
+            .with_header("Content-Type", "text/plain")
+            .with_body(format!("{text}\n")),
+    )
 }
 
 fn invalid(cause: &str) -> Rejection {

@@ -5,14 +5,14 @@
 use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use ballast_http::{Body, BodyError, BodyEvent, BodySource, Response};
 use tokio::time::timeout;
 
-use super::content::{Content, Slices};
+use super::content::Slices;
 use super::entry::Entry;
 use super::fetch::{self, Fetch};
 use super::fill::Fill;
@@ -55,12 +55,10 @@ impl Ranges {
             parent: fetch.with_key(fetch.key.clone()),
             entry: Arc::clone(entry),
             fetcher,
-            _download: match &entry.content {
-                Content::Sliced(slices) => {
-                    Some(Download::begin(&fetch.store, &fetch.key, slices.id))
-                }
-                _ => None,
-            },
+            _download: entry
+                .content
+                .slices()
+                .map(|it| Download::begin(&fetch.store, &fetch.key, it.id)),
             member: Cell::default(),
             is_member_failing: Cell::default(),
             is_storing: Cell::new(true),
@@ -114,7 +112,7 @@ impl Ranges {
         let within = wanted.start - bounds.start..wanted.end.min(bounds.end) - bounds.start;
         if self.member.get().is_none() {
             // A download may stay with a draining member, but must not start there.
-            let known = self.known_member().and_then(|it| *it);
+            let known = self.slices().and_then(|it| *it.member());
             self.depend_on(known.filter(|it| is_urgent || self.fetcher.takes_new(*it)));
         }
         let mut fetch = None;
@@ -151,7 +149,10 @@ impl Ranges {
         for _ in 0..REQUEST_MAX_COUNT {
             let asked = preferred.take();
             let fetched = self.fetcher.fetch(head.clone(), asked).await;
-            let (response, member) = fetched.map_err(|_| Unavailable::Failed)?;
+            let Ok((response, member)) = fetched else {
+                self.is_member_failing.set(asked.is_some());
+                return Err(Unavailable::Failed);
+            };
             let headers = &response.head.headers;
             let is_expected = match response.head.status {
                 200 => response.body.length().is_none_or(|length| length == self.length()),
@@ -166,17 +167,13 @@ impl Ranges {
                 status => return Err(Unavailable::Refused(status)),
             };
             if is_expected && self.entry.is_same_version(headers) {
-                self.known_member().into_iter().for_each(|mut known| *known = member);
+                self.slices().into_iter().for_each(|it| *it.member() = member);
                 self.depend_on(member);
                 return Ok(response);
             }
         }
         self.forget();
         Err(Unavailable::Changed)
-    }
-
-    fn known_member(&self) -> Option<MutexGuard<'_, Option<MemberId>>> {
-        self.slices().map(|it| it.member.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn depend_on(&self, member: Option<MemberId>) {
@@ -192,7 +189,7 @@ impl Ranges {
     }
 
     fn slices(&self) -> Option<&Slices> {
-        if let Content::Sliced(slices) = &self.entry.content { Some(slices) } else { None }
+        self.entry.content.slices()
     }
 
     fn length(&self) -> u64 {

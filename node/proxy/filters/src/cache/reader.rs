@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use ballast_http::{Body, BodyError, BodyEvent, BodySource};
+use ballast_http::{Body, BodyError, BodyEvent, BodySource, Headers};
 use bytes::Bytes;
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
 
@@ -17,9 +17,10 @@ use super::content::{Blob, Buffer, Content};
 use super::disk::{CHUNK_BYTES, ReadError};
 use super::entry::Entry;
 use super::fetch::Fetch;
+use super::key::Key;
 use super::partition::Partition;
 use super::ranges::{Ranges, Unavailable};
-use super::store::CacheStore;
+use super::store::{CacheStore, Lookup};
 
 /// How many attempts in a row may produce no data.
 const ATTEMPT_MAX_COUNT: usize = 4;
@@ -32,9 +33,18 @@ const CHECKED_MAX_COUNT: usize = 4_096;
 pub(super) fn read_now(
     store: &CacheStore,
     partition: &Arc<Partition>,
+    key: &Key,
     entry: &Entry,
     range: &Range<u64>,
 ) -> Option<Bytes> {
+    if let Some(slices) = entry.content.slices() {
+        let index = range.start / slices.slice_bytes;
+        let start = index * slices.slice_bytes;
+        let key =
+            (range.end - start <= slices.slice_bytes).then(|| key.of_slice(slices.id, index))?;
+        let Lookup::Match(slice) = store.look_up(&key, &Headers::new(), true) else { return None };
+        return read_now(store, partition, &key, &slice, &(range.start - start..range.end - start));
+    }
     let blob = entry.content.blob()?;
     if let Some(bytes) = from_memory(blob, range) {
         return Some(bytes);
@@ -53,7 +63,7 @@ pub(super) async fn open(
     entry: &Arc<Entry>,
     range: Range<u64>,
 ) -> Result<(Body, bool), Unavailable> {
-    if let Some(bytes) = read_now(&fetch.store, &fetch.partition, entry, &range) {
+    if let Some(bytes) = read_now(&fetch.store, &fetch.partition, &fetch.key, entry, &range) {
         return Ok((bytes.into(), false));
     }
     let ranges = Rc::new(Ranges::new(fetch, cx.fetcher().ok_or(Unavailable::Failed)?, entry));
@@ -61,7 +71,6 @@ pub(super) async fn open(
     let mut reader = Reader { ranges, range, arriving: None, is_partial: false, prefetched: 0 };
     let first = match &entry.content {
         Content::Sliced(slices) => {
-            slices.disk_use.note();
             reader.check_slices(slices.slice_bytes).await?;
             reader.next().await?
         }

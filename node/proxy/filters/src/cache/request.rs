@@ -110,7 +110,7 @@ impl RequestFacts {
         facts.is_personal |= facts.needs_public;
         facts.is_overridden = settings.has_overrides
             && !(facts.needs_public || facts.is_per_user || facts.has_cookies)
-            && !has_credential_header(settings, &cx.client.request.headers);
+            && credential_names(settings, &cx.client.request.headers).next().is_none();
         facts
     }
 
@@ -159,8 +159,12 @@ impl RequestFacts {
     }
 }
 
-pub(super) fn has_credential_header(settings: &Settings, headers: &Headers) -> bool {
-    headers.iter().any(|(name, _)| {
+/// The names of the headers that may be credentials, and that are not in the key.
+pub(super) fn credential_names<'a>(
+    settings: &Settings,
+    headers: &'a Headers,
+) -> impl Iterator<Item = &'a [u8]> {
+    headers.iter().map(|(name, _)| name).filter(|name| {
         let has = |word: &&str| {
             name.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))
         };

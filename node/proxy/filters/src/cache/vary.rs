@@ -18,8 +18,8 @@ pub(super) struct Vary {
 }
 
 impl Vary {
-    /// Returns `None` if the response cannot be reused.
-    pub(super) fn new(response: &Headers, request: &Headers) -> Option<Self> {
+    /// Returns `None` if the response cannot be reused. `implied` are names that count as if `Vary` listed them.
+    pub(super) fn new(response: &Headers, request: &Headers, implied: &[&[u8]]) -> Option<Self> {
         let accepted = accepted_codings(request);
         let mut codings = None;
         // An encoded response varies by `Accept-Encoding` even if the member forgets to say so.
@@ -30,7 +30,7 @@ impl Vary {
             }
         }
         let mut names = Vec::new();
-        for name in response.list("vary") {
+        for name in response.list("vary").chain(implied.iter().copied()) {
             if name == b"*" || !ballast_http::is_token(name) || names.len() == NAME_MAX_COUNT {
                 return None;
             } else if name.eq_ignore_ascii_case(b"accept-encoding") {

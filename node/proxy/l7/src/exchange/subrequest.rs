@@ -80,7 +80,8 @@ struct PoolFetcher {
     pool: Rc<WorkerPool>,
     cgi: Option<Rc<CgiContext>>,
     timeout_ms: u64,
-    held: Cell<Option<InFlight>>,
+    /// The member that a download depends on, and a version of the pool that contains it.
+    held: RefCell<Option<(InFlight, Rc<WorkerPool>)>>,
 }
 
 impl PoolFetcher {
@@ -97,10 +98,10 @@ impl Fetcher for PoolFetcher {
     }
 
     fn hold(&self, member: MemberId) {
-        self.held.set(
-            self.state_of(member)
-                .map(|state| state.traffic.hold(self.session.worker.context.index)),
-        );
+        let in_flight = self
+            .state_of(member)
+            .map(|state| state.traffic.hold(self.session.worker.context.index));
+        self.held.replace(in_flight.map(|it| (it, Rc::new(self.pool.snapshot()))));
     }
 
     fn fetch(
@@ -109,13 +110,19 @@ impl Fetcher for PoolFetcher {
         preferred: Option<MemberId>,
     ) -> LocalBoxFuture<'static, Fetched> {
         let member = Rc::new(Cell::new(preferred.map(MemberKey::from_bytes)));
-        let target = Target {
-            pool: Rc::clone(&self.pool),
-            cgi: self.cgi.clone(),
-            member: Rc::clone(&member),
+        // Like any response in progress, a download continues at a member that has been removed.
+        let pool = match (&*self.held.borrow(), preferred) {
+            (Some((_, earlier)), Some(id)) if self.state_of(id).is_none() => Rc::clone(earlier),
+            _ => Rc::clone(&self.pool),
         };
+        let target = Target { pool, cgi: self.cgi.clone(), member: Rc::clone(&member) };
         let fetched = fetch(self.session.of_stream(), target, head.into(), self.timeout_ms);
+        let cgi = self.cgi.clone();
         Box::pin(async move {
+            // Until the request phases are over, the user and the document root are unknown.
+            if cgi.is_some_and(|it| it.parameters.get().is_none()) {
+                return Err(fetch_error(filter_failure(500)));
+            }
             Ok((fetched.await.map_err(fetch_error)?, member.get().map(MemberKey::to_bytes)))
         })
     }
@@ -136,7 +143,7 @@ impl Host for WorkerHost<'_> {
             session,
             pool,
             cgi: self.cgi.clone(),
-            held: Cell::default(),
+            held: RefCell::default(),
             timeout_ms: self.response_ms,
         }))
     }

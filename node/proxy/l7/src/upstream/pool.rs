@@ -28,6 +28,8 @@ pub(crate) struct WorkerPool {
     name: Arc<str>,
     /// A hash of the name, identical on all nodes.
     pub(crate) name_digest: u64,
+    /// Whether it ignores changes of the pool.
+    is_snapshot: bool,
     state: RefCell<State>,
 }
 
@@ -75,7 +77,26 @@ impl WorkerPool {
             worker,
             name: state.pool.name().into(),
             name_digest,
+            is_snapshot: false,
             state: RefCell::new(state),
+        }
+    }
+
+    /// A copy that keeps the current members, even if they are removed from the pool.
+    pub(crate) fn snapshot(&self) -> Self {
+        let State { pool, version, members, .. } = &*self.state.borrow();
+        let state = State {
+            pool: Arc::clone(pool),
+            version: *version,
+            pick: PickState::default(),
+            members: members.clone(),
+        };
+        Self {
+            slot: Arc::clone(&self.slot),
+            name: self.name(),
+            is_snapshot: true,
+            state: RefCell::new(state),
+            ..*self
         }
     }
 
@@ -216,7 +237,7 @@ impl WorkerPool {
     #[cold]
     fn take_over(&self, state: &mut State) {
         let current = self.slot.current().load();
-        if !Arc::ptr_eq(&current, &state.pool) {
+        if !self.is_snapshot && !Arc::ptr_eq(&current, &state.pool) {
             let counters = &self.slot.counters;
             state.members = fit_members(&current, &state.members, counters, self.worker);
             state.pool = Arc::clone(&current);

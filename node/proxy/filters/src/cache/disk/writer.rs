@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 use super::read::{DataFile, Read};
 use super::segment::{self, Segment};
 use super::{Disk, Item, MissedPurges, Queue, record};
-use crate::cache::content::Content;
 use crate::cache::entry::Entry;
 use crate::cache::key::{self, Key};
 use crate::cache::store::CacheStore;
@@ -317,11 +316,9 @@ impl<'a> Writer<'a> {
         let mut entries: Vec<_> = segment.entries.iter().collect();
         entries.sort_by_key(|(_, placed)| placed.bytes());
         entries.retain(|(_, placed)| {
-            let was_used = |entry: Arc<Entry>| match &entry.content {
-                Content::Whole(blob) => blob.disk_use.take(),
-                Content::Sliced(slices) => slices.disk_use.take(),
-                Content::Missing => false,
-            };
+            // The head of a sliced response always stays, because its slices may be in newer segments.
+            let was_used =
+                |entry: Arc<Entry>| entry.content.blob().is_none_or(|it| it.disk_use.take());
             let is_kept = placed.bytes() <= budget_bytes
                 && (sparse.is_some() || placed.item.entry.upgrade().is_some_and(was_used));
             budget_bytes -= if is_kept { placed.bytes() } else { 0 };

@@ -105,7 +105,7 @@ impl CacheStore {
         residents.push_back(Arc::downgrade(blob));
     }
 
-    /// Slows a download down slightly if its slices arrive faster than the disk tier writes them.
+    /// Delays a miss slightly if responses arrive faster than the disk tier writes them. Otherwise they would be evicted unwritten.
     pub(in crate::cache) async fn pace_writes(&self) {
         if let Some(disk) = &self.disk {
             disk.wait_for_backlog(self.max_bytes as u64 / 8).await;

@@ -175,3 +175,18 @@ async fn a_request_after_a_purge_does_not_read_a_body_from_before_it() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn requests_collapse_again_soon_after_an_error() {
+    local(async {
+        let site = Site::new(json!({}));
+        site.serves(503, &[]);
+        site.get("/", &[]).await;
+        site.advance_s(2);
+        site.serves_file(1, 100);
+        let all = join_all((0..3).map(|_| site.get("/", &[]))).await;
+        assert!(all.iter().all(|got| got.status == 200));
+        assert_eq!(site.sent_count(), 2);
+    })
+    .await;
+}

@@ -50,6 +50,22 @@ async fn requests_with_credentials_neither_store_nor_get_overridden_responses() 
 }
 
 #[tokio::test]
+async fn a_response_for_an_api_key_is_shared_only_if_it_is_public() {
+    for (control, expected) in
+        [("", "1123"), ("max-age=60", "1123"), ("public, max-age=60", "1111")]
+    {
+        let site = Site::new(json!({"default_ttl": [{"statuses": ["200"], "ttl_s": 60}]}));
+        site.serves(200, &[("Cache-Control", control)]);
+        let mut bodies = String::new();
+        for field in [("X-Api-Key", "a"), ("x-api-key", "a"), ("X-Api-Key", "b"), ("Accept", "*/*")]
+        {
+            bodies += &site.get("/", &[("X-Cdn-Secret", "same for all"), field]).await.body;
+        }
+        assert_eq!(bodies, expected, "{control}");
+    }
+}
+
+#[tokio::test]
 async fn targeted_headers_take_precedence() {
     for name in ["CDN-Cache-Control", "Surrogate-Control"] {
         for (targeted, standard, credential, expected) in [

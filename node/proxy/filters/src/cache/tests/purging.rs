@@ -113,7 +113,9 @@ async fn a_purge_request_can_name_a_prefix() {
 async fn a_purge_request_for_all_nodes_succeeds_only_if_they_confirm() {
     let purge = json!({"sources": ["192.0.2.1"], "all_nodes": true});
     let site = Site::with(json!({"cache": {}, "cache_purge": purge}), 1 << 20);
-    for (result, expected) in [(Ok(2), (200, "Purged: 3\n")), (Err("down".to_owned()), (503, ""))] {
+    for (result, expected) in
+        [(Ok(2), (200, "Purged: 3\n")), (Err("down".to_owned()), (503, "purge incomplete: down\n"))]
+    {
         site.get("/a?b", &[]).await;
         let peers = async {
             let purge = site.services.purges.next().await.unwrap();

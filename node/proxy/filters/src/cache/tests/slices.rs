@@ -103,3 +103,14 @@ async fn a_running_download_keeps_its_version_through_a_purge() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_partial_response_says_why_it_is_not_stored() {
+    let site = site();
+    site.serves(206, &[("Cache-Control", "no-store"), ("Content-Range", "bytes 0-0/5000")]);
+    let got = site.get("/", &[("Range", "bytes=0-0")]).await;
+    assert_eq!(
+        got.header("cache-status"),
+        "Ballast; fwd=uri-miss; fwd-status=206; detail=no-store"
+    );
+}

@@ -240,17 +240,57 @@ async fn a_response_is_stored_although_an_error_page_replaces_it() {
     assert_eq!(origin.connections(), 1);
 }
 
-#[tokio::test]
-async fn a_sliced_download_counts_as_in_flight_between_its_requests() {
-    const LENGTH: usize = 64 << 20;
-    let origin = Origin::answering(|request| {
+/// More than socket buffers hold.
+const LENGTH: usize = 64 << 20;
+
+/// Serves ranges of a file that consists of `tag`, which is also its `ETag`.
+async fn file_origin(tag: &'static str) -> Origin {
+    Origin::answering(move |request| {
+        let headers = format!("{FRESH}ETag: \"{tag}\"\r\n");
+        if request.field("if-none-match").is_some_and(|it| it.contains(tag)) {
+            return response(304, &headers, "");
+        }
         let (first, last) = request.field("range").unwrap()[6..].split_once('-').unwrap();
         let (first, last): (usize, usize) = (first.parse().unwrap(), last.parse().unwrap_or(9));
-        let headers =
-            format!("{FRESH}ETag: \"1\"\r\nContent-Range: bytes {first}-{last}/{LENGTH}\r\n");
-        response(206, &headers, &"x".repeat(last + 1 - first))
+        let headers = format!("{headers}Content-Range: bytes {first}-{last}/{LENGTH}\r\n");
+        response(206, &headers, &tag.repeat(last + 1 - first))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_sliced_download_continues_at_a_removed_member_and_new_ones_avoid_it() {
+    let (old, new) = (file_origin("x").await, file_origin("y").await);
+    let mut site = site_with(&old, json!({"cache": {"max_sliced_bytes": LENGTH}})).await;
+    let mut client = site.connect().await;
+    client.send(get("/", "Range: bytes=0-\r\n")).await;
+    soon(client.stream.peek(&mut [0])).await.unwrap();
+    site.pool.members = vec![ballast_model::MemberSpec::new(new.address)];
+    site.apply().await;
+    let other = site.connect().await.ask(&get("/", "Range: bytes=60000000-60000001\r\n")).await;
+    assert_eq!(other.text(), "yy");
+    assert!(client.message().await.unwrap().text() == "x".repeat(LENGTH));
+}
+
+#[tokio::test]
+async fn slices_are_revalidated_with_the_member_that_sent_them() {
+    let (first, second) = (file_origin("x").await, file_origin("y").await);
+    let mut site = site_with(&first, json!({"cache": {"max_sliced_bytes": LENGTH}})).await;
+    let request = get("/", "Range: bytes=0-1\r\nCache-Control: no-cache\r\n");
+    site.connect().await.ask(&request).await;
+    site.pool.members.push(ballast_model::MemberSpec::new(second.address));
+    site.apply().await;
+    soon(async {
+        while second.connections() == 0 {
+            assert_eq!(site.connect().await.ask(&request).await.text(), "xx");
+        }
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_sliced_download_counts_as_in_flight_between_its_requests() {
+    let origin = file_origin("x").await;
     let site = site_with(&origin, json!({"cache": {"max_sliced_bytes": LENGTH}})).await;
     let member = site.plane.pools().borrow()["origin"].members()[0].state.clone();
     let mut client = site.connect().await;

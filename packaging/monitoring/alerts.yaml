@@ -590,3 +590,36 @@ groups:
           summary: "Node {{ $labels.instance }} cannot listen for DNS zone {{ $labels.zone }}"
           description: "Another program probably uses the port. `ballastctl status` shows the error."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdnszonenotserved"
+      # This allows time to change the locations one at a time.
+      - alert: BallastLocationsDiffer
+        expr: |-
+          max by (job, cluster, site) (ballast_gslb_site_differences) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The global DNS configuration differs from that of location {{ $labels.site }}"
+          description: "DNS responses can contradict each other. `ballastctl gslb status` lists the differences. Apply the same configuration at every location."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastlocationsdiffer"
+      # The leader has retried several times by then.
+      - alert: BallastRegionRefreshFailing
+        expr: |-
+          max by (job, cluster, region) (ballast_region_refresh_failing) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Region {{ $labels.region }} cannot be refreshed from its sources"
+          description: "The last good list stays in effect, so new networks are missing from it. `ballastctl status` shows the error."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastregionrefreshfailing"
+      # A single slow read does not trigger the alert.
+      - alert: BallastDiskCacheFailing
+        expr: |-
+          increase(ballast_cache_disk_errors_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk cache of node {{ $labels.instance }} is failing"
+          description: "Responses are still correct, but members get more requests. `ballastctl status` shows the error."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdiskcachefailing"

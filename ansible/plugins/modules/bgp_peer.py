@@ -1,13 +1,13 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # Made by tools/generate.py from the OpenAPI document of the API.
-"""Manages bgp peers."""
+"""Manages BGP peers."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: bgp_peer
-short_description: Manage bgp peers
+short_description: Manage BGP peers
 description:
   - >-
     A router that the nodes announce the addresses of BGP traffic groups to. Each node opens its own session, and

@@ -1,13 +1,13 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # Made by tools/generate.py from the OpenAPI document of the API.
-"""Manages dns zones."""
+"""Manages DNS zones."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: dns_zone
-short_description: Manage dns zones
+short_description: Manage DNS zones
 description:
   - A DNS zone for global names. Delegate it to the nodes, which respond to its queries over UDP and TCP.
 author:

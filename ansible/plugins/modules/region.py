@@ -55,6 +55,13 @@ options:
     type: list
     elements: dict
     suboptions:
+      allow_empty:
+        description:
+          - >-
+            Whether a list without networks is valid. If false, it is an error, and the last good list stays in
+            effect.
+          - The default is C(false).
+        type: bool
       ca_pem:
         description:
           - CA certificates that verify the server, in PEM format. If omitted, the system's CAs are used.
@@ -80,7 +87,9 @@ options:
         type: dict
       url:
         description:
-          - HTTP or HTTPS URL of the list. Set either this or C(file).
+          - >-
+            HTTP or HTTPS URL of the list. Set either this or C(file). The query string may hold a key, so it is
+            encrypted and returned as `?(secret)`. Send that back to keep it.
         type: str
   temporary:
     description:

@@ -1786,7 +1786,8 @@ options:
         description:
           - >-
             Regions whose networks are trusted like C(trusted_proxies) (up to 16), such as the published address list
-            of a CDN.
+            of a CDN. If this or C(client_address_header) is set, forwarding headers that visitors can forge, such as
+            C(X-Forwarded-Host), are discarded.
         type: list
         elements: str
       tunnel_idle_timeout_ms:

@@ -1,13 +1,13 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # Made by tools/generate.py from the OpenAPI document of the API.
-"""Manages waf rule sets."""
+"""Manages WAF rule sets."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: waf_rule_set
-short_description: Manage waf rule sets
+short_description: Manage WAF rule sets
 description:
   - SecLang (ModSecurity) rule files for the C(waf) filter, such as the OWASP Core Rule Set (CRS).
 author:

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # Made by tools/generate.py from the OpenAPI document of the API.
-"""Settings of dns zones."""
+"""Settings of DNS zones."""
 
 from __future__ import annotations
 

@@ -14,6 +14,7 @@ OPTIONS = {
         "type": "list",
         "elements": "dict",
         "options": {
+            "allow_empty": {"type": "bool"},
             "ca_pem": {"type": "str"},
             "file": {"type": "str"},
             "json_fields": {"type": "list", "elements": "str"},

@@ -94,7 +94,7 @@ fn read(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) {
 fn table(report: CacheReport) -> AnyView {
     let mut heads = vec![(tr!("Node"), "")];
     heads.extend(
-        [tr!("Stored responses"), tr!("Memory"), tr!("Node limit"), tr!("Evictions")]
+        [tr!("Stored responses"), tr!("Memory"), tr!("Node memory limit"), tr!("Evictions")]
             .map(|it| (it, "number")),
     );
     let has_disk = report.nodes.values().any(|stats| stats.disk_max_bytes > 0);
@@ -184,7 +184,7 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
     };
     let failure = move || {
         let problem = outcome.get()?.err()?;
-        Some(view! { <Failure title=tr!("Could not purge the cache") problem /> })
+        Some(view! { <Failure title=tr!("The purge did not complete") problem /> })
     };
     view! {
         <form class="stack" novalidate=true on:submit=submit>

@@ -1,9 +1,21 @@
-//! Warnings about cache settings that can serve one client's response to another.
+//! Warnings about cache settings that can serve one client's response to another, or that change requests.
 
 use super::Warning;
+use crate::base::kind::Kind;
 use crate::config::AnyDraft;
 use crate::message;
 use crate::spec::filters::Filters;
+
+/// Warns if the cache of a whole site or virtual server has an allow list for query parameters.
+pub(super) fn removed_parameters(kind: Kind, name: &str, filters: &Filters) -> Option<Warning> {
+    filters.cache.as_ref().filter(|cache| !cache.key.parameters.is_empty())?;
+    let message = message!(
+        "plan.cache_removes_parameters",
+        "key.parameters removes all other query parameters from every GET request, which can break searches and \
+         sign-in callbacks; set it only on the routes that need it"
+    );
+    Some(Warning::about("cache_removes_parameters", kind, name, message))
+}
 
 pub(super) fn warnings(draft: &AnyDraft) -> Vec<Warning> {
     let filters: Vec<&Filters> = match draft {
@@ -13,6 +25,13 @@ pub(super) fn warnings(draft: &AnyDraft) -> Vec<Warning> {
     };
     let caches = || filters.iter().filter_map(|filters| filters.cache.as_deref());
     let mut warnings = Vec::new();
+    if let AnyDraft::VirtualServer(draft) = draft {
+        warnings.extend(removed_parameters(
+            Kind::VirtualServer,
+            &draft.name,
+            &draft.spec.http.filters,
+        ));
+    }
     let mut warn = |message| {
         warnings.push(Warning::about(
             "cache_shares_responses",

@@ -32,6 +32,7 @@ pub fn site_warnings(
     let mut warnings = Vec::new();
     for site in config.sites.iter().filter(|it| is_edited(Kind::Site, &it.name)) {
         warnings.extend(of_rules(config, site));
+        warnings.extend(cache::removed_parameters(Kind::Site, &site.name, &site.spec.filters));
         warnings.extend(unencrypted(config, site));
         warnings.extend(access::conflicting_logins(site));
         warnings.extend(access::conflicting_allow_lists(site));

@@ -20,6 +20,8 @@ use crate::channel::Channel;
 pub(crate) const VARIABLE: &str = "BALLAST_UPGRADE_FROM";
 /// How often it is looked whether a process has ended.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// How long a killed process may take to exit.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How this process was started.
 #[derive(Clone, Debug)]
@@ -97,12 +99,19 @@ impl Successor {
         }
     }
 
-    /// Kills it, and waits until it is gone.
+    /// Kills it, and waits until it is gone. A process that is stuck in a file system is left behind.
     pub async fn kill(mut self) {
         // An error means that it has ended.
         let _ended = self.child.kill();
-        if let Err(error) = self.ended().await {
-            tracing::error!(%error, "cannot determine whether the new process has exited");
+        match tokio::time::timeout(KILL_TIMEOUT, self.ended()).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => {
+                tracing::error!(%error, "cannot determine whether the new process has exited")
+            }
+            Err(_) => tracing::error!(
+                pid = self.pid(),
+                "the new process does not exit; check for a disk that hangs"
+            ),
         }
     }
 }

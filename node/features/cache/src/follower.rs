@@ -76,6 +76,11 @@ impl Follower {
             if timeout(DISK_TIMEOUT, disk.close()).await.is_err() {
                 tracing::warn!("the disk cache did not close in time");
             }
+            for (cache, request) in disk.open_invalidations() {
+                // The journal logs its own errors.
+                let _recorded =
+                    self.node.blocking(|node| node.issue(LOCAL, vec![cache], request, true)).await;
+            }
         }
     }
 
@@ -139,7 +144,7 @@ impl Follower {
         }
         let (mut rounds, mut checkpoint) = (interval(ROUND_INTERVAL), Position::new());
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut index, mut peers) = (None, Vec::new());
+        let (mut index, mut peers, mut is_disk_failing) = (None, Vec::new(), false);
         loop {
             rounds.tick().await;
             let (started_ms, snapshot) = (now_ms(), store.snapshot());
@@ -149,6 +154,12 @@ impl Follower {
             let reached = join_all(peers.iter().map(|id| self.ask(store, *id))).await;
             self.renew(started_ms, &reached);
             self.checkpoint(&mut checkpoint);
+            let error = self.health().disk_error;
+            match (std::mem::replace(&mut is_disk_failing, error.is_some()), error) {
+                (false, Some(error)) => tracing::warn!(error, "the disk cache is failing"),
+                (true, None) => tracing::info!("the disk cache has recovered"),
+                _ => {}
+            }
         }
     }
 

@@ -81,7 +81,7 @@ pub(crate) struct State {
 /// What remains to be done with the member's response.
 enum Pending {
     Bypass(Forwarded),
-    Invalidate(Arc<Partition>),
+    Invalidate(Arc<Partition>, Option<Arc<disk::Invalidation>>),
     Fetch(Box<Fetch>),
 }
 
@@ -132,9 +132,13 @@ impl Filter for CacheFilter {
                 return Box::pin(miss::receive(state, cx, response, fetch)).await;
             }
             Some(Pending::Bypass(forwarded)) => forwarded,
-            Some(Pending::Invalidate(partition)) => {
+            Some(Pending::Invalidate(partition, open)) => {
                 if response.head.status < 400 {
-                    self.invalidate(&partition, &cx.client.request, &response.head.headers);
+                    let count =
+                        self.invalidate(&partition, &cx.client.request, &response.head.headers);
+                    if let Some((disk, open)) = self.store.disk().zip(open) {
+                        disk.end_invalidation(open, count);
+                    }
                 }
                 Forwarded::Method
             }
@@ -163,7 +167,17 @@ impl CacheFilter {
                 state.record(partition, CacheResult::Bypass);
             }
             state.pending = Some(match facts.handling {
-                Handling::Invalidate => Pending::Invalidate(Arc::clone(partition)),
+                Handling::Invalidate => {
+                    let request = &cx.client.request;
+                    let open = self.store.disk().and_then(|disk| {
+                        disk.begin_invalidation(
+                            cx.virtual_server,
+                            key::host_of(request.authority()),
+                            &request.target,
+                        )
+                    });
+                    Pending::Invalidate(Arc::clone(partition), open)
+                }
                 Handling::OtherMethod => Pending::Bypass(Forwarded::Method),
                 Handling::Bypass | Handling::LookUp => Pending::Bypass(Forwarded::Bypass),
             });
@@ -192,7 +206,12 @@ impl CacheFilter {
         facts.trusted_since_ms = self.store.lease().trusted_since_ms(now_ms);
         if cx.is_dry_run() {
             cx.explain(|| {
-                explanation(&found, &facts, now_ms) + overrides_note(&self.settings, &facts)
+                let reduced = state.reduced_target.as_deref().map(|it| {
+                    format!("; key.parameters reduces the URL to {}", String::from_utf8_lossy(it))
+                });
+                explanation(&found, &facts, now_ms)
+                    + overrides_note(&self.settings, &facts)
+                    + &reduced.unwrap_or_default()
             });
         }
         if let Lookup::Match(entry) = &found
@@ -223,12 +242,12 @@ impl CacheFilter {
         Begun::Miss(Box::new(Fetch::new(self, partition, key, head, facts)))
     }
 
-    /// Removes what a successful unsafe request has changed (RFC 9111 §4.4).
-    fn invalidate(&self, partition: &Partition, request: &RequestHead, response: &Headers) {
+    /// Removes what a successful unsafe request has changed (RFC 9111 §4.4). Returns the number of responses for its own URL.
+    fn invalidate(&self, partition: &Partition, request: &RequestHead, response: &Headers) -> u64 {
         // The disk cache may not be loaded yet, and then no entry has registered these rules.
         let _query = partition.register(&self.settings.query);
         let host = key::host_of(request.authority());
-        self.store.invalidate(partition, &request.target, Some(host));
+        let count = self.store.invalidate(partition, &request.target, Some(host));
         for name in ["location", "content-location"] {
             let url = response.get_str(name).and_then(ballast_model::cache::split_url);
             let Some((authority, target)) = url else { continue };
@@ -236,6 +255,7 @@ impl CacheFilter {
                 self.store.invalidate(partition, target.as_bytes(), Some(host));
             }
         }
+        count
     }
 }
 

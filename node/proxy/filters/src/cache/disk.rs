@@ -9,7 +9,7 @@
 //!
 //! Invariant: every byte from the disk is checked against a checksum before it is used, and no worker waits for the disk.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -23,18 +23,19 @@ use super::entry::Entry;
 use super::partition::Partition;
 use super::store::CacheStore;
 
+mod invalidation;
+mod latency;
 mod load;
 mod read;
 mod record;
 mod segment;
 mod writer;
 
+pub(super) use invalidation::Invalidation;
 pub(super) use read::{CHUNK_BYTES, Extent, ReadError};
 
 /// A response that is useless after this time is not worth writing, in ms.
 const LIFETIME_MIN_MS: u64 = 10_000;
-/// How many invalidated URLs are remembered until the disk is loaded. After more, its content is discarded.
-const INVALIDATED_MAX_COUNT: usize = 100_000;
 /// How long an error stays in the status.
 const ERROR_KEPT: Duration = Duration::from_secs(60);
 /// After this time without progress, the writer counts as stuck.
@@ -57,6 +58,7 @@ pub struct Disk {
     read_threads: Arc<Semaphore>,
     /// Has a reference for each read that has timed out and has still not returned.
     late_reads: Arc<()>,
+    latency: Mutex<latency::Latency>,
     read_bytes: AtomicU64,
     error_count: AtomicU64,
     last_error: Mutex<Option<(Instant, String)>>,
@@ -70,8 +72,7 @@ struct Queue {
     write_bytes: u64,
     removals: Vec<u64>,
     checkpoint: Option<Vec<u8>>,
-    /// The hashes of the URLs that were invalidated while the disk was not loaded.
-    invalidated: HashSet<u64>,
+    invalidations: invalidation::Invalidations,
     /// When the writer last made progress. `None` while it is idle.
     busy_since: Option<Instant>,
     closing_since: Option<Instant>,
@@ -107,6 +108,7 @@ impl Disk {
             is_loaded: false.into(),
             read_threads: Arc::new(Semaphore::new(read::THREAD_MAX_COUNT)),
             late_reads: Arc::default(),
+            latency: Mutex::default(),
             read_bytes: 0.into(),
             error_count: 0.into(),
             last_error: Mutex::default(),
@@ -207,21 +209,6 @@ impl Disk {
         if self.is_loaded() {
             let _in_time = tokio::time::timeout(PACING_LIMIT, self.wait_until(is_done)).await;
         }
-    }
-
-    /// Keeps the responses for a URL from being loaded later.
-    pub(super) fn note_invalidation(&self, url_hash: u64) {
-        if !self.is_loaded() {
-            let invalidated = &mut self.queue().invalidated;
-            if invalidated.len() < INVALIDATED_MAX_COUNT {
-                invalidated.insert(url_hash);
-            }
-        }
-    }
-
-    pub(super) fn was_invalidated(&self, url_hash: u64) -> bool {
-        let invalidated = &self.queue().invalidated;
-        invalidated.len() == INVALIDATED_MAX_COUNT || invalidated.contains(&url_hash)
     }
 
     fn ticket(self: &Arc<Self>) -> Ticket {

@@ -132,6 +132,10 @@ impl Fetch {
         self.id ^ u64::from(self.facts.has_cookies)
     }
 
+    fn timeout_hint_id(&self) -> u64 {
+        !self.id
+    }
+
     /// Counts the request toward `min_uses`, once.
     pub(super) fn count_use(&mut self, now_ms: u64) {
         if self.has_enough_uses.is_none() {
@@ -184,8 +188,25 @@ impl Fetch {
         }
     }
 
+    /// Notes that the wait for another request has timed out, so that later requests do not wait as well.
+    pub(super) fn note_timeout(&self, now_ms: u64) {
+        match self.has_fallback(now_ms) {
+            true => self.store.hints.mark_uncacheable(self.timeout_hint_id(), now_ms),
+            false => self.stop_collapsing(now_ms),
+        }
+    }
+
+    /// Whether to serve the stored response at once, because an earlier wait for its replacement has timed out.
+    pub(super) fn skips_wait(&self, now_ms: u64) -> bool {
+        self.has_fallback(now_ms) && self.store.hints.is_uncacheable(self.timeout_hint_id(), now_ms)
+    }
+
+    fn has_fallback(&self, now_ms: u64) -> bool {
+        self.stored.as_ref().is_some_and(|it| self.facts.accepts_on_error(it, now_ms))
+    }
+
     /// Sets the hit-for-miss marker, so that later requests do not wait for each other.
-    pub(super) fn stop_collapsing(&self, now_ms: u64) {
+    fn stop_collapsing(&self, now_ms: u64) {
         self.store.hints.mark_uncacheable(self.hint_id(), now_ms);
     }
 
@@ -273,6 +294,10 @@ impl Fetch {
             _ if !self.may_store() => {}
             _ if is_error(status) => self.fail(now_ms),
             0..=399 | 404 | 410 => self.give_up(now_ms),
+            // Some applications respond with 403 for a page that has been unpublished.
+            401 | 403 if self.stored.as_ref().is_some_and(|it| it.lifetime.is_purged) => {
+                self.give_up(now_ms)
+            }
             // Other errors, such as 401 and 403, concern the request and not the resource.
             _ => self.stop_collapsing(now_ms),
         }
@@ -298,6 +323,7 @@ impl Fetch {
             !self.facts.is_per_user,
         );
         self.store.hints.clear(self.hint_id());
+        self.store.hints.clear(self.timeout_hint_id());
     }
 
     /// After a 206 or 304 for the client's own range or validators: fetches the whole response if it can be stored.

@@ -32,6 +32,7 @@ pub(super) async fn resolve(
     let limit = Duration::from_millis(fetch.settings.cache.collapse_timeout_ms.into());
     let deadline = Instant::now() + limit;
     let (mut wait_count, mut landing, mut unreadable) = (0, Landing::Retry, None);
+    let mut forwarded = None;
     // A new leader also looks again: the previous one may have finished since the last lookup.
     loop {
         fetch.look_up();
@@ -43,8 +44,11 @@ pub(super) async fn resolve(
             let is_fallback = matches!(landing, Landing::Failed | Landing::TimedOut)
                 && fetch.facts.accepts_on_error(&entry, now_ms);
             if is_accepted || refreshes || is_fallback {
-                let status =
-                    Status { is_collapsed: wait_count > 0, ..Status::new(entry.result_at(now_ms)) };
+                let status = Status {
+                    forwarded,
+                    is_collapsed: wait_count > 0,
+                    ..Status::new(entry.result_at(now_ms))
+                };
                 if let Some(response) = serve(state, cx, &fetch, &entry, status).await {
                     if refreshes {
                         fetch.run_in_background(cx);
@@ -73,10 +77,15 @@ pub(super) async fn resolve(
             let mut check = fetch.with_key(fetch.key.clone());
             check.look_up();
             check.run_in_background(cx);
+            forwarded = Some(Forwarded::Stale);
         }
         let waiter = match fetch.join() {
             Joined::Leader => continue,
             Joined::Alone => break,
+            Joined::Follower(_) if fetch.skips_wait(now_ms) => {
+                landing = Landing::TimedOut;
+                continue;
+            }
             Joined::Follower(waiter) => waiter,
         };
         wait_count += 1;
@@ -101,13 +110,7 @@ pub(super) async fn resolve(
             }
             Ok(landing) => landing,
             Err(_) => {
-                if !fetch
-                    .stored
-                    .as_ref()
-                    .is_some_and(|it| fetch.facts.accepts_on_error(it, cx.now_ms()))
-                {
-                    fetch.stop_collapsing(cx.now_ms());
-                }
+                fetch.note_timeout(cx.now_ms());
                 Landing::TimedOut
             }
         };

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use ballast_http::Headers;
 use ballast_model::cache::{PurgeRequest, split_url};
 
 use super::entry::{Entry, TAG_HEADERS};
@@ -73,10 +74,14 @@ impl Purge {
     }
 
     fn matches_tag(&self, entry: &Entry) -> bool {
-        let lines = TAG_HEADERS.iter().flat_map(|name| entry.headers.get_all(name));
-        let mut tags = lines.flat_map(|line| line.split(|byte| b", \t".contains(byte)));
-        !self.tags.is_empty() && tags.any(|tag| self.tags.contains(&tag.to_ascii_lowercase()))
+        !self.tags.is_empty()
+            && tags_of(&entry.headers).any(|tag| self.tags.contains(&tag.to_ascii_lowercase()))
     }
+}
+
+pub(super) fn tags_of(headers: &Headers) -> impl Iterator<Item = &[u8]> {
+    let lines = TAG_HEADERS.iter().flat_map(|name| headers.get_all(name));
+    lines.flat_map(|line| line.split(|byte| b", \t".contains(byte)))
 }
 
 impl Url {

@@ -14,14 +14,25 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::key;
+use super::purge::tags_of;
 use super::purge_queue::PurgeQueue;
 use super::store::CacheStore;
 use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
 /// Longer than the control plane waits for a node, so that its error is the one that is reported.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(15);
-/// How many prefix purges may scan the cache at once.
+/// How many prefix and tag purges may scan the cache at once.
 const SCAN_MAX_COUNT: usize = 16;
+/// Plugins select responses with these headers. Ignoring one would purge only the request's own URL.
+const UNSUPPORTED_HEADERS: [&str; 7] = [
+    "cache-tags",
+    "purge-cache-tags",
+    "x-cache-tags",
+    "x-magento-tags-pattern",
+    "xkey",
+    "xkey-purge",
+    "xkey-softpurge",
+];
 
 /// Responds to `PURGE` requests with 200 if it removed a response, and with 404 if none was stored.
 #[derive(Debug)]
@@ -38,6 +49,8 @@ struct Scope<'a> {
     host: Option<&'a [u8]>,
     target: &'a [u8],
     is_prefix: bool,
+    /// If there are any, they select the responses instead of the URL.
+    tags: Vec<String>,
     is_soft: bool,
 }
 
@@ -81,7 +94,13 @@ impl Filter for PurgeFilter {
         let count = match Scope::of(settings, request)? {
             None => 0,
             Some(scope) if cx.is_dry_run() => {
-                let what = if scope.is_prefix { "every URL with this prefix" } else { "the URL" };
+                let what = if !scope.tags.is_empty() {
+                    "every response with one of the tags"
+                } else if scope.is_prefix {
+                    "every URL with this prefix"
+                } else {
+                    "the URL"
+                };
                 let nodes = if settings.all_nodes { "every node's" } else { "this node's" };
                 cx.explain(|| {
                     format!("{what} is removed from {nodes} cache; 404 if nothing is stored")
@@ -115,21 +134,23 @@ impl PurgeFilter {
         let is_recorded = all_nodes || self.store.disk().is_some();
         let (store, peers, name, now_ms) =
             (Arc::clone(&self.store), Arc::clone(&self.peers), name.to_owned(), cx.now_ms());
-        let request = if is_recorded || is_soft || scope.is_prefix {
+        let scans = scope.is_prefix || !scope.tags.is_empty();
+        let request = if is_recorded || is_soft || scans {
             scope.to_request()?
         } else {
             PurgeRequest::default()
         };
-        let (count, queued) = if scope.is_prefix || is_soft {
-            let permit = scope.is_prefix.then(|| Arc::clone(&self.scans).try_acquire_owned());
-            let permit =
-                permit.transpose().map_err(|_| incomplete("too many prefix purges are running"))?;
+        let (count, queued) = if scans || is_soft {
+            let permit = scans.then(|| Arc::clone(&self.scans).try_acquire_owned());
+            let permit = permit
+                .transpose()
+                .map_err(|_| incomplete("too many prefix and tag purges are running"))?;
             // The same thread queues it, because clients may disconnect without reading the response.
             let run = move || {
                 let (_permit, count) = (permit, store.purge(&name, &request, now_ms));
                 (count, is_recorded.then(|| peers.push(&name, &request, all_nodes)))
             };
-            if scope.is_prefix { cx.blocking(run).await? } else { run() }
+            if scans { cx.blocking(run).await? } else { run() }
         } else {
             let count = store
                 .partitions()
@@ -170,7 +191,14 @@ impl<'a> Scope<'a> {
         let is_soft = ["soft-purge", "fastly-soft-purge"]
             .iter()
             .any(|it| request.headers.get_str(it) == Some("1"));
+        if let Some(name) = UNSUPPORTED_HEADERS.iter().find(|it| request.headers.contains(it)) {
+            return Err(invalid(&format!(
+                "the header {name} is not supported; send tags in Surrogate-Key or Cache-Tag"
+            )));
+        }
+        let tags = tags_of(&request.headers).filter(|it| !it.is_empty());
         Ok(Some(Self {
+            tags: tags.map(|it| String::from_utf8_lossy(it).into_owned()).collect(),
             host,
             target: start.unwrap_or(target),
             is_prefix: start.is_some(),
@@ -184,6 +212,7 @@ impl<'a> Scope<'a> {
         let url = url.map_err(|_| invalid("the URL is not valid UTF-8"))?;
         let (mut request, mut errors) = (PurgeRequest::default(), FieldErrors::default());
         match self.is_prefix {
+            _ if !self.tags.is_empty() => request.tags.clone_from(&self.tags),
             true => request.prefixes.push(url),
             false => request.urls.push(url),
         }
@@ -192,7 +221,7 @@ impl<'a> Scope<'a> {
         errors
             .is_empty()
             .then_some(request)
-            .ok_or_else(|| invalid("the URL is invalid or too long"))
+            .ok_or_else(|| invalid("the URL or a tag is invalid or too long"))
     }
 }
 

@@ -129,10 +129,9 @@ impl Ranges {
             self.forget();
             return is_urgent.then(|| trim(body, wanted)).ok_or(Unavailable::Refused(200));
         }
-        let fill =
-            fetch.filter(|it| it.admits_part(&head, self.entry.created_ms)).and_then(|fetch| {
-                Fill::new(fetch, self.entry.new_slice(), &mut body, Some(bounds.end - bounds.start))
-            });
+        let fill = fetch.filter(|it| it.admits_part(&head, &self.entry)).and_then(|fetch| {
+            Fill::new(fetch, self.entry.new_slice(), &mut body, Some(bounds.end - bounds.start))
+        });
         self.is_storing.set(fill.is_some());
         Ok(match fill {
             Some(fill) => fill.share(within, |task| self.fetcher.spawn(task)),

@@ -14,8 +14,22 @@ use crate::Context;
 const CODINGS: [&[u8]; 4] = [b"gzip", b"br", b"zstd", b"deflate"];
 
 /// Parts of the names of headers that only the member may recognize as credentials, such as `X-Api-Key`.
-const CREDENTIAL_WORDS: [&str; 9] =
-    ["auth", "token", "key", "session", "secret", "jwt", "password", "signature", "credential"];
+const CREDENTIAL_WORDS: [&str; 14] = [
+    "auth",
+    "token",
+    "key",
+    "session",
+    "secret",
+    "jwt",
+    "password",
+    "signature",
+    "credential",
+    "user",
+    "email",
+    "cert",
+    "principal",
+    "oidc",
+];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Handling {
@@ -169,6 +183,7 @@ pub(super) fn credential_names<'a>(
             name.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))
         };
         CREDENTIAL_WORDS.iter().any(has)
+            && !["user-agent", "sec-fetch-user"].iter().any(has)
             && !settings.cache.key.headers.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(name))
     })
 }

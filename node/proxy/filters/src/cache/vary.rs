@@ -1,6 +1,6 @@
 //! The request headers that select one of a URL's responses (RFC 9111 §4.1).
 
-use ballast_http::Headers;
+use ballast_http::{Headers, list};
 
 use super::key;
 use super::request::{accepted_codings, coding_bit};
@@ -54,6 +54,11 @@ impl Vary {
 
     pub(super) fn matches(&self, request: &Headers) -> bool {
         Self::matcher(request)(self)
+    }
+
+    /// Whether it has every header name of `other`.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        list(&other.names).all(|name| list(&self.names).any(|it| it.eq_ignore_ascii_case(name)))
     }
 
     /// Tests several variants, and hashes the request's values only once if they vary by the same headers.

@@ -7,13 +7,14 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rustix::io::{ReadWriteFlags, preadv2};
 
 use super::Disk;
+use super::latency::SLOW_READ;
 
 /// Each block of a body has its own checksum, so that a range can be verified without the rest.
 pub(super) const BLOCK_BYTES: u64 = 16 * 1024;
@@ -82,7 +83,9 @@ impl Disk {
         if let Some(result) = self.read_cached(&extent, &range) {
             return result;
         }
-        if self.has_late_reads() {
+        let (started, latency) =
+            (Instant::now(), || self.latency.lock().unwrap_or_else(PoisonError::into_inner));
+        if self.has_late_reads() || latency().is_paused(started) {
             return Err(ReadError::Slow);
         }
         let (data, lateness) =
@@ -92,11 +95,14 @@ impl Disk {
             let (held, read) = ((permit, Arc::clone(&lateness)), Read::new(&extent, &range));
             let run = move || {
                 let _held = held;
-                read.perform(&extent)
+                (read.perform(&extent), Instant::now())
             };
             tokio::task::spawn_blocking(run).await.ok()
         };
-        if let Ok(Some(result)) = tokio::time::timeout(TIMEOUT, on_thread).await {
+        if let Ok(Some((result, ended))) = tokio::time::timeout(TIMEOUT, on_thread).await {
+            if latency().record(started, ended) {
+                self.report(&format!("reads take more than {} ms", SLOW_READ.as_millis()));
+            }
             return self.conclude(&data, result);
         }
         lateness.get_or_init(|| Arc::clone(&self.late_reads));

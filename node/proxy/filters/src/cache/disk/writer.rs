@@ -64,7 +64,7 @@ pub(super) fn run(disk: &Arc<Disk>, store: &CacheStore, number: u64, missed_purg
         }
     };
     disk.is_loaded.store(true, SeqCst);
-    disk.queue().invalidated = HashSet::new();
+    disk.queue().invalidations.hashes = HashSet::new();
     writer.make_room(0);
     while let Some(job) = writer.next_job(number) {
         match job {
@@ -117,7 +117,9 @@ impl<'a> Writer<'a> {
             self.disk.progress.send_replace(());
             if !queue.removals.is_empty() {
                 return Some(Job::Remove);
-            } else if let Some(position) = queue.checkpoint.take() {
+            }
+            queue.invalidations.unrecorded.clear();
+            if let Some(position) = queue.checkpoint.take() {
                 return Some(Job::Checkpoint(position));
             } else if queue.open_count != number
                 || queue.closing_since.is_some_and(|it| it.elapsed() > CLOSING_LIMIT)

@@ -98,8 +98,9 @@ impl Fetch {
         self.store.hash(&self.key.bytes)
     }
 
-    /// Whether a 206 response to this request may be shared.
-    pub(in crate::cache) fn admits_part(&self, head: &ResponseHead, now_ms: u64) -> bool {
-        self.judge(&as_whole(head), now_ms).is_ok()
+    /// Whether a 206 response to this request may be served to all clients that get `whole`.
+    pub(in crate::cache) fn admits_part(&self, head: &ResponseHead, whole: &Entry) -> bool {
+        self.judge(&as_whole(head), whole.created_ms)
+            .is_ok_and(|part| whole.vary.covers(&part.vary))
     }
 }

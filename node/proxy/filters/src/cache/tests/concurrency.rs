@@ -190,3 +190,15 @@ async fn requests_collapse_again_soon_after_an_error() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_one_timeout_requests_get_the_stale_response_without_waiting() {
+    let site = Site::new(json!({"stale_if_error_s": 600}));
+    site.get("/", &[]).await;
+    site.advance_s(60);
+    let _gate = site.serves_gated(200, &[FRESH]);
+    let mut leader = Box::pin(site.get("/", &[]));
+    assert!(poll!(&mut leader).is_pending());
+    assert_eq!(site.result("/", &[]).await, "stale");
+    assert_eq!(poll!(Box::pin(site.result("/", &[]))), Poll::Ready("stale"));
+}

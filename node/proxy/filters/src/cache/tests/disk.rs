@@ -160,3 +160,23 @@ async fn credentials_and_responses_for_one_user_are_not_written() {
         assert!(!String::from_utf8_lossy(&fs::read(path).unwrap()).contains("secret"));
     }
 }
+
+#[tokio::test]
+async fn invalidations_that_the_disk_has_not_recorded_reach_the_next_process() {
+    local(async {
+        let directory = tempfile::tempdir().unwrap();
+        let old = Site::on_disk(directory.path(), None).await;
+        old.hits(0..4, LENGTH).await;
+        old.send(with_method("PUT", "/0")).await;
+        old.disk().close().await;
+        old.send(with_method("PUT", "/1")).await;
+        let _gate = old.serves_gated(200, &[]);
+        let mut running = Box::pin(old.send(with_method("PUT", "/2")));
+        assert!(poll!(&mut running).is_pending());
+        let open = &old.disk().open_invalidations()["shop"];
+        assert_eq!(open.urls.len(), 2);
+        let new = Site::on_disk(directory.path(), Some(json!(open))).await;
+        assert_eq!([new.hits(0..3, LENGTH).await, new.hits(3..4, LENGTH).await], [0, 1]);
+    })
+    .await;
+}

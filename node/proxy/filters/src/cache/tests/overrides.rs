@@ -34,14 +34,24 @@ async fn overrides_store_a_page_without_its_cookie_and_each_is_a_separate_choice
 
 #[tokio::test]
 async fn requests_with_credentials_neither_store_nor_get_overridden_responses() {
-    for field in [("Authorization", "Bearer a"), ("Cookie", "_ga=1; id=2"), ("X-Api-Key", "a")] {
+    for field in [
+        ("Authorization", "Bearer a"),
+        ("Cookie", "_ga=1; id=2"),
+        ("X-Api-Key", "a"),
+        ("X-Forwarded-User", "a"),
+    ] {
         for per_user in [false, true] {
             let site = Site::new(
                 json!({"overrides": overrides(), "ignore_cookie_names": ["_ga"], "key": {"per_user": per_user}}),
             );
             site.serves(200, OF_PHP);
             let mut bodies = Vec::new();
-            for fields in [&[field][..], &[], &[field], &[("Cookie", "_ga=3")]] {
+            for fields in [
+                &[field][..],
+                &[],
+                &[field],
+                &[("Cookie", "_ga=3"), ("User-Agent", "b"), ("Sec-Fetch-User", "?1")],
+            ] {
                 bodies.push(site.get("/", fields).await.body);
             }
             assert_eq!(bodies, ["1", "2", "3", "2"], "{field:?}");

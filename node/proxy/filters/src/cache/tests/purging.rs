@@ -205,3 +205,35 @@ async fn without_a_lease_older_responses_are_served_only_if_members_fail() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_unpublished_page_does_not_return_during_an_outage() {
+    let site = Site::new(json!({"stale_if_error_s": 600}));
+    site.get("/", &[]).await;
+    site.purge(json!({"all": true, "soft": true}));
+    for (status, expected) in [(503, 200), (403, 403), (503, 503)] {
+        site.serves(status, &[]);
+        assert_eq!(site.get("/", &[]).await.status, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_purge_request_selects_by_its_tags_or_is_refused() {
+    for (name, status, left_count) in
+        [("Surrogate-Key", 200, 1), ("Cache-Tag", 200, 1), ("xkey", 400, 2)]
+    {
+        let site =
+            Site::with(json!({"cache": {}, "cache_purge": {"sources": ["192.0.2.1"]}}), 1 << 20);
+        site.get("/", &[]).await;
+        site.serves(200, &[FRESH, ("Cache-Tag", "b")]);
+        site.get("/tagged", &[]).await;
+        let mut request = with_method("PURGE", "/");
+        request.headers.append(name, "a, b");
+        assert_eq!(
+            (site.send(request).await.status, site.stats().entry_count),
+            (status, left_count),
+            "{name}"
+        );
+        assert_eq!(site.result("/", &[]).await, "hit");
+    }
+}

@@ -114,3 +114,15 @@ async fn a_partial_response_says_why_it_is_not_stored() {
         "Ballast; fwd=uri-miss; fwd-status=206; detail=no-store"
     );
 }
+
+#[tokio::test]
+async fn slices_for_an_api_key_are_not_added_to_an_anonymous_response() {
+    local(async {
+        let site = site();
+        site.get("/", &[("Range", "bytes=0-9")]).await;
+        let used_bytes = site.stats().used_bytes;
+        assert_eq!(site.get("/", &[("X-Api-Key", "a")]).await.body, file("/", 1, LENGTH));
+        assert_eq!(site.stats().used_bytes, used_bytes);
+    })
+    .await;
+}

@@ -123,10 +123,9 @@ pub(crate) async fn purge(
 /// Records the workers' `PURGE` requests, and sends them to the other nodes.
 pub(crate) async fn forward(node: Arc<Node>, store: Store, queue: Arc<PurgeQueue>) {
     let send = |_| async {
-        while let Some(ballast_filters::PeerPurge { virtual_server, request, all_nodes, result }) =
+        while let Some(ballast_filters::PeerPurge { caches, request, all_nodes, result }) =
             queue.next().await
         {
-            let caches = vec![virtual_server];
             let outcome = if all_nodes {
                 purge(&node, &store, caches, request, true)
                     .await

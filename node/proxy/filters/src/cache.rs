@@ -36,6 +36,7 @@ mod fetch;
 mod fill;
 mod flight;
 mod hints;
+mod hosted;
 mod key;
 mod lease;
 mod miss;
@@ -56,6 +57,7 @@ mod targeted;
 mod vary;
 
 pub use disk::Disk as CacheDisk;
+pub use hosted::CachingSites;
 pub use lease::PurgeLease;
 pub use partition::CacheResult;
 pub(crate) use purge_filter::PurgeFilter;

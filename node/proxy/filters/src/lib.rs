@@ -44,7 +44,9 @@ mod waf;
 pub use auth::{CredentialStore, DecisionCounters};
 pub use ballast_script::{ScriptStore, Tls};
 pub use buffer::{Buffered, Overflow};
-pub use cache::{CacheDisk, CacheResult, CacheStore, PeerPurge, PurgeLease, PurgeQueue};
+pub use cache::{
+    CacheDisk, CacheResult, CacheStore, CachingSites, PeerPurge, PurgeLease, PurgeQueue,
+};
 pub use chain::{Chain, Outcome};
 pub use challenge::remove_challenge_cookie;
 pub use compression::CompressionCounters;

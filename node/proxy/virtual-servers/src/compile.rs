@@ -249,6 +249,8 @@ impl Compiler {
         let caching: Vec<_> = config.caching_frontends().map(|it| (it.key(), it)).collect();
         let cache = &self.filter_services.cache;
         cache.set_virtual_servers(caching.iter().map(|(key, it)| (key.as_str(), it.uid)));
+        let sites = caching.iter().filter(|(_, it)| it.kind == Kind::Site);
+        cache.sites.set(sites.filter_map(|(_, it)| config.sites.get(it.name).cloned()).collect());
         let quotas = config.teams.iter().filter_map(|team| {
             let max_bytes = usize::try_from(team.spec.quotas.cache_max_bytes?).ok()?;
             let own = caching.iter().filter(|(_, it)| team.spec.label.matches(it.labels));

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::hosts::rules_for;
-use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::base::resource::{Draft, Resource};
 use crate::config::Config;
@@ -209,16 +208,6 @@ pub(super) fn of_server(
         found.push(message!(
             "conversion.site_policies",
             "its site_policies now apply to the converted hosts"
-        ));
-    }
-    let purgers = config.referrers(&crate::base::resource::ResourceRef {
-        kind: Kind::VirtualServer,
-        name: server.name.clone(),
-    });
-    if purgers.iter().any(|it| matches!(it.kind, Kind::Policy | Kind::VirtualServer)) {
-        found.push(message!(
-            "conversion.purge",
-            "cache_purge filters that name this virtual server do not purge the caches of its sites"
         ));
     }
     found

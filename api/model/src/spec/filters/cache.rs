@@ -143,7 +143,7 @@ pub struct CachePurge {
     #[field(count = 1..=LIST_MAX_COUNT)]
     #[schema(value_type = Vec<String>)]
     pub sources: Vec<Cidr>,
-    /// The virtual server whose cache is purged. If omitted, the one that receives the request.
+    /// The virtual server whose cache is purged, together with those of its sites. If omitted, the one that receives the request.
     pub virtual_server: Option<String>,
     /// A prefix that is removed from the request's path. With `/purge`, `PURGE /purge/a.css` purges `/a.css`.
     pub strip_prefix: Option<String>,

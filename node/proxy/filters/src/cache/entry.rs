@@ -146,10 +146,13 @@ impl Entry {
             }
         }
         // With `Age`, another cache sent the response, and the transit time counts too (RFC 9111 §4.2.3).
-        let created_ms = match headers.list("age").next().and_then(control::seconds_as_ms) {
+        let mut created_ms = match headers.list("age").next().and_then(control::seconds_as_ms) {
             Some(age_ms) if forced_ms.is_none() => origin.sent_ms.saturating_sub(age_ms),
             _ => now_ms,
         };
+        if is_served_stale(headers) {
+            created_ms = created_ms.min(now_ms.saturating_sub(lifetime.fresh_ms));
+        }
         // A response for an API key varies by that key, unless it is public or the cache key identifies the user.
         if is_public || origin.facts.is_per_user {
             credentials.clear();
@@ -189,6 +192,7 @@ impl Entry {
         let updates = update.iter().filter(|(name, _)| !describes_body(name));
         let mut headers = self.headers.clone();
         headers.remove("date");
+        headers.remove("cache-status");
         headers.retain(|name, _| !updates.clone().any(|(new, _)| new.eq_ignore_ascii_case(name)));
         updates.for_each(|(name, value)| headers.append(name, value));
         ResponseHead { status: self.status, headers }
@@ -227,9 +231,9 @@ impl Entry {
 
     /// A copy that expires at `now_ms` at the latest, for a soft purge.
     pub(super) fn expired(&self, now_ms: u64) -> Self {
-        // Requests do not collapse on a response whose lifetime is 0.
-        let fresh_ms = self.lifetime.fresh_ms.min(self.age_ms(now_ms).max(1));
-        Self { lifetime: Lifetime { fresh_ms, is_purged: true, ..self.lifetime }, ..self.clone() }
+        // Its `Age` tells browsers and other caches that it has expired.
+        let created_ms = self.created_ms.min(now_ms.saturating_sub(self.lifetime.fresh_ms));
+        Self { created_ms, lifetime: Lifetime { is_purged: true, ..self.lifetime }, ..self.clone() }
     }
 
     /// Whether its validators identify the exact bytes, so that parts of two responses can be joined (RFC 9110 §8.8.1).
@@ -314,6 +318,12 @@ fn is_unkeyed_redirect(settings: &Settings, facts: &RequestFacts, response: &Res
     };
     is_redirect(response.status)
         && (facts.has_ignored_parameters || (settings.cache.key.ignore_host && names_host()))
+}
+
+/// Whether the member is a cache that has sent an expired response (RFC 9211 §2.4). No override may renew that.
+fn is_served_stale(headers: &Headers) -> bool {
+    let nearest = headers.list("cache-status").last().unwrap_or_default();
+    nearest.split(|byte| *byte == b';').any(|it| it.trim_ascii().starts_with(b"ttl=-"))
 }
 
 fn has_pragma(headers: &Headers) -> bool {

@@ -128,12 +128,15 @@ impl Filter for PurgeFilter {
 
 impl PurgeFilter {
     async fn purge(&self, cx: &Context<'_>, scope: &Scope<'_>) -> Result<u64, Rejection> {
-        let name = self.settings.virtual_server.as_deref().unwrap_or(cx.virtual_server);
+        let (server, host) =
+            (self.settings.virtual_server.as_deref(), scope.host.filter(|_| scope.tags.is_empty()));
+        let mut caches = server.map(|it| self.store.sites.caches(it, host)).unwrap_or_default();
+        caches.push(server.unwrap_or(cx.virtual_server).to_owned());
         let (all_nodes, is_soft) = (self.settings.all_nodes, scope.is_soft);
         // A disk tier needs a durable record, or a crash could bring the responses back.
         let is_recorded = all_nodes || self.store.disk().is_some();
-        let (store, peers, name, now_ms) =
-            (Arc::clone(&self.store), Arc::clone(&self.peers), name.to_owned(), cx.now_ms());
+        let (store, peers, now_ms) =
+            (Arc::clone(&self.store), Arc::clone(&self.peers), cx.now_ms());
         let scans = scope.is_prefix || !scope.tags.is_empty();
         let request = if is_recorded || is_soft || scans {
             scope.to_request()?
@@ -147,22 +150,26 @@ impl PurgeFilter {
                 .map_err(|_| incomplete("too many prefix and tag purges are running"))?;
             // The same thread queues it, because clients may disconnect without reading the response.
             let run = move || {
-                let (_permit, count) = (permit, store.purge(&name, &request, now_ms));
-                (count, is_recorded.then(|| peers.push(&name, &request, all_nodes)))
+                let (_permit, count) = (
+                    permit,
+                    caches.iter().map(|it| store.purge(it, &request, now_ms)).sum::<u64>(),
+                );
+                (count, is_recorded.then(|| peers.push(caches, request, all_nodes)))
             };
             if scans { cx.blocking(run).await? } else { run() }
         } else {
-            let count = store
-                .partitions()
-                .get(&*name)
-                .map(|it| store.invalidate(it, scope.target, scope.host));
-            (count.unwrap_or(0), is_recorded.then(|| peers.push(&name, &request, all_nodes)))
+            let partitions = store.partitions();
+            let found = caches.iter().filter_map(|it| partitions.get(it.as_str()));
+            let count = found.map(|it| store.invalidate(it, scope.target, scope.host)).sum();
+            (count, is_recorded.then(|| peers.push(caches, request, all_nodes)))
         };
         let Some(queued) = queued else { return Ok(count) };
         let queued = queued.ok_or_else(|| incomplete("too many purges wait for other nodes"))?;
         match timeout(PEERS_TIMEOUT, queued).await {
             Ok(Ok(result)) => result.map(|others| count + others).map_err(|it| incomplete(&it)),
-            Ok(Err(_)) | Err(_) => Err(incomplete("the other nodes did not confirm in time")),
+            Ok(Err(_)) | Err(_) => Err(incomplete(
+                "it was not recorded in time; check the disk of the state directory, and the other nodes",
+            )),
         }
     }
 }

@@ -12,8 +12,8 @@ type PeerResult = Result<u64, String>;
 /// A purge that this node has performed, and that the control plane must record.
 #[derive(Debug)]
 pub struct PeerPurge {
-    /// The name of the virtual server.
-    pub virtual_server: String,
+    /// The names of the caches.
+    pub caches: Vec<String>,
     /// What to remove.
     pub request: PurgeRequest,
     /// Whether the other nodes must perform it too.
@@ -38,13 +38,12 @@ impl PurgeQueue {
     /// Returns `None` if the queue is full.
     pub(super) fn push(
         &self,
-        virtual_server: &str,
-        request: &PurgeRequest,
+        caches: Vec<String>,
+        request: PurgeRequest,
         all_nodes: bool,
     ) -> Option<oneshot::Receiver<PeerResult>> {
         let (result, receiver) = oneshot::channel();
-        let (virtual_server, request) = (virtual_server.to_owned(), request.clone());
-        self.sender.try_send(PeerPurge { virtual_server, request, all_nodes, result }).ok()?;
+        self.sender.try_send(PeerPurge { caches, request, all_nodes, result }).ok()?;
         Some(receiver)
     }
 }

@@ -132,7 +132,7 @@ impl<'a> Reply<'a> {
         let (age_s, headers) = (self.entry.age_ms(now_ms) / 1_000, &mut self.response.head.headers);
         headers.push_with(FieldName::Other, b"Age", |out| push_number(out, age_s));
         let ttl_s = (self.entry.lifetime.fresh_ms / 1_000) as i64 - age_s as i64;
-        let ttl_s = if self.entry.lifetime.is_purged { ttl_s.min(-1) } else { ttl_s };
+        let ttl_s = if status.result == CacheResult::Stale { ttl_s.min(-1) } else { ttl_s };
         Status { ttl_s: Some(ttl_s), ..status }.write(settings, headers);
         self.response
     }

@@ -19,6 +19,7 @@ use super::disk::{Disk, Ticket};
 use super::entry::Entry;
 use super::flight::Flights;
 use super::hints::Hints;
+use super::hosted::CachingSites;
 use super::key::Key;
 use super::lease::PurgeLease;
 use super::partition::{CacheResult, Charge, Partition, Usage};
@@ -61,6 +62,8 @@ pub struct CacheStore {
     /// The bodies that are both in memory and on disk, oldest first.
     residents: Mutex<VecDeque<Weak<Blob>>>,
     lease: PurgeLease,
+    /// For `PURGE` requests that name a virtual server.
+    pub sites: CachingSites,
 }
 
 #[repr(align(128))]
@@ -160,6 +163,7 @@ impl CacheStore {
             disk: None,
             residents: Mutex::default(),
             lease: PurgeLease::new(u64::MAX),
+            sites: CachingSites::default(),
         }
     }
 

@@ -298,3 +298,21 @@ async fn the_default_site_has_the_certificate_and_requirements_for_other_names_a
     assert_eq!(anonymous.ask(&get("a.test", "/")).await.status(), 200);
     assert_eq!(anonymous.ask(&get("other.test", "/")).await.status(), 421);
 }
+
+#[tokio::test]
+async fn a_plain_request_that_a_trusted_proxy_forwards_over_tls_is_redirected() {
+    let (ca, origin) = (Ca::new("sites"), Origin::echo().await);
+    let mut plane = Plane::start(&[origin.address]).await;
+    plane.edit(&[ca.issue(&["a.test"]).put("a"), site(&plane, "a", json!({}))]);
+    (plane.server.protocol, plane.server.certificates) = (Protocol::Https, vec!["a".to_owned()]);
+    for (proxies, scheme, status) in
+        [("192.0.2.0/24", "http", 200), ("127.0.0.0/8", "https", 200), ("127.0.0.0/8", "http", 308)]
+    {
+        plane.server.http.trusted_proxies = vec![proxies.parse().unwrap()];
+        plane.apply().await;
+        let stream = connect(&plane, &connector(&ca, None, ALL_VERSIONS), "a.test").await.unwrap();
+        let request =
+            format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Forwarded-Proto: {scheme}\r\n\r\n");
+        assert_eq!(Io::new(stream).ask(&request).await.status(), status, "{proxies} {scheme}");
+    }
+}

@@ -119,7 +119,7 @@ async fn a_purge_request_for_all_nodes_succeeds_only_if_they_confirm() {
         site.get("/a?b", &[]).await;
         let peers = async {
             let purge = site.services.purges.next().await.unwrap();
-            assert_eq!(purge.virtual_server, "shop");
+            assert_eq!(purge.caches, ["shop"]);
             assert_eq!(purge.request.urls, ["http://shop.example.test/a?b"]);
             purge.result.send(result).unwrap();
         };
@@ -236,4 +236,18 @@ async fn a_purge_request_selects_by_its_tags_or_is_refused() {
         );
         assert_eq!(site.result("/", &[]).await, "hit");
     }
+}
+
+#[tokio::test]
+async fn a_soft_purged_response_is_not_fresh_for_the_next_cache() {
+    let shield = Site::new(json!({"stale_if_error_s": 600}));
+    shield.get("/", &[]).await;
+    shield.purge(json!({"all": true, "soft": true}));
+    shield.serves(503, &[]);
+    let stale = shield.get("/", &[]).await;
+    assert_eq!(stale.header("age"), "60");
+    let edge = Site::new(json!({"overrides": {"ttl": [{"statuses": ["200"], "ttl_s": 600}]}}));
+    edge.serves(200, &[("Cache-Status", stale.header("cache-status"))]);
+    edge.get("/", &[]).await;
+    assert_eq!(edge.result("/", &[]).await, "expired");
 }

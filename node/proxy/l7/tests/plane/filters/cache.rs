@@ -309,3 +309,19 @@ async fn a_sliced_download_counts_as_in_flight_between_its_requests() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_purge_request_for_a_virtual_server_reaches_its_sites() {
+    let origin = counting("page", FRESH).await;
+    let mut site = site_with(&origin, json!({})).await;
+    let purge = json!({"sources": ["127.0.0.1/32"], "virtual_server": "site", "all_hosts": true});
+    site.server.http.filters = serde_json::from_value(json!({"cache_purge": purge})).unwrap();
+    let spec = json!({"domains": ["cms.test"], "virtual_servers": ["site"], "pool": "origin", "filters": {"cache": {}}});
+    put(&mut site, Kind::Site, "cms", &spec);
+    site.apply().await;
+    let mut client = site.connect().await;
+    for text in ["page 1", "page 2"] {
+        assert_eq!(client.ask("GET / HTTP/1.1\r\nHost: cms.test\r\n\r\n").await.text(), text);
+        assert_eq!(client.ask(&request("PURGE", "/", "")).await.text(), "Purged: 1\n");
+    }
+}

@@ -30,6 +30,22 @@ pub(crate) fn probe<'a>(forms: &'a Forms, spec: &Value) -> Vec<(&'a str, String)
     field.map(|it| settings(forms, &it.shape, &spec[&it.name])).unwrap_or_default()
 }
 
+/// A region's sources or a zone's records, one per line. None for other fields.
+pub(crate) fn entries(kind: Kind, field: &Field, spec: &Value) -> Option<String> {
+    let line: fn(&Value) -> Option<String> = match (kind, field.name.as_str()) {
+        (Kind::Region, "sources") => {
+            |it| it["url"].as_str().or(it["file"].as_str()).map(str::to_owned)
+        }
+        (Kind::DnsZone, "records") => |it| {
+            let kind = it["type"].as_str()?.to_ascii_uppercase();
+            Some(format!("{} {kind} {}", it["domain"].as_str()?, it["value"].as_str()?))
+        },
+        _ => return None,
+    };
+    let lines: Vec<_> = spec[&field.name].as_array()?.iter().filter_map(line).collect();
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
 /// The fields of an object that are set. Each object in a list gets a numbered line.
 fn settings<'a>(forms: &'a Forms, shape: &'a Shape, object: &Value) -> Vec<(&'a str, String)> {
     let Shape::Object(fields) = forms.resolve(shape) else { return Vec::new() };

@@ -325,6 +325,10 @@ fn summary(kind: Kind, name: &str, forms: &'static Forms, document: &Value) -> A
     let spec = document.get("spec").unwrap_or(&Value::Null);
     let told =
         facts::fields(forms, kind).into_iter().filter(|it| it.applies(spec)).filter_map(|field| {
+            if let Some(lines) = facts::entries(kind, field, spec) {
+                let lines = view! { <span class="verbatim">{lines}</span> };
+                return Some(pair(field.label.chosen(), lines.into_any()));
+            }
             let text = fact(forms, field, spec.get(&field.name));
             (!text.is_empty()).then(|| pair(field.label.chosen(), text.into_any()))
         });
@@ -371,4 +375,16 @@ pub(super) fn fact(forms: &Forms, field: &Field, value: Option<&Value>) -> Strin
         None if field.is_timestamp() => tr!("never").to_owned(),
         None => facts::text(forms, field, value),
     }
+}
+
+/// Says that an action does not reach the other locations, if there are any.
+pub(super) fn this_location_only() -> AnyView {
+    let live = Live::here();
+    let hint = move || {
+        let text = tr!("This applies only to this cluster. Repeat it at the other locations.");
+        live.index
+            .with(|it| it.names(Kind::GlobalSite).len() > 1)
+            .then(|| view! { <p class="hint">{text}</p> })
+    };
+    hint.into_any()
 }

@@ -55,6 +55,12 @@ options:
     type: list
     elements: dict
     suboptions:
+      hosted_site:
+        description:
+          - >-
+            Name of a site (virtual host) on that virtual server. If set, the location is also down while that site is
+            missing, disabled or in maintenance, or can use none of its pools.
+        type: str
       pool:
         description:
           - >-

@@ -25,8 +25,8 @@ options:
     description:
       - >-
         SHA-256 fingerprints of the location's cluster CA (up to 2). C(ballastctl cluster status) shows it there. List
-        a second one during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third
-        party.
+        a second one only during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a
+        third party.
     type: list
     elements: str
   connection_capacity:

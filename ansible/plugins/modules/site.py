@@ -615,7 +615,9 @@ options:
             type: str
           virtual_server:
             description:
-              - The virtual server whose cache is purged. If omitted, the one that receives the request.
+              - >-
+                The virtual server whose cache is purged, together with those of its sites. If omitted, the one that
+                receives the request.
             type: str
       challenge:
         description:
@@ -3209,7 +3211,9 @@ options:
                 type: str
               virtual_server:
                 description:
-                  - The virtual server whose cache is purged. If omitted, the one that receives the request.
+                  - >-
+                    The virtual server whose cache is purged, together with those of its sites. If omitted, the one
+                    that receives the request.
                 type: str
           challenge:
             description:

@@ -185,6 +185,9 @@ fn plan_item(config: &Config, complete: &AnyDraft) -> PlanItem {
     }
     let mut fields = diff(&shown(&existing.to_draft()), &shown(complete));
     fields.iter_mut().for_each(hide_secret);
+    if resource.kind == Kind::Region {
+        fields.iter_mut().for_each(regions::name_query_strings);
+    }
     fields.iter_mut().for_each(name_declared_secret);
     fields.dedup();
     PlanItem { action: PlanAction::Update, resource, fields }

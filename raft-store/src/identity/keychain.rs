@@ -40,6 +40,9 @@ pub(crate) struct Keychain {
 pub(crate) struct FormerKey {
     pub(crate) key_id: u32,
     pub(crate) cluster_key: String,
+    /// The fingerprint of the CA that was retired with it. Older versions did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ca_fingerprint: Option<String>,
 }
 
 /// A cluster key with its CA and this node's certificate.
@@ -102,8 +105,10 @@ impl Keychain {
                 after.uses_next = true;
             }
             (KeyStep::Forget, Some(next)) => {
-                let KeySet { key_id, cluster_key, .. } = std::mem::replace(&mut after.now, next);
-                after.former.push(FormerKey { key_id, cluster_key });
+                let KeySet { key_id, cluster_key, ca_pem, .. } =
+                    std::mem::replace(&mut after.now, next);
+                let ca_fingerprint = authority::fingerprint(&ca_pem).ok();
+                after.former.push(FormerKey { key_id, cluster_key, ca_fingerprint });
                 after.uses_next = false;
             }
             // This is the first step, or the node missed an earlier one.
@@ -129,6 +134,16 @@ impl Identity {
     /// The CA certificates that other nodes' certificates may chain to, in PEM.
     pub(crate) fn authorities(&self) -> Vec<String> {
         self.0.keychain.authorities()
+    }
+
+    /// The fingerprints of the cluster's CAs. There are two during a key rotation.
+    pub fn active_ca_fingerprints(&self) -> Vec<String> {
+        self.authorities().iter().filter_map(|it| authority::fingerprint(it).ok()).collect()
+    }
+
+    /// The fingerprints of the CAs that key rotations have retired.
+    pub fn retired_ca_fingerprints(&self) -> Vec<String> {
+        self.0.keychain.former.iter().filter_map(|it| it.ca_fingerprint.clone()).collect()
     }
 
     /// Returns the signing key for `context`, and the keys that other nodes may sign with during a rotation. Each comes

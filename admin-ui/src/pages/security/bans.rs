@@ -149,6 +149,7 @@ fn form(page: Page, servers: Memo<Vec<String>>) -> AnyView {
             <SelectField label=tr!("Duration") value=duration_s choices />
             <Button text=tr!("Ban") submit=true />
         </form>
+        {crate::pages::object::this_location_only()}
     }
     .into_any()
 }

@@ -13,6 +13,7 @@ OPTIONS = {
         "type": "list",
         "elements": "dict",
         "options": {
+            "hosted_site": {"type": "str"},
             "pool": {"type": "str", "required": True},
             "regions": {"type": "list", "elements": "str"},
             "site": {"type": "str", "required": True},

@@ -173,7 +173,8 @@ impl RotateKeys {
             return Err(Failure::Usage(why.to_owned()));
         }
         let client = context.client()?;
-        let mut info = client.change_cluster_keys().await?;
+        let first = client.change_cluster_keys().await?;
+        let mut info = first.clone();
         // Soon the API shows a certificate that this program does not trust yet.
         let mut looks = 0;
         while new_authority(&info).is_none()
@@ -190,11 +191,14 @@ impl RotateKeys {
         if context.output.is_json() {
             return context.output.json(&info);
         }
-        let mut text = render(&info, context.output.colours());
+        // A node that has just restarted does not know the leader yet.
+        let mut text =
+            render(&ClusterInfo { steps: info.steps.clone(), ..first }, context.output.colours());
         if let Some(fingerprint) = new_authority(&info) {
             text += &format!(
                 "\nThe new CA fingerprint is {} (SHA-256). Once the nodes have switched to it, sign in again:\n  \
-                 ballastctl login URL{} --ca-fingerprint {}",
+                 ballastctl login URL{} --ca-fingerprint {}\n\
+                 If this cluster is a location, replace its old fingerprint in ca_fingerprints at every location.",
                 safe(fingerprint),
                 context.name().map(|name| format!(" --context {name}")).unwrap_or_default(),
                 safe(fingerprint)

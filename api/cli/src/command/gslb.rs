@@ -65,7 +65,7 @@ impl Gslb {
                     return output.json(&summary);
                 }
                 let text = match summary.sites.is_empty() {
-                    true => "No location is configured.\n".to_owned(),
+                    true => "No location is configured or shared with you.\n".to_owned(),
                     false => {
                         let tables = [sites(&summary), names(&summary)]
                             .into_iter()
@@ -120,6 +120,14 @@ async fn set_drained(
     let own = client.cluster().await?.ca_fingerprint_sha256;
     let fingerprints = written.value["spec"]["ca_fingerprints"].as_array();
     let is_remote = fingerprints.is_some_and(|it| !it.is_empty() && !it.contains(&own.into()));
+    // After a key rotation, the cluster's own location can still list its earlier fingerprint.
+    let is_remote = is_remote
+        && !client.status().await.is_ok_and(|status| {
+            GslbSummary::of(&status)
+                .sites
+                .iter()
+                .any(|it| it.site == site && it.link == SiteLink::Local)
+        });
     let until = deadline.until();
     let outcome = match (drain.is_some(), is_remote) {
         (true, false) => format!("drained{until}; clients leave as their cached responses expire"),

@@ -117,7 +117,9 @@ impl TargetState {
         match self {
             Self::Drained => "the location is drained",
             Self::PoolDown => "no member of its pool is up and enabled",
-            Self::ReportedDown => "the location reports that the virtual server cannot serve",
+            Self::ReportedDown => {
+                "the location reports that the virtual server or site cannot serve"
+            }
             Self::UnknownVirtualServer => "the location has no virtual server of that name",
             Self::Unreachable => "the location does not report, and its pool has no monitor",
             Self::Up => "the location is up",

@@ -64,6 +64,12 @@ diagnoses! {
         SiteLinkFailed(Warning, "site_link_failed") { site: String, nodes: Vec<String>, error: String }
         about Subject::new(Kind::GlobalSite, site);
         says "the link to location {site} has failed on {nodes}: {error}";
+        /// A location still lists a CA that this cluster has retired by rotating its keys. Other locations that list it
+        /// trust anyone who has the old keys.
+        RetiredCaListed(Warning, "global_ca_retired") { site: String, fingerprint: String }
+        about Subject::new(Kind::GlobalSite, site);
+        says "location {site} lists a retired CA of this cluster; at every location, set its ca_fingerprints to \
+              {fingerprint} only";
         /// A resource that must be equal at all locations has differed for more than 10 s, so their DNS responses can
         /// contradict each other.
         ConfigurationDiffers(Warning, "global_configuration_differs") {

@@ -1,6 +1,6 @@
 //! Shows what the new sources of a region contain, so that the author can check a selection before trusting it.
 
-use super::Warning;
+use super::{FieldDiff, Warning};
 use crate::base::kind::Kind;
 use crate::base::resource::Draft;
 use crate::config::Config;
@@ -20,10 +20,17 @@ pub(super) fn loaded(config: &Config, draft: &Draft<RegionSpec>) -> Option<Warni
     } else {
         message!(
             "plan.region_loaded",
-            "networks loaded from the sources: {count}, starting with {sample}",
+            "networks in the list: {count}, starting with {sample}",
             count = cidrs.len(),
             sample = sample.join(", ")
         )
     };
     Some(Warning::about("region_loaded", Kind::Region, &draft.name, message))
+}
+
+/// A region's only secrets are the query strings of its sources.
+pub(super) fn name_query_strings(field: &mut FieldDiff) {
+    if field.pointer.starts_with("/spec/secrets_sealed") {
+        "/spec/sources".clone_into(&mut field.pointer);
+    }
 }

@@ -9,6 +9,7 @@ use crate::base::limits::{DNS_TTL_MAX_S, GLOBAL_TARGET_MAX_COUNT, TARGET_REGION_
 use crate::base::resource::{Reference, Spec};
 use crate::base::settings::settings;
 use crate::base::validate::{self, FieldErrors};
+use crate::message;
 
 /// A DNS name that resolves to the addresses of the best healthy location (global server load balancing, GSLB).
 #[settings]
@@ -65,6 +66,10 @@ pub struct GlobalTarget {
     /// Name of the virtual server in the location's own cluster. If set, the location is down while it reports that this virtual
     /// server cannot serve.
     pub virtual_server: Option<String>,
+    /// Name of a site (virtual host) on that virtual server. If set, the location is also down while that site is missing,
+    /// disabled or in maintenance, or can use none of its pools.
+    #[field(since = EDGE)]
+    pub hosted_site: Option<String>,
     /// Relative share, for the method `weighted`. With 0, the location is used only while the others are down.
     #[field(default = 1, range = 0..=1_000)]
     pub weight: u16,
@@ -89,6 +94,21 @@ impl Spec for GlobalNameSpec {
                 errors.within(i, |errors| {
                     if let Some(name) = &target.virtual_server {
                         validate::name(errors, "virtual_server", name);
+                    }
+                    if let Some(name) = &target.hosted_site {
+                        validate::name(errors, "hosted_site", name);
+                        errors.require(
+                            target.virtual_server.is_some(),
+                            "hosted_site",
+                            "not_allowed",
+                            || {
+                                message!(
+                                    "field.requires_field",
+                                    "is only allowed when {field} is set",
+                                    field = "virtual_server"
+                                )
+                            },
+                        );
                     }
                 });
             }

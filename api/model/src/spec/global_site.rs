@@ -14,7 +14,7 @@ use crate::message;
 #[derive(Clone, Debug, PartialEq)]
 pub struct GlobalSiteSpec {
     /// SHA-256 fingerprints of the location's cluster CA. `ballastctl cluster status` shows it there. List a second one
-    /// during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third party.
+    /// only during a key rotation. A cluster recognizes itself by its fingerprint. Leave empty for a third party.
     #[field(omit_default, count = 0..=2)]
     pub ca_fingerprints: Vec<String>,
     /// IP addresses or host names of all traffic nodes of the location (up to 16). Other locations request health and load from

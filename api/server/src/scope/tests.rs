@@ -68,7 +68,8 @@ fn a_domain_that_overlaps_another_teams_or_takes_a_whole_zone_is_refused() {
             json!({ "zone": "g", "domain": domain, "targets": [{ "site": "a", "pool": team }] });
         put(Kind::GlobalName, name, team, &spec)
     };
-    let zone = json!({ "domain": "g.test", "addresses": ["127.0.0.1"], "name_servers": [{ "host": "ns.test" }] });
+    let zone = json!({ "domain": "g.test", "addresses": ["127.0.0.1"], "name_servers": [{ "host": "ns.test" }],
+        "records": [{ "domain": "*.w.g.test", "type": "cname", "value": "main.sql.g.test" }] });
     let shared = [
         put(Kind::DnsZone, "g", "db", &zone),
         put(Kind::GlobalSite, "a", "db", &json!({})),
@@ -79,6 +80,9 @@ fn a_domain_that_overlaps_another_teams_or_takes_a_whole_zone_is_refused() {
     for (domain, is_allowed) in [
         ("login.app.g.test", false),
         ("myapp.g.test", true),
+        ("a.w.g.test", false),
+        ("x.a.w.g.test", false),
+        ("*.a.w.g.test", false),
         ("*.sql.g.test", false),
         ("*.mysql.g.test", true),
         ("*.g.test", false),
@@ -88,5 +92,39 @@ fn a_domain_that_overlaps_another_teams_or_takes_a_whole_zone_is_refused() {
         let after = before.edited(&edits, 3, 3).unwrap();
         assert_eq!(domains::check(&scope, &before, &edits, &after).is_ok(), is_allowed);
         assert!(domains::check(&scope, &after, &edits, &after).is_ok(), "it exists already");
+    }
+}
+
+#[test]
+fn a_target_cannot_follow_another_teams_site() {
+    let (scope, config) = teams();
+    let zone = json!({ "domain": "g.test", "addresses": ["127.0.0.1"], "name_servers": [{ "host": "ns.test" }] });
+    let server = json!({ "protocol": "http", "addresses": ["127.0.0.1"], "ports": [8099], "sites_only": true });
+    let target = json!({ "site": "a", "pool": "web", "virtual_server": "all", "hosted_site": "s" });
+    for (owner, is_allowed) in [("web", true), ("db", false)] {
+        let edits = [
+            put(Kind::DnsZone, "g", "db", &zone),
+            put(
+                Kind::GlobalSite,
+                "a",
+                "db",
+                &json!({ "ca_fingerprints": ["ab".repeat(32)], "hosts": ["a.test"] }),
+            ),
+            put(Kind::VirtualServer, "all", "db", &server),
+            put(
+                Kind::Site,
+                "s",
+                owner,
+                &json!({ "domains": ["s.test"], "virtual_servers": ["all"], "pool": owner }),
+            ),
+            put(
+                Kind::GlobalName,
+                "own",
+                "web",
+                &json!({ "zone": "g", "domain": "s.g.test", "targets": [target] }),
+            ),
+        ];
+        let after = config.edited(&edits, 2, 2).unwrap();
+        assert_eq!(domains::check(&scope, &config, &edits, &after).is_ok(), is_allowed);
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn start(
     state_dir: &Path,
 ) {
     let (security, path) = (&services.security, state_dir.join("bans.json"));
-    security.join(limiter, &keys.derive_lasting("browser-challenge")[..]);
+    security.join(limiter, &keys.derive("browser-challenge")[..]);
     services.scripts.set_ban_table(security.bans.table());
     if let Err(error) = security.bans.load(path.clone(), now_ms()) {
         tracing::warn!(

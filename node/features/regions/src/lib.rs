@@ -68,6 +68,7 @@ impl Regions {
         call: &Call,
         config: &Config,
         draft: &mut Draft<RegionSpec>,
+        is_refused: bool,
     ) -> Result<(), Message> {
         let spec = &mut draft.spec;
         let submitted = spec.loaded.take();
@@ -98,8 +99,8 @@ impl Regions {
         spec.loaded = stored
             .and_then(|it| it.loaded.clone())
             .or_else(|| Some(first_list(spec, restored?.cidrs)));
-        // A viewer's region is never stored.
-        if spec.loaded.is_none() && call.has_role(Role::Editor) {
+        // A viewer's region is never stored. Neither is that of a refused change, whose timeouts would add up.
+        if spec.loaded.is_none() && !is_refused && call.has_role(Role::Editor) {
             let sources = secrets::reveal(&call.app, spec)?;
             let cidrs = fetch::load(&sources, &self.directories).await.map_err(|cause| {
                 message!(
@@ -148,7 +149,8 @@ impl Feature for Regions {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             if let AnyDraft::Region(draft) = draft
-                && let Err(why) = Box::pin(self.complete(call, config, draft)).await
+                && let Err(why) =
+                    Box::pin(self.complete(call, config, draft, !errors.is_empty())).await
             {
                 let region = ResourceRef { kind: Kind::Region, name: draft.name.clone() };
                 errors.of(region, |errors| errors.at("/spec/sources", "invalid_value", || why));

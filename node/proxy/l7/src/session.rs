@@ -272,6 +272,9 @@ impl Session {
             let (listener, http) = (self.listener(), &self.listener().http);
             let announced =
                 Announced::read(proxy.ip(), headers, http, |it| listener.trusts_proxy(it));
+            if announced.client.is_none() && http.is_behind_cdn() && !headers.fields.is_empty() {
+                announced::log_missing_client(&listener.name, http, proxy.ip());
+            }
             let (client, told) = announced.client_behind(proxy, http.forwarded_for);
             self.speak_for(client, &announced, told);
         }

@@ -1,7 +1,7 @@
 //! Two clusters as the locations of one global name. Pebble resolves names with the DNS responder of `fra`.
 
-use ballast_client::{ActionOptions, Trust, WriteOptions};
-use ballast_model::gslb::GslbSummary;
+use ballast_client::{ActionOptions, Method, Request, Trust, WriteOptions};
+use ballast_model::gslb::{GslbSummary, SiteLink, TargetState};
 use ballast_model::incident::ActionType;
 use ballast_model::status::ClusterStatus;
 use ballast_model::{Draft, Kind};
@@ -224,5 +224,86 @@ async fn a_difference_is_a_problem_at_every_location_and_shows_in_the_serial() -
     locations.wait_for_agreement().await?;
     let after = locations.soa_records().await?;
     ensure!(after[0] == after[1] && after != before, "{before:?} {after:?}");
+    Ok(())
+}
+
+/// The response to a dry run, with its warnings.
+async fn preview(client: &Client, path: &str, body: &Value) -> Result<String> {
+    let request = Request::api(Method::POST, [path]).query("dry_run", "true").json(body)?;
+    Ok(client.send(&request).await?.json::<Value>()?.to_string())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_target_follows_the_health_of_its_own_site() -> Result<()> {
+    let locations = Locations::start().await?;
+    locations.add_zone().await?;
+    let site = |name: &str, pool: &str| json!({"name": name, "spec": {"domains": [format!("{name}.g.test")], "virtual_servers": ["http"], "pool": pool}});
+    let name = |name: &str, hosted: Option<&str>| {
+        let targets = ["fra", "iad"].map(
+            |it| json!({"site": it, "pool": it, "virtual_server": "http", "hosted_site": hosted}),
+        );
+        json!({"name": name, "spec": {"zone": "g", "domain": format!("{name}.g.test"), "targets": targets}})
+    };
+    let names = ["blog", "missing", "shop"].map(|it| name(it, Some(it)));
+    locations.apply(&json!({
+        "pools": [{"name": "empty", "spec": {}}, {"name": "app", "spec": {"members": [{"address": "127.0.0.1", "port": locations.web_ports.1}]}}],
+        "virtual_servers": [{"name": "http", "spec": {"protocol": "http", "addresses": ["0.0.0.0"], "ports": [locations.web_ports.0], "sites_only": true}}],
+        "sites": [site("blog", "app"), site("shop", "app")],
+        "global_names": names,
+    })).await?;
+    let (up, down, fra) = (TargetState::Up, TargetState::ReportedDown, &locations.clusters[0]);
+    for (pool, state) in [("empty", down), ("app", up)] {
+        fra.apply(&json!({"sites": [site("shop", pool)]})).await?;
+        let is_seen = |status: &ClusterStatus| {
+            let targets = GslbSummary::of(status).names.into_iter().flat_map(|it| it.targets);
+            targets.map(|it| it.state).eq([up, up, down, down, state, up])
+        };
+        for cluster in &locations.clusters {
+            cluster.wait_for_status("the health of the sites", LIMIT, is_seen).await?;
+        }
+    }
+    let plan =
+        preview(fra.client(), "apply", &json!({"global_names": [name("shop", None)]})).await?;
+    ensure!(plan.contains("sites_unchecked"), "{plan}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_location_knows_itself_after_a_key_rotation_and_reports_its_retired_ca() -> Result<()> {
+    const RETIRED: &str = "global_ca_retired";
+    let mut locations = Locations::start().await?;
+    let [fra, iad] = &mut locations.clusters;
+    fra.client().change_cluster_keys().await?;
+    // The rotation replaces the CA and ends all sessions.
+    let (client, password) = (fra.nodes[0].client(Trust::Insecure)?, fra.password().to_owned());
+    let fingerprint = wait_for_some("the rotation", LIMIT, async || {
+        fra.nodes[0].adopt_heirs();
+        let Ok(status) = client.status().await else {
+            let _later = client.log_in("admin", &password).await;
+            return None;
+        };
+        let is_local = GslbSummary::of(&status).sites.first()?.link == SiteLink::Local;
+        let info = client.cluster().await.ok().filter(|it| it.steps.is_empty())?;
+        (is_local && status.diagnostics.iter().any(|it| it.code == RETIRED))
+            .then_some(info.ca_fingerprint_sha256)
+    })
+    .await;
+    fra.nodes[0].adopt_heirs();
+    let patch = json!({"spec": {"ca_fingerprints": [fingerprint?]}});
+    for (client, warning) in [(&client, RETIRED), (iad.client(), "credential_restored")] {
+        let before = client.get_value(Kind::GlobalSite, "fra").await?;
+        client
+            .patch_value(Kind::GlobalSite, "fra", &patch, &WriteOptions::new().wait_applied())
+            .await?;
+        ensure!(client.status().await?.diagnostics.iter().all(|it| it.code != RETIRED));
+        let plan = preview(client, "rollback", &json!({"to": before["revision"]})).await?;
+        ensure!(plan.contains(warning), "{plan}");
+    }
+    let is_linked = |it: &ClusterStatus| {
+        GslbSummary::of(it).sites.first().is_some_and(|it| it.link == SiteLink::Connected)
+    };
+    iad.wait_for_status("the link", LIMIT, is_linked).await?;
+    let plan = preview(&client, "apply", &json!({"global_sites": [{"name": "fra", "spec": {"ca_fingerprints": ["ab".repeat(32)], "hosts": ["127.0.0.1"]}}]})).await?;
+    ensure!(plan.contains("own_location_missing"), "{plan}");
     Ok(())
 }

@@ -171,6 +171,10 @@ async fn only_proxies_in_the_published_list_name_the_client() -> Result<()> {
     })
     .await?;
     ensure!(site.send(0, 3, &Sample::get("/")).await.status == 200);
+    wait_for("the warning", LIMIT, async || {
+        site.cluster.nodes[0].log().contains("sent no valid client address")
+    })
+    .await?;
     ensure!(!site.send(0, 2, &request).await.text.contains("192.0.2.7"));
     Ok(())
 }
@@ -353,6 +357,20 @@ async fn an_https_source_is_verified_and_its_key_is_never_shown() -> Result<()> 
         shown += &json!([stored, client.change(stored.revision).await?, client.export().await?])
             .to_string();
     }
+    let back = Request::api(Method::POST, ["rollback"])
+        .query("dry_run", "true")
+        .json(&json!({"to": before.revision}))?;
+    let preview = client.send(&back).await?.json::<Value>()?.to_string();
+    ensure!(
+        preview.contains("credential_restored") && !preview.contains("/spec/secrets"),
+        "{preview}"
+    );
+    // After one failure, no more sources are loaded, so their timeouts cannot add up.
+    let broken = ["a", "b"].map(
+        |name| json!({"name": name, "spec": {"sources": [{"file": format!("{path}.{name}")}]}}),
+    );
+    let refused = format!("{:?}", site.cluster.apply(&json!({"regions": broken})).await.err());
+    ensure!(refused.contains("feed.json.a") && !refused.contains("feed.json.b"), "{refused}");
     let elsewhere = json!({"url": format!("https://{address}/other?(secret)"), "ca_pem": ca.pem});
     let refused = format!("{:?}", site.put("regions", "feed", &region(&[elsewhere])).await);
     ensure!(refused.contains("enter the complete URL"), "{refused}");

@@ -18,13 +18,19 @@ use crate::spec::certificate::CertificateSpec;
 use crate::spec::site::{self, CERTIFICATE_LABEL, SiteSpec};
 
 impl Config {
-    /// Whether `draft` brings back the issued certificate of a site that is waiting for one.
+    /// Whether `draft` brings back the issued certificate of a site that is waiting for one, or whose current
+    /// certificate covers fewer of the restored domains.
     pub fn is_awaited_by_site(&self, draft: &AnyDraft) -> bool {
         let AnyDraft::Certificate(draft) = draft else { return false };
         let present = self.certificates.get(&draft.name);
+        let domains = draft.spec.acme.as_ref().map_or(&[][..], |it| &it.names);
+        let covered_count = |spec| rank(spec, domains, 0).1;
         draft.spec.private_key_sealed.is_some()
-            && present
-                .is_some_and(|it| is_derived(Kind::Certificate, &it.labels) && it.spec.is_awaited())
+            && present.is_some_and(|it| {
+                is_derived(Kind::Certificate, &it.labels)
+                    && (it.spec.is_awaited()
+                        || covered_count(&it.spec) < covered_count(&draft.spec))
+            })
     }
 
     /// Creates, updates and deletes the certificates of the sites that `edits` concern. Adds the deleted ones to

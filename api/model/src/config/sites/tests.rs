@@ -160,6 +160,25 @@ fn warning_codes(before: &Config, after: &Config) -> Vec<String> {
 }
 
 #[test]
+fn undoing_a_change_of_domains_restores_the_certificate_only_if_it_is_needed() {
+    let (shop, _) = shop_and_issued();
+    let edits = [
+        Edit::put(AnyDraft::Certificate(issued_until(&shop, "shop", 500)), "certificate"),
+        Edit::put(AnyDraft::Site(shop.sites.get("shop").unwrap().to_draft()), "site"),
+    ];
+    for (domains, expected) in
+        [(&["new.test"][..], "shop 500"), (&["new.test", "shop.test"], "shop 900")]
+    {
+        let mut config = applied(&shop, &site("shop", domains, "https", true), 3).unwrap();
+        config
+            .certificates
+            .put(issued_until(&config, "shop", 900), Stamp { index: 4, at_ms: 0, uid: "uid" });
+        let undone = config.edited_under(crate::config::Rules::Committed, &edits, 5, 100).unwrap();
+        assert_eq!(undone.certificates.get("site.shop").unwrap().spec.chain_pem, expected);
+    }
+}
+
+#[test]
 fn undoing_a_rename_keeps_the_newer_certificate() {
     let (shop, _) = shop_and_issued();
     let mut config = applied(&base(), &site("store", &["shop.test"], "https", true), 2).unwrap();

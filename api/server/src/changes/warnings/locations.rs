@@ -1,10 +1,40 @@
-//! Warns of persistence cookies that locations would overwrite, because each cluster recognizes only its own.
+//! Warnings for a cluster that is one of several locations.
 
+use ballast_model::diagnostic::RoutingProblem;
 use ballast_model::plan::Warning;
-use ballast_model::{Config, Kind, Persistence, message};
+use ballast_model::{Config, Diagnostic, Kind, Persistence, message};
 
+use crate::context::app::App;
 use crate::context::feature::Selector;
 
+/// Warns if the locations list this cluster under a retired CA, or not at all.
+pub(super) fn own_fingerprint(
+    app: &App,
+    config: &Config,
+    is_edited: Selector<'_>,
+) -> Option<Warning> {
+    let locations = || config.global_sites.iter().filter(|it| it.spec.is_cluster());
+    let edited = locations().find(|it| is_edited(Kind::GlobalSite, &it.name))?;
+    let listing = |cas: &[String]| {
+        locations().find(|it| it.spec.ca_fingerprints.iter().any(|it| cas.contains(it)))
+    };
+    let identity = app.store.identity();
+    let fingerprint = identity.ca_fingerprint_sha256().to_owned();
+    if let Some(own) = listing(&identity.retired_ca_fingerprints()) {
+        let problem = RoutingProblem::RetiredCaListed { site: own.name.clone(), fingerprint };
+        return Some(Diagnostic::from(problem).into());
+    }
+    let message = message!(
+        "warning.own_location_missing",
+        "no location lists this cluster's CA fingerprint {fingerprint}, so it cannot exchange reports with the others; add it to ca_fingerprints of its own location",
+        fingerprint
+    );
+    listing(&identity.active_ca_fingerprints())
+        .is_none()
+        .then(|| Warning::new("own_location_missing", Kind::GlobalSite, &edited.name, message))
+}
+
+/// Warns of persistence cookies that locations would overwrite, because each cluster recognizes only its own.
 pub(super) fn shared_cookies(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
     let locations = || config.global_sites.iter().filter(|it| it.spec.is_cluster());
     if locations().count() < 2 {

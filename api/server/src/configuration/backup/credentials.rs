@@ -58,25 +58,42 @@ pub(super) fn reconcile(
     effects.into_iter().map(warning).collect()
 }
 
-/// Warns if an earlier version of a credential set, JWT provider or script admits clients that `config` does not.
+/// Warns if an earlier version of a resource brings back a credential or a trusted CA that `config` does not have.
 pub(crate) fn revived_for_clients(draft: &AnyDraft, config: &Config) -> Vec<Warning> {
     let (kind, name) = (draft.kind(), draft.name());
+    let has_other_secret = || {
+        draft.sealed().is_some_and(|saved| {
+            let present = config.resource(kind, name).map(|it| it.to_draft());
+            present.as_ref().and_then(AnyDraft::sealed) != Some(saved)
+        })
+    };
     let effects = match draft {
         AnyDraft::CredentialSet(saved) => {
             let none = CredentialSetSpec::default();
             of_set(&saved.spec, config.credential_sets.get(name).map_or(&none, |it| &it.spec))
         }
         AnyDraft::JwtProvider(_) | AnyDraft::Script(_) => {
-            let present = config.resource(kind, name).map(|it| it.to_draft());
-            let is_other = |saved| present.as_ref().and_then(AnyDraft::sealed) != Some(saved);
             let effect = || {
                 message!(
                     "restore.jwt_secret_valid",
                     "tokens signed with its earlier secret are valid"
                 )
             };
-            draft.sealed().is_some_and(is_other).then(effect).into_iter().collect()
+            has_other_secret().then(effect).into_iter().collect()
         }
+        AnyDraft::GlobalSite(saved) => {
+            let is_trusted = |ca: &String| config.global_sites.iter().any(|it| it.spec.ca_fingerprints.contains(ca));
+            let effect = |fingerprint: &String| message!(
+                "restore.location_ca_trusted",
+                "the CA {fingerprint} becomes trusted; if a key rotation has retired it, replace it again",
+                fingerprint
+            );
+            saved.spec.ca_fingerprints.iter().filter(|it| !is_trusted(it)).map(effect).collect()
+        }
+        AnyDraft::Region(_) => has_other_secret().then(|| message!(
+            "restore.region_query",
+            "it gets its earlier list and query strings; if a key in them was revoked, refreshes fail until you enter the current URL again"
+        )).into_iter().collect(),
         _ => Vec::new(),
     };
     let resource = Message::resource(kind, name);

@@ -14,6 +14,7 @@ use ballast_api::context::app::App;
 use ballast_api::context::feature::{ObservedField, Problems, Selector};
 use ballast_api::context::route::Route;
 use ballast_model::bgp::BgpStatus;
+use ballast_model::diagnostic::RoutingProblem;
 use ballast_model::gslb::{DnsExplainRequest, DnsExplanation, GslbStatus};
 use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
@@ -128,12 +129,21 @@ impl Feature for GlobalRouting {
 
     fn problems<'a>(
         &'a self,
-        _app: &'a App,
+        app: &'a App,
         state: &'a State,
         nodes: &'a [NodeReport],
     ) -> BoxFuture<'a, Problems> {
         Box::pin(async move {
-            let (outages, faults) = problems::problems(&state.config, nodes);
+            let (outages, mut faults) = problems::problems(&state.config, nodes);
+            let identity = app.store.identity();
+            let retired = identity.retired_ca_fingerprints();
+            for site in state.config.global_sites.iter() {
+                if site.spec.ca_fingerprints.iter().any(|it| retired.contains(it)) {
+                    let (site, fingerprint) =
+                        (site.name.clone(), identity.ca_fingerprint_sha256().to_owned());
+                    faults.push(RoutingProblem::RetiredCaListed { site, fingerprint }.into());
+                }
+            }
             Problems { outages, faults, ..Problems::default() }
         })
     }

@@ -76,10 +76,14 @@ impl Routing {
         tasks: &mut TaskGroup,
     ) -> Result<Self> {
         let (chain_pem, key_pem) = identity.node_certificate();
+        let own = identity.clone();
         let options = GslbOptions {
             node_id: identity.node_id(),
-            credentials: Credentials::new(chain_pem, key_pem, identity.ca_fingerprint_sha256())
+            credentials: Credentials::new(chain_pem, key_pem)
                 .context("cannot read the node's certificate")?,
+            active_cas: identity.active_ca_fingerprints(),
+            retired_cas: identity.retired_ca_fingerprints(),
+            decrypt: Box::new(move |sealed| own.keys().open(sealed).ok()),
             link_address: link_address(cluster)?,
             worker_count: config.workers,
             geoip: Arc::clone(&traffic.geoip.databases),

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{SHA256, digest};
+use ballast_model::config::Table;
 use ballast_model::gslb::{DifferenceState, LocationDifference};
-use ballast_model::{AnyResource, Config, Kind, PoolSpec, ResourceRef};
+use ballast_model::{AnyResource, Config, Kind, PoolSpec, RegionSpec, ResourceRef, Sealed};
 use serde_json::{Value, json};
 
 /// How long a difference can last before it is a problem. Locations are changed one after the other.
@@ -17,6 +18,9 @@ const ROLLOUT: Duration = Duration::from_secs(10);
 const DIFFERENCE_MAX_COUNT: usize = 256;
 /// Every location must have these. Other kinds are compared only where the global names of both locations use them.
 const REQUIRED: [Kind; 3] = [Kind::DnsZone, Kind::GlobalName, Kind::GlobalSite];
+
+/// Decrypts a secret of this cluster.
+pub(crate) type Decrypt = dyn Fn(&Sealed) -> Option<Vec<u8>> + Send + Sync;
 
 /// The digests of one location.
 #[derive(Default, PartialEq)]
@@ -64,6 +68,26 @@ impl Content {
         let resources = next.add(self, config, all);
         next.digests = Arc::new(Digests { total: total(&resources), resources });
         next
+    }
+
+    /// Adds the encrypted query strings of the regions' URLs, which can select a list. The serials are public, so they do
+    /// not cover them.
+    pub(crate) fn with_queries(mut self, regions: &Table<RegionSpec>, decrypt: &Decrypt) -> Self {
+        let mut resources = self.digests.resources.clone();
+        for region in regions.iter() {
+            if let Some(sealed) = &region.spec.secrets_sealed
+                && let Some(digest) =
+                    resources.get_mut(&format!("{}/{}", Kind::Region.singular(), region.name))
+            {
+                let urls: BTreeMap<String, String> = decrypt(sealed)
+                    .and_then(|it| serde_json::from_slice(&it).ok())
+                    .unwrap_or_default();
+                *digest =
+                    hash(&json!([*digest, urls.values().collect::<BTreeSet<_>>()]).to_string());
+            }
+        }
+        self.digests = Arc::new(Digests { total: total(&resources), resources });
+        self
     }
 
     /// Hashes the `pending` resources and those that they depend on.

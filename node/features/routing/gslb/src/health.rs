@@ -9,6 +9,7 @@ use ballast_model::GlobalTarget;
 use ballast_model::gslb::{GlobalSiteStatus, SiteLink, TargetState};
 use ballast_model::limits::DNS_ADDRESS_MAX_COUNT;
 
+use crate::link::site_key;
 use crate::rtt::SharedRtts;
 
 /// Spillover starts at this percentage of a site's capacity, and is complete at 100.
@@ -77,7 +78,7 @@ fn state(
         .virtual_server
         .as_ref()
         .filter(|_| is_reporting)
-        .map(|name| site.virtual_servers.get(name))
+        .map(|name| site.virtual_servers.get(site_key(target).as_ref().unwrap_or(name)))
     {
         Some(None) => TargetState::UnknownVirtualServer,
         Some(Some(false)) => TargetState::ReportedDown,

@@ -14,8 +14,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ballast_model::ChallengeType;
 use ballast_model::issuance::Challenge;
+use ballast_model::{ChallengeType, GlobalTarget};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -43,6 +43,9 @@ pub trait LocalNode: Send + Sync + 'static {
     /// Whether the node can serve a virtual server's clients now. None if there is no such virtual server.
     fn serves(&self, virtual_server: &str) -> Option<bool>;
 
+    /// Whether a site is on a virtual server, is in service, and has a pool that can serve if it needs one.
+    fn serves_site(&self, virtual_server: &str, site: &str) -> bool;
+
     /// The number of open client connections.
     fn connection_count(&self) -> u64;
 
@@ -66,13 +69,12 @@ pub struct Credentials {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     provider: Arc<CryptoProvider>,
-    /// The fingerprint of the cluster's CA.
-    pub(crate) ca_fingerprint: String,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Request {
+    /// Names of virtual servers, and [`site_key`]s.
     pub(crate) virtual_servers: BTreeSet<String>,
     pub(crate) wants_rtts: bool,
     /// Asks for the digests of the resources after this key.
@@ -99,18 +101,22 @@ pub(crate) struct Report {
     pass_key: Option<[u8; 32]>,
 }
 
+/// Stands for a target's `hosted_site` among the virtual servers of a request. Older versions do not report on it.
+pub(crate) fn site_key(target: &GlobalTarget) -> Option<String> {
+    Some(format!("{}/{}", target.virtual_server.as_ref()?, target.hosted_site.as_ref()?))
+}
+
 impl Credentials {
     /// Reads a chain that ends with the cluster's CA, and its key.
     ///
     /// # Errors
     /// They are not in PEM format.
-    pub fn new(chain_pem: &str, key_pem: &str, ca_fingerprint: &str) -> io::Result<Self> {
+    pub fn new(chain_pem: &str, key_pem: &str) -> io::Result<Self> {
         let chain = CertificateDer::pem_slice_iter(chain_pem.as_bytes()).collect::<Result<_, _>>();
         Ok(Self {
             chain: chain.map_err(io::Error::other)?,
             key: PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(io::Error::other)?,
             provider: Arc::new(aws_lc_rs::default_provider()),
-            ca_fingerprint: ca_fingerprint.to_owned(),
         })
     }
 }

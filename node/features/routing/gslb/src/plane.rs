@@ -19,9 +19,11 @@ use ballast_model::{Config, GlobalMethod, GlobalSiteSpec, NodeRole, RegionSpec, 
 
 use crate::catalog::{Catalog, GlobalName, Zone};
 use crate::challenges::Exchange;
-use crate::digest::{Content, hash};
+use crate::digest::{Content, Decrypt, hash};
 use crate::health::{SiteView, TargetHealth};
-use crate::link::{Credentials, Link, LinkSettings, LocalNode, Reporter, Request, Server};
+use crate::link::{
+    Credentials, Link, LinkSettings, LocalNode, Reporter, Request, Server, site_key,
+};
 use crate::listen::{Inherited, Listener};
 
 /// More threads than this gain little on one socket.
@@ -36,6 +38,12 @@ pub struct GslbOptions {
     pub node_id: u64,
     /// The node's certificate.
     pub credentials: Credentials,
+    /// The fingerprints of the cluster's CAs. There are two during a key rotation.
+    pub active_cas: Vec<String>,
+    /// The fingerprints of its earlier CAs. They identify the cluster's own location, but are never trusted.
+    pub retired_cas: Vec<String>,
+    /// Decrypts the query strings of regions, so that they can be compared between locations.
+    pub decrypt: Box<Decrypt>,
     /// Where other sites are accepted.
     pub link_address: IpAddr,
     /// The number of data plane workers. It limits the UDP threads per address.
@@ -223,7 +231,8 @@ impl Gslb {
             regions: regions.clone(),
             ..Config::default()
         };
-        self.content = self.content.updated(&self.declared);
+        self.content =
+            self.content.updated(&self.declared).with_queries(regions, &*self.options.decrypt);
         let digests = &self.content.digests;
         self.reporter.digests.swap(Arc::clone(digests)).total != digests.total
     }
@@ -300,6 +309,7 @@ impl Gslb {
                     continue;
                 };
                 request.virtual_servers.extend(target.virtual_server.clone());
+                request.virtual_servers.extend(site_key(target));
                 request.wants_rtts |= name.spec.method == GlobalMethod::Latency;
             }
             link.set_request(request);
@@ -314,7 +324,15 @@ impl Gslb {
     }
 
     fn is_local(&self, site: &GlobalSiteSpec) -> bool {
-        site.ca_fingerprints.contains(&self.options.credentials.ca_fingerprint)
+        let mut own = self.options.active_cas.iter().chain(&self.options.retired_cas);
+        own.any(|it| site.ca_fingerprints.contains(it))
+    }
+
+    fn trusted_cas(&self, site: &GlobalSiteSpec) -> Vec<String> {
+        let own = self.options.active_cas.iter().filter(|_| self.is_local(site));
+        let listed =
+            site.ca_fingerprints.iter().filter(|it| !self.options.retired_cas.contains(it));
+        own.chain(listed).cloned().collect()
     }
 
     fn link_settings(&self, site: &GlobalSiteSpec) -> LinkSettings {
@@ -333,7 +351,7 @@ impl Gslb {
                 },
             );
         let hosts = if self.is_local(site) { own.collect() } else { site.hosts.clone() };
-        LinkSettings { hosts, port: site.port, ca_fingerprints: site.ca_fingerprints.clone() }
+        LinkSettings { hosts, port: site.port, ca_fingerprints: self.trusted_cas(site) }
     }
 
     fn site_views(&mut self) -> BTreeMap<String, SiteView> {
@@ -371,10 +389,10 @@ impl Gslb {
             None => Server::bind(address, inherited).map_err(failed)?,
         };
         let trusted =
-            self.config.global_sites.iter().flat_map(|it| it.spec.ca_fingerprints.clone());
+            self.config.global_sites.iter().flat_map(|it| self.trusted_cas(&it.spec)).collect();
         self.server
             .insert(server)
-            .trust(trusted.collect(), &self.options.credentials, &self.reporter)
+            .trust(trusted, &self.options.credentials, &self.reporter)
             .map_err(failed)
     }
 

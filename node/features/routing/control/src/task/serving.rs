@@ -10,8 +10,11 @@ use ballast_gslb::LocalNode;
 use ballast_ha::{Forwarding, Ha, TrafficView};
 use ballast_model::bgp::RouteReason;
 use ballast_model::issuance::Challenge;
+use ballast_model::spec::site::{self, SiteSpec};
 use ballast_model::status::ServedBy;
-use ballast_model::{Action, Availability, ChallengeType, Config, Kind, Spec, VirtualServerSpec};
+use ballast_model::{
+    Action, Availability, ChallengeType, Config, Kind, Protocol, Spec, VirtualServerSpec,
+};
 use ballastd_traffic::Traffic;
 use ballastd_traffic::ha_view::View;
 use tokio::sync::oneshot;
@@ -145,14 +148,18 @@ impl Serving {
             let has_sites = spec.sites_only || config.sites_on(name).next().is_some();
             if has_sites { BTreeSet::new() } else { serving_pools(config, spec) }
         });
+        Some(self.state_of(names))
+    }
+
+    fn state_of(&self, names: &BTreeSet<String>) -> ServerState {
         let (pools, now_ms) = (Arc::clone(&self.traffic.plane.pools().borrow()), now_ms());
         let has_member =
             |name: &String| pools.get(name).is_some_and(|pool| pool.why_unserved(now_ms).is_none());
-        Some(match names.iter().any(has_member) {
+        match names.iter().any(has_member) {
             true => ServerState::Up,
             false if names.is_empty() => ServerState::WithoutPools,
             false => ServerState::Down,
-        })
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -164,15 +171,7 @@ impl Serving {
 fn serving_pools(config: &Config, server: &VirtualServerSpec) -> BTreeSet<String> {
     let policies = || server.policies.iter().filter_map(|name| config.policies.get(name));
     let mut direct = BTreeSet::from([&server.pool]);
-    for rule in policies().flat_map(|it| &it.spec.rules) {
-        match &rule.action {
-            Action::Pool(name) => _ = direct.insert(name),
-            Action::Split(split) => {
-                direct.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool));
-            }
-            _ => {}
-        }
-    }
+    direct.extend(policies().flat_map(|it| &it.spec.rules).flat_map(|it| pools_of(&it.action)));
     // What is left after this is the direct pools and those of scripts.
     let mut pools = config.pools_behind(server);
     let named = policies()
@@ -185,6 +184,40 @@ fn serving_pools(config: &Config, server: &VirtualServerSpec) -> BTreeSet<String
     pools
 }
 
+/// The pools that respond to a site's clients, including those that its scripts can select.
+fn site_pools(config: &Config, site: &SiteSpec) -> BTreeSet<String> {
+    let routed = site.routes.iter().filter(|it| it.enabled).flat_map(|it| pools_of(&it.action));
+    let direct = routed.chain([&site.pool]).filter(|it| !it.is_empty()).cloned();
+    let scripts = site.references().into_iter().filter(|it| it.target.kind == Kind::Script);
+    let scripted = scripts
+        .filter_map(|it| config.scripts.get(&it.target.name))
+        .flat_map(|it| it.spec.references());
+    direct
+        .chain(scripted.filter(|it| it.target.kind == Kind::Pool).map(|it| it.target.name))
+        .collect()
+}
+
+/// Whether TLS handshakes fail because the site's only certificate has not been issued yet.
+fn awaits_certificate(config: &Config, server: &str, name: &str, spec: &SiteSpec) -> bool {
+    let server = config.virtual_servers.get(server).map(|it| &it.spec);
+    spec.certificates.is_empty()
+        && server.is_some_and(|it| it.protocol == Protocol::Https && it.certificates.is_empty())
+        && config
+            .certificates
+            .get(&site::certificate_name(name))
+            .is_none_or(|it| it.spec.is_awaited())
+}
+
+fn pools_of(action: &Action) -> Vec<&String> {
+    match action {
+        Action::Pool(name) => vec![name],
+        Action::Split(split) => {
+            split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 impl LocalNode for Serving {
     fn serves(&self, virtual_server: &str) -> Option<bool> {
         let is_up = self.server(virtual_server)? != ServerState::Down;
@@ -194,6 +227,17 @@ impl LocalNode for Serving {
         let is_up =
             is_up && (self.is_taking_over() || self.ha.gets_and_serves(virtual_server, spec));
         Some(is_up && self.obstacle().is_none() && self.availability() != Availability::Offline)
+    }
+
+    fn serves_site(&self, virtual_server: &str, name: &str) -> bool {
+        let snapshot = Arc::clone(&self.traffic.snapshot.borrow());
+        let (config, mut state) = (&snapshot.state.config, self.state());
+        let Some(spec) = config.sites.get(name).map(|it| &it.spec) else { return false };
+        let pools = state.pools.entry(site::key(name)).or_insert_with(|| site_pools(config, spec));
+        spec.is_serving()
+            && !awaits_certificate(config, virtual_server, name, spec)
+            && spec.virtual_servers.iter().any(|it| it == virtual_server)
+            && self.state_of(pools) != ServerState::Down
     }
 
     fn connection_count(&self) -> u64 {

@@ -1,4 +1,5 @@
-//! Warnings about allow and deny lists that refuse the probes of global DNS, or a CA's validation.
+//! Warnings about allow and deny lists that refuse the probes of global DNS, or a CA's validation, or that miss
+//! the clients of a CDN.
 
 use std::net::IpAddr;
 
@@ -78,6 +79,44 @@ pub(super) fn challenges(config: &Config, is_edited: Selector<'_>) -> Vec<Warnin
             certificate = Message::resource(Kind::Certificate, &certificate.name)
         );
         Some(Warning::about("challenge_blocked", Kind::VirtualServer, &server.name, message).naming(Kind::Certificate, &certificate.name))
+    });
+    warnings.collect()
+}
+
+/// Warns of deny lists that are checked before a CDN has named the client.
+pub(super) fn proxied_clients(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    let servers = config.virtual_servers.iter().filter(|server| {
+        server.spec.http.is_behind_cdn()
+            && is_edited(Kind::VirtualServer, &server.name)
+            && server.spec.worker_rules().iter().any(|it| !allows(it) && !it.matches_all())
+    });
+    let warnings = servers.map(|server| {
+        let message = message!(
+            "plan.rule_sees_proxy",
+            "connection and packet rules see the proxy's address, so they do not block visitors who come through the CDN; \
+             deny those in a policy or a site's protection"
+        );
+        Warning::about("rule_sees_proxy", Kind::VirtualServer, &server.name, message)
+    });
+    warnings.collect()
+}
+
+/// Warns of connection limits that all visitors of a CDN server share.
+pub(super) fn limited_proxies(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    let servers = config.virtual_servers.iter().filter(|server| {
+        let limits = &server.spec.source_limits;
+        server.spec.http.is_behind_cdn()
+            && is_edited(Kind::VirtualServer, &server.name)
+            && limits.connection_max_count.or(limits.connection_rate_per_s).is_some()
+            && !server.spec.connection_rules.iter().any(|it| it.skip_source_limits)
+    });
+    let warnings = servers.map(|server| {
+        let message = message!(
+            "plan.limits_see_proxy",
+            "source_limits count each CDN server as one client, so they can refuse unrelated visitors; add a connection \
+             rule that allows the CDN with skip_source_limits"
+        );
+        Warning::about("rule_sees_proxy", Kind::VirtualServer, &server.name, message)
     });
     warnings.collect()
 }

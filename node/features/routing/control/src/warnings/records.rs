@@ -1,5 +1,9 @@
 //! Warnings about zones and their records.
 
+use std::collections::BTreeSet;
+use std::iter::successors;
+use std::net::IpAddr;
+
 use ballast_api::context::feature::Selector;
 use ballast_model::plan::Warning;
 use ballast_model::spec::dns_zone::{CaaValue, ZoneRecordType};
@@ -29,6 +33,75 @@ pub(super) fn dangling_aliases(config: &Config, is_edited: Selector<'_>) -> Vec<
             target = alias.value
         );
         Warning::about("cname_target_missing", Kind::DnsZone, zone, message)
+    });
+    warnings.collect()
+}
+
+/// RFC 4592 §2.2: a wildcard does not apply to a name that has a record, or that has another name below it.
+pub(super) fn hidden_wildcards(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for zone in config.dns_zones.iter() {
+        let aliases = zone.spec.records.iter().filter(|it| it.kind == ZoneRecordType::Cname);
+        let mut resolved: BTreeSet<_> = aliases.map(|it| it.domain.as_str()).collect();
+        let parents: BTreeSet<_> = resolved.iter().filter_map(|it| it.strip_prefix("*.")).collect();
+        if parents.is_empty() {
+            continue;
+        }
+        let names = || config.global_names.iter().filter(|it| it.spec.zone == zone.name);
+        resolved.extend(names().map(|it| it.spec.domain.as_str()));
+        resolved.extend(zone.spec.name_servers.iter().map(|it| it.host.as_str()));
+        let records = zone.spec.records.iter().map(|it| (Kind::DnsZone, &zone.name, &it.domain));
+        let all = records.chain(names().map(|it| (Kind::GlobalName, &it.name, &it.spec.domain)));
+        for (kind, owner, domain) in
+            all.filter(|it| is_edited(Kind::DnsZone, &zone.name) || is_edited(it.0, it.1))
+        {
+            let ancestors = |name| successors(Some(name), |it: &&str| Some(it.split_once('.')?.1));
+            // Names such as _dmarc and those below them are not hosts.
+            for name in ancestors(domain.as_str()).filter(|it| !it.contains(['_', '*'])) {
+                if let Some(parent) = ancestors(name).skip(1).find(|it| parents.contains(it))
+                    && resolved.insert(name)
+                {
+                    let message = message!(
+                        "plan.wildcard_hidden",
+                        "{name} will have no address, because {domain} hides the CNAME record of {wildcard} from it; \
+                         give {name} its own global name or CNAME record",
+                        name,
+                        domain,
+                        wildcard = format!("*.{parent}")
+                    );
+                    warnings.push(
+                        Warning::about("wildcard_hidden", kind, owner, message)
+                            .naming(Kind::DnsZone, &zone.name),
+                    );
+                }
+            }
+        }
+    }
+    warnings
+}
+
+/// Finds a likely typo: a name server's address that the zone does not listen on, together with the reverse. Either one
+/// alone is normal, and so is NAT from public to private addresses.
+pub(super) fn unserved_name_servers(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    let is_private = |address: &IpAddr| match address {
+        IpAddr::V4(it) => it.is_private() || it.is_loopback(),
+        IpAddr::V6(it) => it.is_unique_local() || it.is_loopback(),
+    };
+    let zones = config.dns_zones.iter().filter(|it| is_edited(Kind::DnsZone, &it.name));
+    let warnings = zones.filter_map(|zone| {
+        let (servers, listened) = (&zone.spec.name_servers, &zone.spec.addresses);
+        let published = || servers.iter().flat_map(|server| server.addresses.iter().map(move |it| (&server.host, it)));
+        let (host, address) = published().find(|it| !listened.contains(it.1))?;
+        let unused = listened.iter().find(|own| is_private(own) == is_private(address) && published().all(|it| it.1 != *own))?;
+        let message = message!(
+            "plan.name_server_unserved",
+            "addresses lacks {address} of the name server {host}, and has {unused}, which belongs to no name server; unless \
+             you use NAT, correct one of them",
+            address = address.to_string(),
+            host,
+            unused = unused.to_string()
+        );
+        Some(Warning::about("name_server_unserved", Kind::DnsZone, &zone.name, message))
     });
     warnings.collect()
 }

@@ -98,11 +98,23 @@ fn mistyped_records_get_a_warning() {
     let (missing, wildcard) = ("cname_target_missing", [name("apps", "*.apps.g.test", &["fra"])]);
     for (records, expected) in [
         (&["a cname wwww.g.test"][..], missing),
-        (&["* cname wwww.g.test"], missing),
+        (&["* cname wwww.g.test", "apps cname www.g.test"], missing),
         (&["a cname apps.g.test"], missing),
         (&["a cname b.g.test", "b cname c.g.test"], missing),
         (&["a cname www.g.test", "b cname x.y.apps.g.test", "c cname other.test"], ""),
-        (&["a cname b.g.test", "b txt key", "c cname d.g.test", "* cname www.g.test"], ""),
+        (&["a cname b.g.test", "b txt key", "c cname d.w.g.test", "*.w cname www.g.test"], ""),
+        (
+            &[
+                "c cname d.g.test",
+                "* cname www.g.test",
+                "apps cname www.g.test",
+                "www txt x",
+                "k._domainkey txt x",
+            ],
+            "",
+        ),
+        (&["*.w cname www.g.test", "a.w txt x"], "wildcard_hidden"),
+        (&["*.w cname www.g.test", "_dmarc.a.w txt x"], "wildcard_hidden"),
         (&["a cname _acme-challenge.g.test"], ""),
         (&["a caa 128 isue x"], "caa_tag_unknown"),
         (&["a caa 0 isue x"], "caa_tag_unknown"),
@@ -158,5 +170,38 @@ fn allow_lists_that_refuse_probes_or_the_ca_get_a_warning() {
     ] {
         let edits = [edit];
         assert_eq!(outcome(&[earlier], &edits), expected, "{edits:?}");
+    }
+}
+
+#[test]
+fn a_deny_list_behind_a_cdn_gets_a_warning() {
+    for (action, expected) in [("deny", "rule_sees_proxy"), ("allow", "")] {
+        assert_eq!(
+            outcome(&[], &[origin(81, &json!({ "action": action, "regions": ["de"] }))]),
+            expected
+        );
+    }
+}
+
+#[test]
+fn source_limits_behind_a_cdn_get_a_warning_unless_it_is_exempt() {
+    for (is_exempt, expected) in [(false, "rule_sees_proxy"), (true, "")] {
+        let spec = json!({
+            "protocol": "http", "addresses": ["192.0.2.80"], "ports": [81], "pool": "p",
+            "http": { "trusted_proxy_regions": ["cdn"] }, "source_limits": { "connection_max_count": 10 },
+            "connection_rules": [{ "action": "allow", "regions": ["cdn"], "skip_source_limits": is_exempt }],
+        });
+        assert_eq!(outcome(&[], &[put(Kind::VirtualServer, "origin", &spec)]), expected);
+    }
+}
+
+#[test]
+fn a_mistyped_listening_address_gets_a_warning() {
+    let servers = json!([{ "host": "ns.g.test", "addresses": ["192.0.2.1", "192.0.2.21"] }]);
+    for (address, expected) in
+        [("192.0.2.31", "name_server_unserved"), ("192.0.2.21", ""), ("10.0.0.1", "")]
+    {
+        let spec = json!({ "domain": "g.test", "addresses": [address], "name_servers": servers });
+        assert_eq!(outcome(&[], &[put(Kind::DnsZone, "g", &spec)]), expected);
     }
 }

@@ -81,3 +81,20 @@ fn only_a_difference_that_outlasts_a_rollout_is_overdue() {
         );
     }
 }
+
+#[test]
+fn query_strings_are_compared_but_stay_out_of_the_serial() {
+    let sealed = json!({ "key_id": 1, "nonce": "", "ciphertext": "" });
+    let region =
+        json!({ "sources": [{ "url": "https://l.test/?(secret)" }], "secrets_sealed": sealed });
+    let config = patched(&base(), Kind::Region, "ten", &region);
+    let [own, same, other] = ["DE", "DE", "SG"].map(|country| {
+        let urls = json!({ "https://l.test/?(secret)": format!("https://l.test/?{country}") });
+        Content::default()
+            .updated(&config)
+            .with_queries(&config.regions, &move |_| Some(urls.to_string().into()))
+    });
+    assert_eq!(own.digests.total, same.digests.total);
+    assert_eq!(differences(&own.digests, &other.digests).count(), 1);
+    assert_eq!(own.serials, other.serials);
+}

@@ -194,6 +194,8 @@ impl Link {
                 let serves = report
                     .virtual_servers
                     .get(name)
+                    // An older node reports only on the site's virtual server.
+                    .or_else(|| report.virtual_servers.get(name.split_once('/')?.0))
                     .copied()
                     .or((!asked.virtual_servers.contains(name)).then_some(true));
                 if let Some(serves) = serves {

@@ -88,6 +88,15 @@ impl Reporter {
         }
     }
 
+    fn serves(&self, key: &str) -> Option<bool> {
+        match key.split_once('/') {
+            Some((server, site)) => {
+                Some(self.node.serves(server)? && self.node.serves_site(server, site))
+            }
+            None => self.node.serves(key),
+        }
+    }
+
     fn report(&self, request: Request, cursor: &mut u64) -> Report {
         if request.wants_rtts {
             self.samples_until_s
@@ -97,7 +106,7 @@ impl Reporter {
         Report {
             node_id: self.node_id,
             virtual_servers: servers
-                .filter_map(|name| self.node.serves(&name).map(|serves| (name, serves)))
+                .filter_map(|name| self.serves(&name).map(|serves| (name, serves)))
                 .collect(),
             connections: self.node.connection_count(),
             drained: self.is_drained.load(Relaxed),

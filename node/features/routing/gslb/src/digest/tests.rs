@@ -95,6 +95,7 @@ fn query_strings_are_compared_but_stay_out_of_the_serial() {
             .with_queries(&config.regions, &move |_| Some(urls.to_string().into()))
     });
     assert_eq!(own.digests.total, same.digests.total);
-    assert_eq!(differences(&own.digests, &other.digests).count(), 1);
+    let found: BTreeSet<_> = differences(&own.digests, &other.digests).map(|it| it.0).collect();
+    assert_eq!(found, BTreeSet::from([(Kind::Region, "ten".to_owned())]));
     assert_eq!(own.serials, other.serials);
 }

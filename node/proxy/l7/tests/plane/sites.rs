@@ -300,11 +300,12 @@ async fn the_default_site_has_the_certificate_and_requirements_for_other_names_a
 }
 
 #[tokio::test]
-async fn a_plain_request_that_a_trusted_proxy_forwards_over_tls_is_redirected() {
+async fn a_plain_request_that_a_cdn_forwards_over_tls_is_redirected() {
     let (ca, origin) = (Ca::new("sites"), Origin::echo().await);
     let mut plane = Plane::start(&[origin.address]).await;
     plane.edit(&[ca.issue(&["a.test"]).put("a"), site(&plane, "a", json!({}))]);
     (plane.server.protocol, plane.server.certificates) = (Protocol::Https, vec!["a".to_owned()]);
+    plane.server.http.client_address_header = Some("X-Real-IP".to_owned());
     for (proxies, scheme, status) in
         [("192.0.2.0/24", "http", 200), ("127.0.0.0/8", "https", 200), ("127.0.0.0/8", "http", 308)]
     {

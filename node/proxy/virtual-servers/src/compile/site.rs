@@ -84,9 +84,9 @@ impl Host {
         let (shared, timeouts) = (self.template.http.clone(), site.timeouts);
         let is_lenient =
             self.template.policies.as_ref().is_none_or(|it| !it.policy().looks_at_paths());
-        // A proxy can forward a client's plain request over TLS.
-        let redirect = https_port
-            .filter(|_| self.tls.is_none() || self.resource.spec.http.has_trusted_proxies());
+        // A CDN can forward a client's plain request over TLS.
+        let redirect =
+            https_port.filter(|_| self.tls.is_none() || self.resource.spec.http.is_behind_cdn());
         HttpSettings {
             force_https: shared
                 .force_https

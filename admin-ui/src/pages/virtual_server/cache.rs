@@ -194,6 +194,7 @@ fn form(site: Site, report: RwSignal<Option<Result<CacheReport, Problem>>>) -> A
             <div class="button-row start">
                 <Button look=Look::Primary text=tr!("Purge on all nodes") submit=true busy />
             </div>
+            {crate::pages::object::this_location_only()}
             <p class="hint" role="status">{purged}</p>
             {failure}
         </form>

@@ -61,10 +61,10 @@ pub(super) async fn run(
             run.each(async |_, it, _| command.run(it)).await;
         }
         Command::Confirm(command) => {
-            run.each(async |_, it, cluster| rollout::confirm(&command, it, cluster).await).await
+            run.each(async |_, it, cluster| rollout::confirm(&command, it, cluster).await).await;
         }
         Command::Undo(command) => {
-            run.each(async |_, it, cluster| rollout::undo(&command, it, cluster).await).await
+            run.each(async |_, it, cluster| rollout::undo(&command, it, cluster).await).await;
         }
         // Running a command consumes it, so each context parses the arguments again.
         _ => run.each(async |_, it, _| Box::pin(Cli::parse().command.run(it)).await).await,

@@ -106,7 +106,7 @@ impl Successor {
         match tokio::time::timeout(KILL_TIMEOUT, self.ended()).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
-                tracing::error!(%error, "cannot determine whether the new process has exited")
+                tracing::error!(%error, "cannot determine whether the new process has exited");
             }
             Err(_) => tracing::error!(
                 pid = self.pid(),

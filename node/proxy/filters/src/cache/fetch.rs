@@ -296,7 +296,7 @@ impl Fetch {
             0..=399 | 404 | 410 => self.give_up(now_ms),
             // Some applications respond with 403 for a page that has been unpublished.
             401 | 403 if self.stored.as_ref().is_some_and(|it| it.lifetime.is_purged) => {
-                self.give_up(now_ms)
+                self.give_up(now_ms);
             }
             // Other errors, such as 401 and 403, concern the request and not the resource.
             _ => self.stop_collapsing(now_ms),

@@ -268,7 +268,7 @@ async fn refreshes_leave_the_history_and_reviewed_plans_alone() -> Result<()> {
     let path = site.write("bots", "127.0.0.2")?;
     let file = |refresh_s: u32| json!({"regions": [{"name": "bots", "spec": {"sources": [{"file": path, "allow_empty": true}], "refresh_s": refresh_s}}]});
     let report = format!("{:?}", site.cluster.apply(&file(1)).await?);
-    ensure!(report.contains("sources: 1, starting with 127.0.0.2/32"), "{report}");
+    ensure!(report.contains("networks in the list: 1, starting with 127.0.0.2/32"), "{report}");
     site.set_policy(json!([{"name": "bots", "deny_regions": ["bots"]}])).await?;
     ensure!(site.send(0, 2, &Sample::get("/")).await.header("cache-control")? == "no-store");
 

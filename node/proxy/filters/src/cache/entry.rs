@@ -231,9 +231,13 @@ impl Entry {
 
     /// A copy that expires at `now_ms` at the latest, for a soft purge.
     pub(super) fn expired(&self, now_ms: u64) -> Self {
-        // Its `Age` tells browsers and other caches that it has expired.
-        let created_ms = self.created_ms.min(now_ms.saturating_sub(self.lifetime.fresh_ms));
-        Self { created_ms, lifetime: Lifetime { is_purged: true, ..self.lifetime }, ..self.clone() }
+        // Its `Age` tells browsers and other caches that it has expired, even if their lifetime for it is longer.
+        let (control, own_ms) = (CacheControl::parse(&self.headers), self.lifetime.fresh_ms);
+        let expired_ms = now_ms.min(self.created_ms + own_ms);
+        let fresh_ms =
+            control.max_age_ms.max(control.s_maxage_ms).unwrap_or(0).max(own_ms).min(expired_ms);
+        let lifetime = Lifetime { fresh_ms, is_purged: true, ..self.lifetime };
+        Self { created_ms: expired_ms - fresh_ms, lifetime, ..self.clone() }
     }
 
     /// Whether its validators identify the exact bytes, so that parts of two responses can be joined (RFC 9110 §8.8.1).

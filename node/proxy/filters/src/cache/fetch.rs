@@ -59,6 +59,8 @@ pub(super) struct Fetch {
     sent_ms: u64,
     /// Whether the request carries the validators of `stored`.
     is_revalidating: bool,
+    /// Whether the member has responded with an error, or not at all.
+    pub(super) has_failed: bool,
 }
 
 impl Fetch {
@@ -94,6 +96,7 @@ impl Fetch {
             version: Version::default(),
             sent_ms: 0,
             is_revalidating: false,
+            has_failed: false,
         }
     }
 
@@ -235,6 +238,7 @@ impl Fetch {
 
     /// Releases the followers after an error. The stored response stays.
     pub(super) fn fail(&mut self, now_ms: u64) {
+        self.has_failed = true;
         if self.stored.is_none() {
             self.store.hints.mark_failing(self.hint_id(), now_ms);
         }
@@ -306,7 +310,12 @@ impl Fetch {
 
     /// Handles a new response that cannot be stored. It outdates the stored one, unless it may be personal.
     pub(super) fn give_up(&mut self, now_ms: u64) {
-        if let Some(entry) = self.stored.take().filter(|_| !self.facts.is_personal) {
+        let RequestFacts { is_personal, has_cookies, needs_public, .. } = self.facts;
+        // After a soft purge, cookies that the cache ignores do not protect the old response.
+        let is_outdated = |entry: &Arc<Entry>| {
+            !is_personal || (entry.lifetime.is_purged && !has_cookies && !needs_public)
+        };
+        if let Some(entry) = self.stored.take().filter(is_outdated) {
             self.store.remove(&self.key, &entry);
         }
         self.stop_collapsing(now_ms);

@@ -131,7 +131,13 @@ pub(super) async fn receive(
     let (code, now_ms) = (response.head.status, cx.now_ms());
     let member_status = cx.failure().is_none().then_some(code);
     let mut status = Status { member_status, ..fetch.status() };
+    // The request may have been forwarded only to avoid the disk.
+    let retries_disk = fetch::is_error(code) && fetch.store.disk().is_some_and(|it| it.is_slow());
+    if retries_disk {
+        fetch.look_up();
+    }
     let is_fallback = |entry: &Arc<Entry>| match code {
+        _ if retries_disk && fetch.facts.accepts(entry, now_ms) => true,
         429 => fetch.facts.suspects(entry, now_ms),
         _ => fetch::is_error(code) && fetch.facts.accepts_on_error(entry, now_ms),
     };

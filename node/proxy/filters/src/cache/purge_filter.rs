@@ -91,9 +91,10 @@ impl Filter for PurgeFilter {
             let rejection = Rejection::new(403, FailureReason::PolicyDenied);
             return Err(rejection.with_detail("the client is not in cache_purge.sources"));
         }
-        let count = match Scope::of(settings, request)? {
-            None => 0,
-            Some(scope) if cx.is_dry_run() => {
+        let result = match Scope::of(settings, request) {
+            Err(rejection) => Err(rejection),
+            Ok(None) => Ok(0),
+            Ok(Some(scope)) if cx.is_dry_run() => {
                 let what = if !scope.tags.is_empty() {
                     "every response with one of the tags"
                 } else if scope.is_prefix {
@@ -107,16 +108,15 @@ impl Filter for PurgeFilter {
                 });
                 return Ok(Flow::Respond(Response::new(200)));
             }
-            Some(scope) => match Box::pin(self.purge(cx, &scope)).await {
-                Ok(count) => count,
-                Err(rejection) => {
-                    // The client is one of `sources`, so it may know the cause.
-                    let rejection = failure.insert(Box::new(rejection));
-                    return Ok(respond(rejection.status, &rejection.detail));
-                }
-            },
+            Ok(Some(scope)) => Box::pin(self.purge(cx, &scope)).await,
         };
-        Ok(respond(if count > 0 { 200 } else { 404 }, &format!("Purged: {count}")))
+        Ok(match result {
+            Ok(count) => respond(if count > 0 { 200 } else { 404 }, &format!("Purged: {count}")),
+            // The client is one of `sources`, so it may know the cause.
+            Err(rejection) => {
+                respond(rejection.status, &failure.insert(Box::new(rejection)).detail)
+            }
+        })
     }
 
     fn log(&self, failure: &mut Self::State, fields: &mut LogFields) {
@@ -204,8 +204,12 @@ impl<'a> Scope<'a> {
             )));
         }
         let tags = tags_of(&request.headers).filter(|it| !it.is_empty());
+        let tags: Vec<_> = tags.map(|it| String::from_utf8_lossy(it).into_owned()).collect();
+        if tags.is_empty() && tags_of(&request.headers).next().is_some() {
+            return Err(invalid("the list of tags is empty"));
+        }
         Ok(Some(Self {
-            tags: tags.map(|it| String::from_utf8_lossy(it).into_owned()).collect(),
+            tags,
             host,
             target: start.unwrap_or(target),
             is_prefix: start.is_some(),

@@ -68,7 +68,14 @@ pub(super) async fn open(
     }
     let ranges = Rc::new(Ranges::new(fetch, cx.fetcher().ok_or(Unavailable::Failed)?, entry));
     let length = range.end - range.start;
-    let mut reader = Reader { ranges, range, arriving: None, is_partial: false, prefetched: 0 };
+    let mut reader = Reader {
+        ranges,
+        range,
+        arriving: None,
+        is_partial: false,
+        prefetched: 0,
+        has_member_failed: fetch.has_failed,
+    };
     let first = match &entry.content {
         Content::Sliced(slices) => {
             reader.check_slices(slices.slice_bytes).await?;
@@ -105,6 +112,7 @@ struct Reader {
     /// A member's bytes from the start of `range`.
     arriving: Option<Body>,
     is_partial: bool,
+    has_member_failed: bool,
     /// The offset of the last slice that was requested ahead of the client.
     prefetched: u64,
 }
@@ -151,7 +159,14 @@ impl Reader {
                 return Ok(bytes);
             }
             self.is_partial = true;
-            self.arriving = Some(self.ranges.fetch(self.range.clone(), true).await?);
+            match self.ranges.fetch(self.range.clone(), true).await {
+                Ok(body) => self.arriving = Some(body),
+                Err(why) => {
+                    // A slow disk may still have the bytes.
+                    self.has_member_failed = true;
+                    return self.read_stored().await.ok_or(why);
+                }
+            }
         }
         Err(Unavailable::Failed)
     }
@@ -189,7 +204,8 @@ impl Reader {
             Some(bytes) => bytes,
             None => {
                 let extent = blob.copies().disk.clone()?;
-                let read = parent.store.disk.as_ref()?.read(extent, range).await;
+                let read =
+                    parent.store.disk.as_ref()?.read(extent, range, self.has_member_failed).await;
                 if read == Err(ReadError::Lost) {
                     parent.store.remove(&self.ranges.key(start), &entry);
                 }

@@ -14,7 +14,7 @@ use crate::Context;
 const CODINGS: [&[u8]; 4] = [b"gzip", b"br", b"zstd", b"deflate"];
 
 /// Parts of the names of headers that only the member may recognize as credentials, such as `X-Api-Key`.
-const CREDENTIAL_WORDS: [&str; 14] = [
+const CREDENTIAL_WORDS: [&str; 18] = [
     "auth",
     "token",
     "key",
@@ -29,6 +29,10 @@ const CREDENTIAL_WORDS: [&str; 14] = [
     "cert",
     "principal",
     "oidc",
+    "ssl-client",
+    "client-dn",
+    "consumer",
+    "group",
 ];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -10,14 +10,14 @@ const SLOW_MIN_COUNT: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(super) struct Latency {
+pub(in crate::cache) struct Latency {
     slow_count: u32,
     paused_until: Option<Instant>,
 }
 
 impl Latency {
     /// Records a read that waited for the disk. Returns whether it starts a pause.
-    pub(super) fn record(&mut self, started: Instant, ended: Instant) -> bool {
+    pub(in crate::cache) fn record(&mut self, started: Instant, ended: Instant) -> bool {
         self.slow_count =
             if ended - started > SLOW_READ { self.slow_count.saturating_add(1) } else { 0 };
         let is_slow = self.slow_count >= SLOW_MIN_COUNT;

@@ -7,14 +7,14 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::{Arc, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rustix::io::{ReadWriteFlags, preadv2};
 
 use super::Disk;
-use super::latency::SLOW_READ;
+use super::latency::{Latency, SLOW_READ};
 
 /// Each block of a body has its own checksum, so that a range can be verified without the rest.
 pub(super) const BLOCK_BYTES: u64 = 16 * 1024;
@@ -71,11 +71,12 @@ impl Disk {
         (count == Ok(buffer.len())).then(|| self.conclude(&data, read.verify(extent)))
     }
 
-    /// Reads up to [`CHUNK_BYTES`] from the start of `range`.
+    /// Reads up to [`CHUNK_BYTES`] from the start of `range`. A slow disk is used only if it `is_only_source`.
     pub(in crate::cache) async fn read(
         &self,
         extent: Extent,
         mut range: Range<u64>,
+        is_only_source: bool,
     ) -> Result<Bytes, ReadError> {
         if range.end - range.start > CHUNK_BYTES {
             range.end = range.start - range.start % BLOCK_BYTES + CHUNK_BYTES;
@@ -83,9 +84,8 @@ impl Disk {
         if let Some(result) = self.read_cached(&extent, &range) {
             return result;
         }
-        let (started, latency) =
-            (Instant::now(), || self.latency.lock().unwrap_or_else(PoisonError::into_inner));
-        if self.has_late_reads() || latency().is_paused(started) {
+        let started = Instant::now();
+        if self.has_late_reads() || (!is_only_source && self.is_slow()) {
             return Err(ReadError::Slow);
         }
         let (data, lateness) =
@@ -100,7 +100,7 @@ impl Disk {
             tokio::task::spawn_blocking(run).await.ok()
         };
         if let Ok(Some((result, ended))) = tokio::time::timeout(TIMEOUT, on_thread).await {
-            if latency().record(started, ended) {
+            if self.latency().record(started, ended) {
                 self.report(&format!("reads take more than {} ms", SLOW_READ.as_millis()));
             }
             return self.conclude(&data, result);
@@ -108,6 +108,14 @@ impl Disk {
         lateness.get_or_init(|| Arc::clone(&self.late_reads));
         self.report(&format!("a read took more than {} s", TIMEOUT.as_secs()));
         Err(ReadError::Slow)
+    }
+
+    pub(in crate::cache) fn is_slow(&self) -> bool {
+        self.latency().is_paused(Instant::now())
+    }
+
+    pub(in crate::cache) fn latency(&self) -> MutexGuard<'_, Latency> {
+        self.latency.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn has_late_reads(&self) -> bool {

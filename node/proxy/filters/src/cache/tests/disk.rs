@@ -180,3 +180,27 @@ async fn invalidations_that_the_disk_has_not_recorded_reach_the_next_process() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_slow_disk_is_still_read_if_the_member_cannot_supply_the_file() {
+    const SLICED: usize = 1 << 20;
+    local(async {
+        for status in [503, 404] {
+            let directory = tempfile::tempdir().unwrap();
+            let site = Site::on_disk(directory.path(), None).await;
+            site.serves_file(1, SLICED);
+            site.hits(0..1, SLICED).await;
+            let (begun, _) = site.host.run(&site.filters, get("/0", &[])).await;
+            // Reads from the page cache never count as slow.
+            for file in files(directory.path()).iter().map(|it| fs::File::open(it).unwrap()) {
+                file.sync_all().unwrap();
+                rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+            }
+            let now = std::time::Instant::now();
+            while !site.disk().latency().record(now, now + std::time::Duration::from_secs(600)) {}
+            site.serves(status, &[]);
+            assert!(read(begun.body).await.unwrap() == file("/0", 1, SLICED).as_bytes());
+        }
+    })
+    .await;
+}

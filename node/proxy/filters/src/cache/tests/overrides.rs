@@ -39,6 +39,7 @@ async fn requests_with_credentials_neither_store_nor_get_overridden_responses() 
         ("Cookie", "_ga=1; id=2"),
         ("X-Api-Key", "a"),
         ("X-Forwarded-User", "a"),
+        ("X-SSL-Client-S-DN", "a"),
     ] {
         for per_user in [false, true] {
             let site = Site::new(

@@ -208,12 +208,12 @@ async fn without_a_lease_older_responses_are_served_only_if_members_fail() {
 
 #[tokio::test]
 async fn an_unpublished_page_does_not_return_during_an_outage() {
-    let site = Site::new(json!({"stale_if_error_s": 600}));
+    let site = Site::new(json!({"stale_if_error_s": 600, "ignore_cookie_names": ["_ga"]}));
     site.get("/", &[]).await;
     site.purge(json!({"all": true, "soft": true}));
     for (status, expected) in [(503, 200), (403, 403), (503, 503)] {
         site.serves(status, &[]);
-        assert_eq!(site.get("/", &[]).await.status, expected);
+        assert_eq!(site.get("/", &[("Cookie", "_ga=1")]).await.status, expected);
     }
 }
 
@@ -240,7 +240,9 @@ async fn a_purge_request_selects_by_its_tags_or_is_refused() {
 
 #[tokio::test]
 async fn a_soft_purged_response_is_not_fresh_for_the_next_cache() {
-    let shield = Site::new(json!({"stale_if_error_s": 600}));
+    let shield = Site::new(
+        json!({"stale_if_error_s": 600, "overrides": {"ttl": [{"statuses": ["200"], "ttl_s": 10}]}}),
+    );
     shield.get("/", &[]).await;
     shield.purge(json!({"all": true, "soft": true}));
     shield.serves(503, &[]);

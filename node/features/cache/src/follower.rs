@@ -41,6 +41,8 @@ pub(crate) struct Follower {
 struct State {
     /// Whether the journal has been read.
     is_ready: bool,
+    /// The position when the journal was read. A peer that has never responded is assumed to have no later purge.
+    start: Position,
     lease_until_ms: u64,
     trusted_since_ms: u64,
     is_revalidating: bool,
@@ -129,6 +131,8 @@ impl Follower {
 
     async fn follow(&self, store: &Store, applied: Option<watch::Receiver<Applied>>) {
         let is_ready = self.node.blocking(Node::reload).await.is_ok();
+        let start = self.position();
+        self.state().start = start;
         self.state().is_ready = is_ready;
         if let (Some(cache), Some(disk), Some(mut applied)) =
             (&self.node.cache, self.node.disk(), applied)
@@ -185,6 +189,7 @@ impl Follower {
             // An older version keeps no journal.
             Err(PeerError::Refused { status: 404, .. }) => return true,
             Err(_) => {
+                let position = self.state().start.clone();
                 self.state().peers.entry(id).or_insert(Peer { position, health: None }).health =
                     None;
                 return false;

@@ -3,6 +3,7 @@
 //!
 //! Invariant: each limit trips with the first frame beyond it, and the first that trips is the reason.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use ballast_model::HttpSettings;
@@ -25,6 +26,8 @@ pub(crate) const WINDOW_UPDATE_MIN_COUNT: u64 = 1_000;
 /// WINDOW_UPDATE frames for each DATA frame sent: one for the stream and one for the connection, and
 /// as much again for clients that give back piece by piece.
 const WINDOW_UPDATES_PER_DATA: u64 = 8;
+/// How many canceled streams are remembered, to recognize repeated resets.
+const CANCELED_MAX_COUNT: usize = 128;
 
 /// Events of a kind within the last [`RATE_WINDOW_MS`], roughly: windows follow each other.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,6 +75,9 @@ pub(crate) struct FrameWatch {
     /// Told of the data that comes.
     pub(crate) inflows: Rc<Inflows>,
     resets: Rate,
+    /// The streams that the client has reset, newest first.
+    canceled: VecDeque<u32>,
+    repeated_reset_count: u64,
     controls: Rate,
     continuation_count: u32,
     empty_data_count: u32,
@@ -107,6 +113,8 @@ impl FrameWatch {
             limits,
             inflows: Rc::default(),
             resets: Rate::default(),
+            canceled: VecDeque::new(),
+            repeated_reset_count: 0,
             controls: Rate::default(),
             continuation_count: 0,
             empty_data_count: 0,
@@ -207,7 +215,7 @@ impl FrameWatch {
                     self.is_header_continued = false;
                 }
             }
-            kind::RST_STREAM => self.count_reset(now_ms),
+            kind::RST_STREAM => self.receive_reset(frame.stream, now_ms),
             kind::WINDOW_UPDATE => {
                 self.window_update_count += 1;
                 let allowed =
@@ -256,6 +264,17 @@ impl FrameWatch {
             kind::RST_STREAM if is_the_clients(frame.code) => self.count_reset(now_ms),
             _ => {}
         }
+    }
+
+    /// Some clients repeat a reset for each DATA frame that was still in flight. That cancels no further request.
+    fn receive_reset(&mut self, stream: u32, now_ms: u64) {
+        if self.repeated_reset_count < self.data_sent_count && self.canceled.contains(&stream) {
+            self.repeated_reset_count += 1;
+            return;
+        }
+        self.canceled.truncate(CANCELED_MAX_COUNT - 1);
+        self.canceled.push_front(stream);
+        self.count_reset(now_ms);
     }
 
     fn count_reset(&mut self, now_ms: u64) {

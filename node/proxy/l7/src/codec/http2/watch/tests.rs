@@ -35,6 +35,19 @@ fn resets_trip_beyond_their_limit() {
 }
 
 #[test]
+fn a_reset_may_be_repeated_for_each_data_frame() {
+    let reset = |stream| frame(kind::RST_STREAM, 0, stream, &[0, 0, 0, 5]);
+    let [mut same, mut different] = [(); 2].map(|()| {
+        let mut watch = watch(|http| http.http2_limits.reset_max_count = 20);
+        watch.goes(&frame(kind::DATA, 0, 1, b"x").repeat(100), 0);
+        watch
+    });
+    trips_after(&mut same, 120, &reset(1), FailureReason::Http2ResetFlood);
+    (0..21).for_each(|i| different.came(&reset(2 * i + 1), 0));
+    assert_eq!(different.violation(), Some(FailureReason::Http2ResetFlood));
+}
+
+#[test]
 fn resets_that_a_client_has_us_send_count_too() {
     let mut watch = watch(|http| http.http2_limits.reset_max_count = 20);
     for _ in 0..10 {

@@ -358,6 +358,7 @@ impl Node {
                     // Its connections go by what it hears of changes through this process.
                     predecessor.outlast().await;
                 }
+                crate::upgrade::purges::flush(&traffic.filters).await;
             };
             let told = async {
                 self.until_told(signals).await;

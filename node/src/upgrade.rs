@@ -35,6 +35,7 @@ mod lingering;
 mod moved;
 mod past;
 mod predecessor;
+pub(crate) mod purges;
 mod shared_tables;
 
 pub(crate) use predecessor::PredecessorChannel;

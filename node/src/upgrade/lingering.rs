@@ -16,10 +16,10 @@ use ballast_upgrade::{ChannelError, ToNew, ToOld};
 use ballastd_traffic::Traffic;
 use ballastd_traffic::old_processes::Carried;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::PredecessorChannel;
+use super::{PredecessorChannel, purges};
 
 /// Shortest pause between two counts.
 const COUNT_INTERVAL: Duration = Duration::from_millis(250);
@@ -50,13 +50,29 @@ impl PredecessorChannel {
     }
 
     /// Returns when the old process has ended: it has the channel open for as long as it lives. Versions that can't
-    /// report never respond.
+    /// report never respond. This also receives its cache purges.
     async fn ask_for_counts(&self, traffic: &Traffic) {
+        let mut asked = Instant::now();
+        let mut due = Some(asked);
         loop {
-            let started = Instant::now();
-            // A failure shows below.
-            let _asked = self.say(ToOld::Count).await;
-            match self.channel.receive::<ToNew>().await {
+            // Both are cancel safe.
+            let received = tokio::select! {
+                received = self.channel.receive::<ToNew>() => received,
+                () = sleep_until(due.unwrap_or(asked).into()), if due.is_some() => {
+                    (asked, due) = (Instant::now(), None);
+                    // A failure shows in the next receive.
+                    let _asked = self.say(ToOld::Count).await;
+                    continue;
+                }
+            };
+            match received {
+                Ok((ToNew::Purge, mut parcels)) => {
+                    let result = purges::receive(&traffic.filters, parcels.pop()).await;
+                    let _sent = self
+                        .say(ToOld::Purged { result: result.map_err(|it| it.to_string()) })
+                        .await;
+                    continue;
+                }
                 Ok((ToNew::Counted, mut parcels)) => {
                     if let Some(parcel) = parcels.pop()
                         && let Ok(Ok(carried)) = spawn_blocking(move || unpack(parcel)).await
@@ -68,8 +84,8 @@ impl PredecessorChannel {
                 Ok(_) | Err(_) => {}
             }
             // The old process may have been busy with a change, which says nothing about the cost of a count.
-            sleep((started.elapsed() * PAUSE_FACTOR).clamp(COUNT_INTERVAL, 8 * COUNT_INTERVAL))
-                .await;
+            let pause = (asked.elapsed() * PAUSE_FACTOR).clamp(COUNT_INTERVAL, 8 * COUNT_INTERVAL);
+            due = Some(Instant::now() + pause);
         }
     }
 

@@ -13,7 +13,7 @@ use ballast_upgrade::channel::{pack, unpack};
 use ballast_upgrade::{Channel, ChannelError, Successor, ToNew, ToOld};
 use tokio::time::timeout;
 
-use super::END_LIMIT;
+use super::{END_LIMIT, purges};
 use crate::assembly::Node;
 
 impl Node {
@@ -21,9 +21,21 @@ impl Node {
     /// the node: it does not end in order, and no other has taken over from it in turn.
     pub(crate) async fn heed(&self, successor: Option<&mut Successor>) -> ExitStatus {
         if let Some(successor) = successor {
-            let mut is_succeeded = false;
+            let (mut is_succeeded, mut sent_purge) = (false, None);
+            let next_purge = async || self.shared.traffic.as_ref()?.filters.purges.next().await;
             loop {
-                match successor.channel().receive::<ToOld>().await {
+                // Both are cancel safe.
+                let received = tokio::select! {
+                    received = successor.channel().receive::<ToOld>() => received,
+                    Some(purge) = next_purge(), if sent_purge.is_none() => {
+                        sent_purge = purges::send(purge, successor.channel()).await;
+                        continue;
+                    }
+                };
+                match received {
+                    Ok((ToOld::Purged { result }, _)) => {
+                        let _delivered = sent_purge.take().map(|it| it.result.send(result));
+                    }
                     Ok((ToOld::Succeeded, _)) => is_succeeded = true,
                     Ok((ToOld::Changed { index }, parcels)) => {
                         if let Err(error) = self.keep_up(index, parcels).await {
@@ -49,6 +61,10 @@ impl Node {
             {
                 return status;
             }
+        }
+        // No process is left to take purges, so their requests fail at once.
+        if let Some(traffic) = &self.shared.traffic {
+            while traffic.filters.purges.next().await.is_some() {}
         }
         std::future::pending().await
     }

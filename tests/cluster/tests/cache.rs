@@ -138,6 +138,32 @@ async fn the_disk_cache_survives_its_process_and_missed_purges_are_applied_first
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_that_end_in_the_old_process_purge_the_cache_of_the_new_one() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut cluster, [a, b], _member) = start(&lab).await?;
+    let mut unfinished = Vec::new();
+    for method in ["PURGE", "POST"] {
+        let mut stream = TcpStream::connect(b).await?;
+        stream.write_all(format!("{method} / HTTP/1.1\r\nHost: a\r\n").as_bytes()).await?;
+        unfinished.push(stream);
+    }
+    ensure!(!is_hit(a).await? && !is_hit(b).await?);
+    cluster.nodes[1].upgrade(LIMIT).await?;
+    for mut stream in unfinished {
+        wait_for_some("a hit", LIMIT, async || is_hit(b).await.ok()?.then_some(())).await?;
+        stream.write_all(b"Connection: close\r\n\r\n").await?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
+        let is_removed =
+            async || send(b, "GET").await.ok().filter(|it| it.contains("fwd=uri-miss"));
+        wait_for_some("the removal", LIMIT, is_removed).await?;
+    }
+    ensure!(!is_hit(a).await?, "the PURGE request did not reach the other node");
+    Ok(())
+}
+
 /// Two traffic nodes and a witness, the addresses of their virtual server, and its member.
 async fn start(lab: &Lab) -> Result<(Cluster, [SocketAddr; 2], JoinSet<Result<()>>)> {
     let traffic = || NodeOptions { workers: 2, ..NodeOptions::new(NodeRole::Traffic) };
@@ -158,7 +184,7 @@ async fn add_cache(cluster: &Cluster) -> Result<(u16, JoinSet<Result<()>>)> {
         "pools": [{"name": "web", "spec": {"members": [{"address": member.ip(), "port": member.port()}]}}],
         "virtual_servers": [{"name": "shop", "spec": {
             "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "pool": "web",
-            "http": {"filters": {
+            "http": {"header_timeout_ms": 120_000, "filters": {
                 "cache": {}, "cache_purge": {"sources": ["127.0.0.0/8"], "all_nodes": true}}}}}],
     });
     cluster.apply(&config).await?;

@@ -20,6 +20,8 @@
 //!            ◄─── changed, until it ends: each new configuration
 //!            ◄─── count, until it ends
 //!            counted, with its connections ───►
+//!            purge ───────────────────────────► applies it to its own cache
+//!            ◄────────────────────────── purged
 //! ```
 //!
 //! Invariant: until the old process has heard `owning`, it can take everything back; nothing that comes over

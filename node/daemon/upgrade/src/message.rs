@@ -112,6 +112,8 @@ pub enum ToNew {
     /// The response to [`ToOld::Count`]. A parcel comes along, with the connections of the process and of those
     /// before it.
     Counted,
+    /// A purge that the old process has applied to its own cache, in a parcel. Older versions ignore it.
+    Purge,
 }
 
 /// A session of datagrams that changes its process.
@@ -168,6 +170,11 @@ pub enum ToOld {
     },
     /// After it has taken over: asks for the connections that are still with the old process.
     Count,
+    /// The response to [`ToNew::Purge`].
+    Purged {
+        /// The number of removed responses, or the error.
+        result: Result<u64, String>,
+    },
     /// Long after: another process has taken over from it in turn, and its end is no failure of the node.
     Succeeded,
     /// It can't go on, and ends.

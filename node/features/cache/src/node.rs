@@ -119,6 +119,13 @@ impl Node {
         self.record(&mut file, delta).map(|()| count)
     }
 
+    /// Applies a purge without waiting for the journal.
+    pub(crate) fn apply_unrecorded(&self, caches: &[String], request: &PurgeRequest) {
+        for (cache, name) in self.cache.iter().cycle().zip(caches) {
+            cache.purge(name, request, now_ms());
+        }
+    }
+
     fn apply(&self, delta: &Delta) -> u64 {
         let Some(cache) = &self.cache else { return 0 };
         delta.purges().iter().map(|(name, request)| cache.purge(name, request, now_ms())).sum()

@@ -15,6 +15,7 @@ use ballast_model::{Message, NodeRole, message};
 use ballast_raft_store::Store;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use crate::journal::{Delta, Id, LOCAL, Position, Record};
 use crate::node::Node;
@@ -25,6 +26,7 @@ pub(crate) const PEER_SYNC: &str = "cache/sync";
 const PEER_PURGE: &str = "cache/purge";
 /// Longer than a lease, so that a frozen node cannot serve from its cache after a purge has given up on it.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(10);
+const JOURNAL_TIMEOUT: Duration = Duration::from_secs(10);
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many `PURGE` requests are forwarded at once.
 const CONCURRENT_COUNT: usize = 16;
@@ -39,7 +41,7 @@ struct PeerPurge {
     /// Outside of `request`, so that an older node removes the responses instead of refusing the purge.
     #[serde(default)]
     soft: bool,
-    /// Older nodes send none.
+    /// Missing if the sender is an older version, or cannot write its journal.
     id: Option<Id>,
 }
 
@@ -87,10 +89,19 @@ pub(crate) async fn purge(
     };
     let (origin, copy) = (store.node_id(), (caches.clone(), request.clone()));
     let issued = node.blocking(move |node| node.issue(origin, copy.0, copy.1, is_applied));
-    let (id, local) = issued.await.map_err(not_recorded)?;
+    let (id, local) = if let Ok(issued) = timeout(JOURNAL_TIMEOUT, issued).await {
+        issued.map(|(id, local)| (Some(id), local)).map_err(not_recorded)?
+    } else {
+        // It is recorded when the disk recovers, but it must take effect now.
+        let copy = (caches.clone(), request.clone());
+        node.blocking(move |node| node.apply_unrecorded(&copy.0, &copy.1))
+            .await
+            .map_err(not_recorded)?;
+        (None, Err(std::io::Error::other("the disk of the state directory does not respond")))
+    };
     let (virtual_server, soft) =
         (caches.pop().unwrap_or_default(), std::mem::take(&mut request.soft));
-    let purge = PeerPurge { virtual_server, request, sites: caches, soft, id: Some(id) };
+    let purge = PeerPurge { virtual_server, request, sites: caches, soft, id };
     let (mut report, mut failed) = (PurgeReport::default(), Vec::new());
     for (node, result) in
         gather(store, (PEER_PURGE, &purge), PURGE_TIMEOUT, local.map_err(not_recorded)).await

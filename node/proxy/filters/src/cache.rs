@@ -69,6 +69,7 @@ pub use store::CacheStore;
 pub(crate) struct CacheFilter {
     settings: Arc<Settings>,
     store: Arc<CacheStore>,
+    purges: Arc<PurgeQueue>,
 }
 
 /// The cache's part in one exchange.
@@ -100,7 +101,8 @@ impl Filter for CacheFilter {
 
     fn new(settings: &Cache, environment: &Environment<'_>) -> Result<Self, String> {
         let store = Arc::clone(&environment.services.cache);
-        Ok(Self { settings: Arc::new(Settings::new(settings, store.max_bytes())?), store })
+        let purges = Arc::clone(&environment.services.purges);
+        Ok(Self { settings: Arc::new(Settings::new(settings, store.max_bytes())?), store, purges })
     }
 
     fn depends_on(&self, _state: &State, _head: &RequestHead, _record: &mut Dependencies) {}
@@ -136,8 +138,7 @@ impl Filter for CacheFilter {
             Some(Pending::Bypass(forwarded)) => forwarded,
             Some(Pending::Invalidate(partition, open)) => {
                 if response.head.status < 400 {
-                    let count =
-                        self.invalidate(&partition, &cx.client.request, &response.head.headers);
+                    let count = self.invalidate(&partition, cx, &response.head.headers);
                     if let Some((disk, open)) = self.store.disk().zip(open) {
                         disk.end_invalidation(open, count);
                     }
@@ -245,16 +246,21 @@ impl CacheFilter {
     }
 
     /// Removes what a successful unsafe request has changed (RFC 9111 §4.4). Returns the number of responses for its own URL.
-    fn invalidate(&self, partition: &Partition, request: &RequestHead, response: &Headers) -> u64 {
+    fn invalidate(&self, partition: &Partition, cx: &Context<'_>, response: &Headers) -> u64 {
         // The disk cache may not be loaded yet, and then no entry has registered these rules.
         let _query = partition.register(&self.settings.query);
-        let host = key::host_of(request.authority());
-        let count = self.store.invalidate(partition, &request.target, Some(host));
+        let host = key::host_of(cx.client.request.authority());
+        let invalidate = |target: &[u8]| {
+            let count = self.store.invalidate(partition, target, Some(host));
+            self.purges.note_invalidation(cx.virtual_server, host, target);
+            count
+        };
+        let count = invalidate(&cx.client.request.target);
         for name in ["location", "content-location"] {
             let url = response.get_str(name).and_then(ballast_model::cache::split_url);
             let Some((authority, target)) = url else { continue };
             if authority.is_none_or(|it| key::host_of(it.as_bytes()).eq_ignore_ascii_case(host)) {
-                self.store.invalidate(partition, target.as_bytes(), Some(host));
+                invalidate(target.as_bytes());
             }
         }
         count

@@ -2,9 +2,12 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{
+    Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak,
+};
 
 use bytes::Bytes;
+use tokio::sync::watch;
 
 use super::disk::Extent;
 use super::partition::{Charge, Partition};
@@ -46,11 +49,17 @@ pub(super) struct Slices {
     pub(super) slice_bytes: u64,
     /// A member that has this version. Others may have another `ETag` for the same file.
     member: Mutex<Option<MemberId>>,
+    /// The progress of the request that is fetching all missing slices.
+    bulk: Mutex<Weak<watch::Sender<u64>>>,
 }
 
 impl Slices {
     pub(super) fn new(id: u64, length: u64, slice_bytes: u64) -> Self {
-        Self { id, length, slice_bytes, member: Mutex::default() }
+        Self { id, length, slice_bytes, member: Mutex::default(), bulk: Mutex::default() }
+    }
+
+    pub(super) fn bulk(&self) -> MutexGuard<'_, Weak<watch::Sender<u64>>> {
+        self.bulk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn member(&self) -> MutexGuard<'_, Option<MemberId>> {

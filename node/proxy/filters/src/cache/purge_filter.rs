@@ -134,7 +134,7 @@ impl PurgeFilter {
         caches.push(server.unwrap_or(cx.virtual_server).to_owned());
         let (all_nodes, is_soft) = (self.settings.all_nodes, scope.is_soft);
         // A disk tier needs a durable record, or a crash could bring the responses back.
-        let is_recorded = all_nodes || self.store.disk().is_some();
+        let is_recorded = all_nodes || self.store.disk().is_some() || self.peers.is_handing_over();
         let (store, peers, now_ms) =
             (Arc::clone(&self.store), Arc::clone(&self.peers), cx.now_ms());
         let scans = scope.is_prefix || !scope.tags.is_empty();

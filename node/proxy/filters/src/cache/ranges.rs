@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use ballast_http::{Body, BodyError, BodyEvent, BodySource, Response};
+use ballast_http::{Body, BodyError, BodyEvent, BodySource, Response, ResponseHead};
 use tokio::time::timeout;
 
 use super::content::Slices;
@@ -21,6 +21,10 @@ use super::key::Key;
 use super::respond::content_range;
 use super::store::{Download, Lookup};
 use crate::{Fetcher, MemberId};
+
+mod bulk;
+
+pub(super) use bulk::Bulk;
 
 /// How many requests it may take to find a member that has the stored version.
 const REQUEST_MAX_COUNT: usize = 4;
@@ -110,11 +114,7 @@ impl Ranges {
         let bounds =
             if self.slices().is_some() { self.bounds(wanted.start) } else { wanted.clone() };
         let within = wanted.start - bounds.start..wanted.end.min(bounds.end) - bounds.start;
-        if self.member.get().is_none() {
-            // A download may stay with a draining member, but must not start there.
-            let known = self.slices().and_then(|it| *it.member());
-            self.depend_on(known.filter(|it| is_urgent || self.fetcher.takes_new(*it)));
-        }
+        self.select_member(is_urgent);
         let mut fetch = None;
         // A slice that is stored but cannot be read in time is not stored again.
         if self.stored(wanted.start).is_none() {
@@ -125,9 +125,11 @@ impl Ranges {
             fetch.store.pace_writes().await;
         }
         let Response { head, mut body } = self.request(&bounds).await?;
-        if head.status == 200 {
+        if !is_urgent {
+            self.check_before_start(&head)?;
+        } else if head.status == 200 {
             self.forget();
-            return is_urgent.then(|| trim(body, wanted)).ok_or(Unavailable::Refused(200));
+            return Ok(trim(body, wanted));
         }
         let fill = fetch.filter(|it| it.admits_part(&head, &self.entry)).and_then(|fetch| {
             Fill::new(fetch, self.entry.new_slice(), &mut body, Some(bounds.end - bounds.start))
@@ -137,6 +139,25 @@ impl Ranges {
             Some(fill) => fill.share(within, |task| self.fetcher.spawn(task)),
             None => trim(body, within),
         })
+    }
+
+    /// Fails if it is better to forward the client's request: the member ignores ranges, or has a personal version.
+    fn check_before_start(&self, head: &ResponseHead) -> Result<(), Unavailable> {
+        if head.status == 200 {
+            self.forget();
+        } else if self.parent.admits_part(head, &self.entry) {
+            return Ok(());
+        }
+        self.is_storing.set(false);
+        Err(Unavailable::Refused(head.status))
+    }
+
+    /// A download may stay with a draining member, but must not start there.
+    fn select_member(&self, has_begun: bool) {
+        if self.member.get().is_none() {
+            let known = self.slices().and_then(|it| *it.member());
+            self.depend_on(known.filter(|it| has_begun || self.fetcher.takes_new(*it)));
+        }
     }
 
     /// A response with `range` of the stored version, or with all of it.

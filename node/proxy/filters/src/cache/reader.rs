@@ -19,7 +19,7 @@ use super::entry::Entry;
 use super::fetch::Fetch;
 use super::key::Key;
 use super::partition::Partition;
-use super::ranges::{Ranges, Unavailable};
+use super::ranges::{Bulk, Ranges, Unavailable};
 use super::store::{CacheStore, Lookup};
 
 /// How many attempts in a row may produce no data.
@@ -72,6 +72,7 @@ pub(super) async fn open(
         ranges,
         range,
         arriving: None,
+        bulk: None,
         is_partial: false,
         prefetched: 0,
         has_member_failed: fetch.has_failed,
@@ -111,6 +112,7 @@ struct Reader {
     range: Range<u64>,
     /// A member's bytes from the start of `range`.
     arriving: Option<Body>,
+    bulk: Option<Bulk>,
     is_partial: bool,
     has_member_failed: bool,
     /// The offset of the last slice that was requested ahead of the client.
@@ -121,11 +123,17 @@ impl Reader {
     /// Fetches the first missing slice, which shows whether members still have this version.
     async fn check_slices(&mut self, slice_bytes: u64) -> Result<(), Unavailable> {
         let Range { start, end } = self.range;
-        let offsets = (start - start % slice_bytes..end).step_by(slice_bytes as usize);
-        let missing = offsets.take(CHECKED_MAX_COUNT).find(|it| self.ranges.stored(*it).is_none());
-        let Some(offset) = missing else { return Ok(()) };
+        let offsets = (start / slice_bytes..end.div_ceil(slice_bytes)).map(|it| it * slice_bytes);
+        let is_missing = |offset: &u64| self.ranges.stored(*offset).is_none();
+        let Some(offset) = offsets.clone().take(CHECKED_MAX_COUNT).find(is_missing) else {
+            return Ok(());
+        };
         self.is_partial = true;
-        match self.ranges.fetch(offset.max(start)..end, false).await {
+        if !self.ranges.parent.facts.has_range {
+            let last = offsets.rev().take(CHECKED_MAX_COUNT).find(is_missing).unwrap_or(offset);
+            self.bulk = self.ranges.fetch_bulk(offset..self.ranges.bounds(last).end).await?;
+        }
+        match self.fetch(offset.max(start)..end, false).await {
             Ok(body) if offset <= start => self.arriving = Some(body),
             Ok(_) => {}
             // While members are down, a player can still use the part that is stored.
@@ -133,6 +141,28 @@ impl Reader {
             Err(why) => return Err(why),
         }
         Ok(())
+    }
+
+    /// Like [`Ranges::fetch`], but it leaves the request to the bulk fetch where possible.
+    async fn fetch(&mut self, range: Range<u64>, is_urgent: bool) -> Result<Body, Unavailable> {
+        let (Some(bulk), bounds) = (&mut self.bulk, self.ranges.bounds(range.start)) else {
+            return self.ranges.fetch(range, is_urgent).await;
+        };
+        let is_stored = || self.ranges.stored(bounds.start).is_some();
+        // A slice that is stored already is requested because the disk is too slow.
+        let is_unreadable = is_urgent && is_stored();
+        if bulk.is_near(bounds.start) {
+            bulk.reach(bounds.start).await;
+        }
+        if is_stored() && !is_unreadable {
+            return Ok(Body::empty());
+        }
+        let fetched = self.ranges.fetch(range, is_urgent).await;
+        if fetched.is_err() && is_urgent {
+            // The caller looks for the slice once more.
+            bulk.reach(bounds.end).await;
+        }
+        fetched
     }
 
     async fn next_with_retries(&mut self) -> Result<Bytes, Unavailable> {
@@ -159,7 +189,7 @@ impl Reader {
                 return Ok(bytes);
             }
             self.is_partial = true;
-            match self.ranges.fetch(self.range.clone(), true).await {
+            match self.fetch(self.range.clone(), true).await {
                 Ok(body) => self.arriving = Some(body),
                 Err(why) => {
                     // A slow disk may still have the bytes.
@@ -174,7 +204,8 @@ impl Reader {
     /// Requests the next slice while the client reads this one, which hides the round trip to the member.
     fn prefetch(&mut self) {
         let offset = self.ranges.bounds(self.range.start).end;
-        if self.is_partial && offset < self.range.end && offset > self.prefetched {
+        let is_needed = self.is_partial && !self.bulk.as_ref().is_some_and(Bulk::is_running);
+        if is_needed && offset < self.range.end && offset > self.prefetched {
             self.prefetched = offset;
             self.ranges.prefetch(offset);
         }

@@ -326,7 +326,9 @@ impl CacheStore {
     ) {
         let mut table = self.shard(key).write();
         // A purge announces itself before it locks the shard. So it is either seen here, or finds the entry later.
-        if !self.is_current(version, &charge.partition, key, &entry) {
+        let is_downloaded =
+            || entry.is_slice() && self.shard(key).downloads.defers_removal(&key.bytes);
+        if !self.is_current(version, &charge.partition, key, &entry) && !is_downloaded() {
             return;
         }
         if let Some(old) = refreshes {

@@ -48,7 +48,8 @@ impl Fetch {
         let content = match self.store.look_up(&self.key, &self.request.headers, false) {
             Lookup::Match(old)
                 if old.content.slices().is_some_and(|it| it.length == length)
-                    && old.is_same_version(&head.headers) =>
+                    && old.is_same_version(&head.headers)
+                    && old.vary.covers(&entry.vary) =>
             {
                 old.content.clone()
             }
@@ -59,6 +60,15 @@ impl Fetch {
             ))),
         };
         Some(Arc::new(Entry { content, ..entry }))
+    }
+
+    /// How much this cache can hold, in memory or on disk.
+    pub(in crate::cache) fn capacity_bytes(&self) -> u64 {
+        let memory = self.store.max_bytes().max(1);
+        let quota =
+            self.partition.quota.load().as_ref().map_or(memory, |it| it.max_bytes.min(memory));
+        (u128::from(self.store.disk_max_bytes()).max(memory as u128) * quota as u128
+            / memory as u128) as u64
     }
 
     /// The member that sent the stored slices, unless it is draining.

@@ -28,7 +28,7 @@ async fn each_slice_is_fetched_once_and_only_when_it_is_needed() {
         }
         site.advance_s(60);
         assert_eq!(site.result("/", &[]).await, "revalidated");
-        assert_eq!(site.sent_count(), 12);
+        assert_eq!(site.sent_count(), 5);
         assert_eq!((site.purge(json!({"tags": ["file"]})), site.stats().used_bytes), (1, 0));
     })
     .await;
@@ -42,7 +42,8 @@ async fn two_versions_of_a_file_are_never_joined() {
         site.serves_file(2, LENGTH);
         assert_eq!(site.get("/", &[]).await.body, file("/", 2, LENGTH));
 
-        let (begun, _) = site.host.run(&site.filters, get("/b", &[])).await;
+        let (begun, _) =
+            site.host.run(&site.filters, get("/b", &[("Range", "bytes=0-9999")])).await;
         site.serves_file(3, LENGTH);
         assert!(read(begun.body).await.is_err());
         assert_eq!(site.get("/b", &[]).await.body, file("/b", 3, LENGTH));
@@ -72,7 +73,8 @@ async fn a_download_outlasts_a_short_outage_of_its_member() {
     local(async {
         for status in [429, 503] {
             let site = site();
-            let (begun, _) = site.host.run(&site.filters, get("/", &[])).await;
+            let (begun, _) =
+                site.host.run(&site.filters, get("/", &[("Range", "bytes=0-9999")])).await;
             site.serves(status, &[]);
             let mut download = Box::pin(read(begun.body));
             assert!(
@@ -120,9 +122,28 @@ async fn slices_for_an_api_key_are_not_added_to_an_anonymous_response() {
     local(async {
         let site = site();
         site.get("/", &[("Range", "bytes=0-9")]).await;
-        let used_bytes = site.stats().used_bytes;
         assert_eq!(site.get("/", &[("X-Api-Key", "a")]).await.body, file("/", 1, LENGTH));
-        assert_eq!(site.stats().used_bytes, used_bytes);
+        // The key's own copy includes the first slice.
+        assert_eq!(site.last_sent("range").unwrap(), "bytes=0-9999");
+        assert_eq!(site.result("/", &[("Range", "bytes=5000-5001")]).await, "miss");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_whole_download_completes_although_its_file_is_replaced() {
+    local(async {
+        for stored in ["bytes=0-0", "bytes=2000-7000", "bytes=9999-9999"] {
+            let site = site();
+            site.get("/", &[("Range", stored)]).await;
+            let begun = join_all((0..3).map(|_| site.host.run(&site.filters, get("/", &[])))).await;
+            site.serves_file(2, LENGTH);
+            site.purge(json!({"urls": ["/"]}));
+            for (response, _) in begun {
+                assert_eq!(read(response.body).await.unwrap(), file("/", 1, LENGTH).as_bytes());
+            }
+            assert_eq!(site.get("/", &[]).await.body, file("/", 2, LENGTH));
+        }
     })
     .await;
 }

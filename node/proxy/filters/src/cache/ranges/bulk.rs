@@ -1,0 +1,123 @@
+//! Fetches the missing slices of a whole download with one request, at the member's speed.
+//!
+//! The member then keeps the file open, so the download completes even if the file is replaced or its URL expires.
+//! If the request fails, clients fetch the remaining slices one by one.
+
+use std::cell::RefCell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use ballast_http::{Body, BodyError, BodyEvent, BodySource};
+use bytes::Bytes;
+use tokio::sync::watch;
+use tokio::task::coop::consume_budget;
+
+use super::{Ranges, Unavailable};
+use crate::cache::fill::Fill;
+
+/// A client's view of a bulk fetch, which stops when it has no clients. The value is the end of the arriving slice.
+pub(in crate::cache) struct Bulk(watch::Receiver<u64>);
+
+impl Bulk {
+    /// Whether it is running, and the slice that starts at `offset` is at most one ahead of it.
+    pub(in crate::cache) fn is_near(&self, offset: u64) -> bool {
+        self.is_running() && *self.0.borrow() >= offset
+    }
+
+    pub(in crate::cache) fn is_running(&self) -> bool {
+        self.0.has_changed().is_ok()
+    }
+
+    /// Waits until it has begun the slice with the byte at `offset`, or has ended.
+    pub(in crate::cache) async fn reach(&mut self, offset: u64) {
+        let _has_ended = self.0.wait_for(|end| *end > offset).await;
+    }
+}
+
+impl Ranges {
+    /// Starts to fetch `range`, which consists of whole slices, or joins the fetch that is running.
+    pub(in crate::cache) async fn fetch_bulk(
+        self: &Rc<Self>,
+        range: Range<u64>,
+    ) -> Result<Option<Bulk>, Unavailable> {
+        // Slices must not evict each other before a slow client has read them.
+        let is_useful = self.bounds(range.start).end < range.end
+            && range.end - range.start <= self.parent.capacity_bytes() / 2;
+        let Some(slices) = self.slices().filter(|_| is_useful) else { return Ok(None) };
+        let progress = Arc::new(watch::Sender::new(range.start));
+        {
+            let mut running = slices.bulk();
+            if let Some(other) = running.upgrade() {
+                return Ok(Some(Bulk(other.subscribe())));
+            }
+            *running = Arc::downgrade(&progress);
+        }
+        self.select_member(false);
+        let response = self.request(&range).await?;
+        self.check_before_start(&response.head)?;
+        let bulk = Bulk(progress.subscribe());
+        let task = Rc::clone(self).store_slices(response.body, range, progress);
+        Ok(self.fetcher.spawn(Box::pin(task)).then_some(bulk))
+    }
+
+    async fn store_slices(
+        self: Rc<Self>,
+        body: Body,
+        mut range: Range<u64>,
+        progress: Arc<watch::Sender<u64>>,
+    ) {
+        let source = Rc::new(RefCell::new(Source { body, unread: Bytes::new(), part_bytes: 0 }));
+        // If a part has not been read to its end, the response has failed.
+        while !range.is_empty() && !progress.is_closed() && source.borrow().part_bytes == 0 {
+            self.parent.store.pace_writes().await;
+            let Range { start, end } = self.bounds(range.start);
+            (range.start, source.borrow_mut().part_bytes) = (end, end - start);
+            let mut part = Body::new(Part(Rc::clone(&source)), Some(end - start));
+            let mut fetch = self.parent.with_key(self.key(start));
+            fetch.look_up();
+            // Another request for this slice may find that the file has changed, so it is stored here in any case.
+            let _role = fetch.join();
+            progress.send_replace(end);
+            if fetch.stored.is_some() {
+                drop(fetch);
+                while let Ok(BodyEvent::Data(_)) = part.next_event().await {
+                    consume_budget().await;
+                }
+            } else if let Some(fill) =
+                Fill::new(fetch, self.entry.new_slice(), &mut part, Some(end - start))
+            {
+                fill.run().await;
+            }
+        }
+    }
+}
+
+struct Source {
+    body: Body,
+    unread: Bytes,
+    /// What remains of the current slice.
+    part_bytes: u64,
+}
+
+/// One slice of the member's body.
+struct Part(Rc<RefCell<Source>>);
+
+impl BodySource for Part {
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyEvent, BodyError>> {
+        let Source { body, unread, part_bytes } = &mut *self.0.borrow_mut();
+        if *part_bytes == 0 {
+            return Poll::Ready(Ok(BodyEvent::End));
+        }
+        if unread.is_empty() {
+            let BodyEvent::Data(data) = ready!(body.poll_event(cx))? else {
+                return Poll::Ready(Err(BodyError::Incomplete));
+            };
+            *unread = data;
+        }
+        let data = unread.split_to(unread.len().min(*part_bytes as usize));
+        *part_bytes -= data.len() as u64;
+        Poll::Ready(Ok(BodyEvent::Data(data)))
+    }
+}

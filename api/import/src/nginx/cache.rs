@@ -101,7 +101,7 @@ fn slices(cx: &mut Context<'_>, pass: &Pass<'_, '_>, filter: &mut Value) {
     cx.differs(line.id, note!("Ballast chooses the size of slices. They are kept in memory unless the nodes have a disk cache."));
     filter["max_sliced_bytes"] = json!(SLICED_MAX_BYTES);
     // nginx gives a lifetime to each slice (206), and Ballast to the whole response (200).
-    for entry in filter["default_ttl"].as_array_mut().into_iter().flatten() {
+    for entry in filter.get_mut("default_ttl").and_then(Value::as_array_mut).into_iter().flatten() {
         let has =
             |status| entry["statuses"].as_array().is_some_and(|it| it.contains(&json!(status)));
         if has("206") && !has("200") {

@@ -317,4 +317,5 @@ fn slices_keep_the_cache_and_the_range_of_the_client() {
     );
     assert!(is_converted && filter["max_sliced_bytes"].is_u64(), "{filter}");
     assert_eq!(filter["default_ttl"][0]["statuses"], json!(["206", "200"]));
+    assert_eq!(cache("slice 1m;").0.get("default_ttl"), None);
 }

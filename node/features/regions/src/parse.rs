@@ -36,7 +36,7 @@ fn of_lines(text: &str) -> Result<Vec<Cidr>, Message> {
     let mut found = Vec::new();
     // The number of lines such as `192.0.2.0 24`, and the first one that stands for several addresses.
     let (mut sized_count, mut first_sized) = (0, None);
-    for (index, line) in text.lines().enumerate() {
+    for (index, line) in text.lines().flat_map(|it| it.split('\r')).enumerate() {
         let cells = cells(line);
         if has_address_pair(cells.iter().copied()) {
             return Err(range_in_line(index + 1));
@@ -307,6 +307,7 @@ mod tests {
             "192.0.2.0/24\n2001:db8::/32",
             "\u{feff}# list\r\n192.0.2.0/24 ; SBL1\r\n\r\n2001:db8::/32\r\n",
             "192.0.2.0/24,US,US-CA,San Jose,\n2001:db8::/32,DE,,,",
+            "192.0.2.0/24,US\r2001:db8::/32,DE\r",
             "192.0.2.0/24\t5\n2001:db8::/32 12",
             "192.0.2.0/24, 2001:db8::/32",
             r#"{"result":{"ipv4_cidrs":["192.0.2.0/24"],"ipv6_cidrs":["2001:db8::/32"],"etag":"a"},"success":true}"#,

@@ -86,7 +86,9 @@ options:
     suboptions:
       domain:
         description:
-          - Full domain name inside the zone, such as C(docs.gslb.example.com). It can start with C(*.).
+          - >-
+            Full domain name inside the zone, such as C(docs.gslb.example.com). Its first label can be a wildcard
+            (C(*)).
         type: str
         required: true
       ttl_s:

@@ -21,7 +21,7 @@ extends_documentation_fragment:
 options:
   domain:
     description:
-      - Full domain name inside the zone, such as C(www.gslb.example.com). It can start with C(*.).
+      - Full domain name inside the zone, such as C(www.gslb.example.com). Its first label can be a wildcard (C(*)).
       - Required unless it is already set.
     type: str
   fallback_addresses:
@@ -59,7 +59,7 @@ options:
         description:
           - >-
             Name of a site (virtual host) on that virtual server. If set, the location is also down while that site is
-            missing, disabled or in maintenance, or can use none of its pools.
+            missing, disabled or in maintenance, has no certificate, or has no healthy member in its default pool.
         type: str
       pool:
         description:

@@ -41,6 +41,7 @@ mod memory;
 pub(crate) mod missing_certificates;
 mod outcomes;
 pub(crate) mod packets;
+mod proxies;
 mod replication;
 pub(crate) mod rule_hits;
 pub(crate) mod scoped;
@@ -199,6 +200,7 @@ fn all_problems(
     problems.extend(of_features.iter().flat_map(|it| it.outages.clone()));
     problems.extend(blocks_of_everyone(config));
     problems.extend(memory::problems(nodes));
+    problems.extend(proxies::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
     problems.extend(cut_off::problems(config, nodes, &problems));
     problems.extend(certificate_problems(nodes, true));

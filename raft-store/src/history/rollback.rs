@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::plan::{PlanAction, PlanItem, compare};
-use ballast_model::{Edit, Message, Precondition, ResourceRef, Snapshot, message};
+use ballast_model::{AnyDraft, Edit, Message, Precondition, ResourceRef, Snapshot, message};
 
 use super::record::Document;
 use super::{Changed, History};
@@ -96,6 +96,18 @@ impl History {
             edits.push(edit.only_if(precondition));
         }
         Ok(edits)
+    }
+
+    /// The earlier versions of a resource, newest first, each with the last index at which it was current. This
+    /// decompresses one record for each.
+    pub fn versions_of(&self, resource: ResourceRef) -> impl Iterator<Item = (u64, AnyDraft)> {
+        self.records().rev().filter_map(move |record| {
+            let place = record
+                .changed
+                .iter()
+                .position(|it| it.resource == resource && it.before.is_some())?;
+            Some((record.index - 1, record.documents()?.into_iter().nth(place)??.draft))
+        })
     }
 
     /// Returns how each resource changed between entries `from` and `to`. Without `to`, compares with `now`.

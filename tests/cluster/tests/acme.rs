@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 mod dns;
 mod locations;
+mod sites;
 
 /// Timeout for every expected event.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -143,6 +143,11 @@ diagnoses! {
         about Subject::new(Kind::Script, script).on(node);
         says "script {script} is failing on node {node}, and the affected requests are {effect}: {error}",
             effect = if *fails_open { phrase!("served without it") } else { phrase!("refused") };
+        /// At least 75% of the recent requests from trusted proxies had no valid client address.
+        ClientAddressMissing(Warning, "client_address_missing") { virtual_server: String, node: String, header: String }
+        about Subject::new(Kind::VirtualServer, virtual_server).on(node);
+        says "virtual server {virtual_server}: trusted proxies send node {node} no valid {header} header, so rules, rate \
+            limits and logs see the proxy instead of the client; check client_address_header";
         /// A node cannot use a directory of static files, whose requests then get 503, or of error pages. `kind` and
         /// `name` identify the virtual server or policy.
         FileRootUnavailable(Critical, "file_root_unavailable") {

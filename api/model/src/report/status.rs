@@ -572,4 +572,7 @@ pub struct VirtualServerStatus {
     /// Whether a request has failed within the last minute because that memory was short.
     #[serde(default)]
     pub is_short_of_memory: bool,
+    /// Whether most recent requests from trusted proxies had no valid client address.
+    #[serde(default)]
+    pub lacks_client_addresses: bool,
 }

@@ -17,7 +17,7 @@ use crate::message;
 pub struct GlobalNameSpec {
     /// Name of the DNS zone.
     pub zone: String,
-    /// Full domain name inside the zone, such as `www.gslb.example.com`. It can start with `*.`.
+    /// Full domain name inside the zone, such as `www.gslb.example.com`. Its first label can be a wildcard (`*`).
     pub domain: String,
     /// How a location is selected.
     #[field(default)]
@@ -67,7 +67,7 @@ pub struct GlobalTarget {
     /// server cannot serve.
     pub virtual_server: Option<String>,
     /// Name of a site (virtual host) on that virtual server. If set, the location is also down while that site is missing,
-    /// disabled or in maintenance, or can use none of its pools.
+    /// disabled or in maintenance, has no certificate, or has no healthy member in its default pool.
     #[field(since = EDGE)]
     pub hosted_site: Option<String>,
     /// Relative share, for the method `weighted`. With 0, the location is used only while the others are down.

@@ -17,6 +17,7 @@ use crate::scope;
 pub mod listeners;
 mod locations;
 mod nodes;
+pub(crate) mod reverts;
 pub(crate) mod sites;
 mod tls;
 

@@ -26,7 +26,7 @@ use crate::base::controlled;
 use crate::base::crypto::random_id;
 use crate::base::failure::{self, Answer, Failure};
 use crate::changes::prepare::prepare;
-use crate::changes::warnings::warnings;
+use crate::changes::warnings::{reverts, warnings};
 use crate::changes::{outlook, write};
 use crate::configuration::unconfirmed;
 use crate::context::call::Call;
@@ -81,6 +81,7 @@ pub(crate) async fn plan(call: &Call) -> Answer {
             checked.map_err(|it| write::refused_for(&scope, config, body.edits(), it, &found))?;
         outlook::add_warnings(&mut plan, config, &next, &reports);
         plan.warn(warnings(&app, &next, &plan));
+        plan.warn(reverts::warnings(&app, [config, &next], &plan));
         plan.warn(unconfirmed::warnings(&snapshot.state.cluster, &plan));
         scope::limit_plan(&scope, config, &next, &mut plan);
         Ok((plan, found))
@@ -134,11 +135,11 @@ async fn apply_once(call: &Call, declared: &mut Declared, pruning: &Pruning) -> 
     let done = write::commit_declared(call, body, faults, &declared).await?;
     let (app, config) = (Arc::clone(&call.app), done.state.config.clone());
     let reports = outlook::observed(call, &before, is_dry_run).await;
-    let bytes = if is_dry_run { usize::MAX } else { call.body.len() };
     let scope = call.scope().clone();
-    let warned = heavy(bytes, move || {
+    let warned = heavy(usize::MAX, move || {
         outlook::add_warnings(&mut plan, &before, &config, &reports);
         plan.warn(warnings(&app, &config, &plan));
+        plan.warn(reverts::warnings(&app, [&before, &config], &plan));
         plan.warn(unconfirmed::warnings(&cluster, &plan));
         scope::limit_plan(&scope, &before, &config, &mut plan);
         plan

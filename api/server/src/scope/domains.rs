@@ -33,7 +33,11 @@ pub(super) fn check(scope: &Scope, before: &Config, edits: &[Edit], after: &Conf
         let is_whole_zone =
             zone.is_some_and(|zone| zone.spec.domain == domain.trim_start_matches("*."));
         let records = zone.into_iter().flat_map(|it| &it.spec.records);
-        let mut aliases = records.filter(|it| it.kind == ZoneRecordType::Cname);
+        let is_own = |domain: &str| {
+            after.team_of_domain(domain).is_some_and(|it| it.spec.label.matches(&name.labels))
+        };
+        let mut aliases =
+            records.filter(|it| it.kind == ZoneRecordType::Cname && !is_own(&it.domain));
         let mut sites = after.sites.iter().filter(|it| !scope.sees(&it.labels));
         if is_new
             && (is_whole_zone

@@ -93,6 +93,13 @@ fn a_domain_that_overlaps_another_teams_or_takes_a_whole_zone_is_refused() {
         assert_eq!(domains::check(&scope, &before, &edits, &after).is_ok(), is_allowed);
         assert!(domains::check(&scope, &after, &edits, &after).is_ok(), "it exists already");
     }
+    for (domains, is_allowed) in [("*.w.g.test", true), ("*.a.w.g.test", false)] {
+        let team =
+            put(Kind::Team, "web", "web", &json!({ "label": "team=web", "domains": [domains] }));
+        let edits = [team, name("own", "web", "x.a.w.g.test")];
+        let after = before.edited(&edits, 3, 3).unwrap();
+        assert_eq!(domains::check(&scope, &before, &edits, &after).is_ok(), is_allowed);
+    }
 }
 
 #[test]

@@ -38,6 +38,7 @@ pub struct VirtualServerCounters {
     shards: Box<[Arc<CounterShard>]>,
     recent_responses: Recent,
     recent_outcomes: Recent,
+    recent_proxied: Recent,
 }
 
 /// What one worker counts for one virtual server. On cache lines of its own.
@@ -54,6 +55,8 @@ pub struct CounterShard {
     of_sites: [Counter; 2],
     /// Without the requests of its sites.
     pub outcomes: OutcomeCounters,
+    /// Requests from a CDN: those without a client address, and those with one.
+    proxied: [Counter; 2],
     tls_full: Counter,
     tls_resumed: Counter,
     http2_connections: Counter,
@@ -89,6 +92,7 @@ impl Default for CounterShard {
             unanswered: Counter::default(),
             of_sites: Default::default(),
             outcomes: OutcomeCounters::default(),
+            proxied: Default::default(),
             tls_full: Counter::default(),
             tls_resumed: Counter::default(),
             http2_connections: Counter::default(),
@@ -159,6 +163,11 @@ impl CounterShard {
         if is_resumed { &self.tls_resumed } else { &self.tls_full }.add(1);
     }
 
+    /// Counts a request from a CDN.
+    pub fn proxied_request(&self, has_client_address: bool) {
+        self.proxied[usize::from(has_client_address)].add(1);
+    }
+
     /// Counts a client connection that speaks HTTP/2.
     pub fn http2_connection(&self) {
         self.http2_connections.add(1);
@@ -213,8 +222,8 @@ impl VirtualServerCounters {
     /// Counters at zero, for `worker_count` workers.
     pub fn new(name: &str, worker_count: usize) -> Self {
         let shards = (0..worker_count.max(1)).map(|_| Arc::default()).collect();
-        let (recent_responses, recent_outcomes) = Default::default();
-        Self { name: name.to_owned(), shards, recent_responses, recent_outcomes }
+        let (recent_responses, recent_outcomes, recent_proxied) = Default::default();
+        Self { name: name.to_owned(), shards, recent_responses, recent_outcomes, recent_proxied }
     }
 
     /// The virtual server's name.
@@ -293,6 +302,7 @@ impl VirtualServerCounters {
             recent: Some(self.recent_outcomes.until(self.outcomes())),
             buffered_bytes: self.shards.iter().map(|shard| shard.memory.total_bytes()).sum(),
             is_short_of_memory: self.shards.iter().any(|shard| shard.memory.is_short()),
+            lacks_client_addresses: self.recent_proxied.until(self.proxied()).is_failing(),
             name: self.name.clone(),
             connections: totals.connections,
             connections_total: totals.connections_total,
@@ -309,6 +319,12 @@ impl VirtualServerCounters {
     pub fn sample(&self) {
         self.recent_responses.sample(self.responses());
         self.recent_outcomes.sample(self.outcomes());
+        self.recent_proxied.sample(self.proxied());
+    }
+
+    fn proxied(&self) -> Outcomes {
+        let [without, with] = [0, 1].map(|it| self.sum(|shard| &shard.proxied[it]));
+        Outcomes::new(without + with, without)
     }
 
     fn outcomes(&self) -> Outcomes {

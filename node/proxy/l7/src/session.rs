@@ -272,8 +272,8 @@ impl Session {
             let (listener, http) = (self.listener(), &self.listener().http);
             let announced =
                 Announced::read(proxy.ip(), headers, http, |it| listener.trusts_proxy(it));
-            if announced.client.is_none() && http.is_behind_cdn() && !headers.fields.is_empty() {
-                announced::log_missing_client(&listener.name, http, proxy.ip());
+            if http.is_behind_cdn() && !headers.fields.is_empty() {
+                self.counters.proxied_request(announced.client.is_some());
             }
             let (client, told) = announced.client_behind(proxy, http.forwarded_for);
             self.speak_for(client, &announced, told);

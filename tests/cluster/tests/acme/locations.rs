@@ -228,7 +228,7 @@ async fn a_difference_is_a_problem_at_every_location_and_shows_in_the_serial() -
 }
 
 /// The response to a dry run, with its warnings.
-async fn preview(client: &Client, path: &str, body: &Value) -> Result<String> {
+pub(super) async fn preview(client: &Client, path: &str, body: &Value) -> Result<String> {
     let request = Request::api(Method::POST, [path]).query("dry_run", "true").json(body)?;
     Ok(client.send(&request).await?.json::<Value>()?.to_string())
 }
@@ -262,9 +262,15 @@ async fn a_target_follows_the_health_of_its_own_site() -> Result<()> {
             cluster.wait_for_status("the health of the sites", LIMIT, is_seen).await?;
         }
     }
-    let plan =
-        preview(fra.client(), "apply", &json!({"global_names": [name("shop", None)]})).await?;
-    ensure!(plan.contains("sites_unchecked"), "{plan}");
+    for (hosted, code) in [
+        (None, "sites_unchecked"),
+        (Some("shopp"), "hosted_site_missing"),
+        (Some("blog"), "hosted_site_unmonitored"),
+    ] {
+        let plan = preview(fra.client(), "apply", &json!({"global_names": [name("shop", hosted)]}))
+            .await?;
+        ensure!(plan.contains(code), "{plan}");
+    }
     Ok(())
 }
 
@@ -297,6 +303,9 @@ async fn a_location_knows_itself_after_a_key_rotation_and_reports_its_retired_ca
             .await?;
         ensure!(client.status().await?.diagnostics.iter().all(|it| it.code != RETIRED));
         let plan = preview(client, "rollback", &json!({"to": before["revision"]})).await?;
+        ensure!(plan.contains(warning), "{plan}");
+        let old_file = json!({"global_sites": [{"name": "fra", "spec": before["spec"]}]});
+        let plan = preview(client, "apply", &old_file).await?;
         ensure!(plan.contains(warning), "{plan}");
     }
     let is_linked = |it: &ClusterStatus| {

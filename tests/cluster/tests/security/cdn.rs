@@ -172,7 +172,9 @@ async fn only_proxies_in_the_published_list_name_the_client() -> Result<()> {
     .await?;
     ensure!(site.send(0, 3, &Sample::get("/")).await.status == 200);
     wait_for("the warning", LIMIT, async || {
-        site.cluster.nodes[0].log().contains("sent no valid client address")
+        site.send(0, 3, &Sample::get("/")).await;
+        let status = site.cluster.status().await;
+        status.is_ok_and(|it| it.diagnostics.iter().any(|it| it.code == "client_address_missing"))
     })
     .await?;
     ensure!(!site.send(0, 2, &request).await.text.contains("192.0.2.7"));

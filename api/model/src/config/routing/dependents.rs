@@ -145,7 +145,7 @@ impl<'a> Domains<'a> {
         domains
     }
 
-    /// A further CNAME record counts, because it is checked by itself, unless a wildcard makes the chain a loop.
+    /// A further CNAME record counts, because it has its own check, unless a wildcard makes the chain a loop.
     fn has_addresses(&self, domain: &str) -> bool {
         let alias = |domain: &str| self.record(domain).filter(|it| it.is_alias());
         match alias(domain) {

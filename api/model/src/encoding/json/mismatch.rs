@@ -113,7 +113,11 @@ fn is_secret(pointer: &str) -> bool {
         "secret",
         "webhook/url",
     ];
-    words.iter().any(|word| pointer.contains(word)) || pointer.ends_with("/webhook")
+    // A region's source that is written as a plain URL can contain a key.
+    let is_source = pointer
+        .trim_end_matches(|c: char| c == '/' || c.is_ascii_digit())
+        .ends_with("/spec/sources");
+    words.iter().any(|word| pointer.contains(word)) || pointer.ends_with("/webhook") || is_source
 }
 
 /// The error for a number that does not fit its Rust type. The field's own range is usually narrower and not known here.

@@ -13,7 +13,7 @@ use crate::message;
 #[settings]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneRecord {
-    /// Full domain name inside the zone, such as `docs.gslb.example.com`. It can start with `*.`.
+    /// Full domain name inside the zone, such as `docs.gslb.example.com`. Its first label can be a wildcard (`*`).
     pub domain: String,
     /// Type of the record.
     #[serde(rename = "type")]

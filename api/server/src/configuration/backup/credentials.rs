@@ -83,12 +83,7 @@ pub(crate) fn revived_for_clients(draft: &AnyDraft, config: &Config) -> Vec<Warn
         }
         AnyDraft::GlobalSite(saved) => {
             let is_trusted = |ca: &String| config.global_sites.iter().any(|it| it.spec.ca_fingerprints.contains(ca));
-            let effect = |fingerprint: &String| message!(
-                "restore.location_ca_trusted",
-                "the CA {fingerprint} becomes trusted; if a key rotation has retired it, replace it again",
-                fingerprint
-            );
-            saved.spec.ca_fingerprints.iter().filter(|it| !is_trusted(it)).map(effect).collect()
+            saved.spec.ca_fingerprints.iter().filter(|it| !is_trusted(it)).map(|it| trusted_again(it)).collect()
         }
         AnyDraft::Region(_) => has_other_secret().then(|| message!(
             "restore.region_query",
@@ -102,6 +97,15 @@ pub(crate) fn revived_for_clients(draft: &AnyDraft, config: &Config) -> Vec<Warn
         Warning::new(CODE, kind, name, message)
     };
     effects.into_iter().map(warning).collect()
+}
+
+/// The effect of bringing back a location's CA.
+pub(crate) fn trusted_again(fingerprint: &str) -> Message {
+    message!(
+        "restore.location_ca_trusted",
+        "the CA {fingerprint} becomes trusted; if a key rotation has retired it, replace it again",
+        fingerprint
+    )
 }
 
 fn of_set(saved: &CredentialSetSpec, present: &CredentialSetSpec) -> Vec<Message> {

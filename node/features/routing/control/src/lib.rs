@@ -4,6 +4,7 @@
 
 mod api;
 mod metrics;
+mod pools;
 mod problems;
 mod task;
 mod warnings;

@@ -3,10 +3,11 @@
 use ballast_api::context::feature::Selector;
 use ballast_model::plan::Warning;
 use ballast_model::spec::site::{covers, specificity};
-use ballast_model::{ChallengeType, Config, GlobalTarget, Kind, Message, MonitorKind, message};
+use ballast_model::{ChallengeType, Config, GlobalTarget, Kind, Message, message};
 
 mod blocked;
 mod records;
+mod sites;
 
 pub(crate) fn all(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
     [
@@ -15,7 +16,8 @@ pub(crate) fn all(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
         records::unknown_caa_tags(config, is_edited),
         records::disabled_challenge_zones(config, is_edited),
         records::hidden_wildcards(config, is_edited),
-        unchecked_sites(config, is_edited),
+        sites::unchecked(config, is_edited),
+        sites::unfollowed(config, is_edited),
         blocked::proxied_clients(config, is_edited),
         blocked::limited_proxies(config, is_edited),
         records::unserved_name_servers(config, is_edited),
@@ -23,34 +25,6 @@ pub(crate) fn all(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
         blocked::challenges(config, is_edited),
     ]
     .concat()
-}
-
-/// Finds the global names that would not fail over when the pools of their site are down.
-fn unchecked_sites(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
-    let sends_requests = |target: &GlobalTarget| {
-        let pool = config.pools.get(&target.pool).into_iter();
-        let mut monitors =
-            pool.flat_map(|it| &it.spec.monitors).filter_map(|it| config.monitors.get(it));
-        monitors.any(|it| {
-            !matches!(it.spec.kind, MonitorKind::Icmp | MonitorKind::Tcp | MonitorKind::Tls)
-        })
-    };
-    let names = config
-        .global_names
-        .iter()
-        .filter(|it| it.spec.targets.len() > 1 && is_edited(Kind::GlobalName, &it.name));
-    let warnings = names.filter_map(|name| {
-        let unchecked = name.spec.targets.iter().filter(|it| it.hosted_site.is_none() && !sends_requests(it));
-        let server = unchecked.filter_map(|it| it.virtual_server.as_ref()).find(|it| config.sites_on(it).next().is_some())?;
-        let message = message!(
-            "plan.sites_unchecked",
-            "{server} hosts sites, so it counts as up even when a site's pools are down; set hosted_site in the targets, or \
-             use an HTTP monitor",
-            server = Message::resource(Kind::VirtualServer, server)
-        );
-        Some(Warning::about("sites_unchecked", Kind::GlobalName, &name.name, message).naming(Kind::VirtualServer, server))
-    });
-    warnings.collect()
 }
 
 /// Finds the certificates whose validation can reach a third party, which does not get the challenges.

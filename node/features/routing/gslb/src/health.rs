@@ -8,6 +8,7 @@ use ballast_balance::Pool;
 use ballast_model::GlobalTarget;
 use ballast_model::gslb::{GlobalSiteStatus, SiteLink, TargetState};
 use ballast_model::limits::DNS_ADDRESS_MAX_COUNT;
+use ballast_model::status::Health;
 
 use crate::link::site_key;
 use crate::rtt::SharedRtts;
@@ -49,9 +50,10 @@ impl TargetHealth {
         });
         let min_count = pool.and_then(|it| it.spec().priority_min_members);
         let addresses = preferred(up.map(|it| (it.priority, it.address.ip())).collect(), min_count);
-        let is_monitored = pool.is_some_and(|it| !it.spec().monitors.is_empty());
+        // The members of a new pool are available before their first check.
+        let is_probed = members().any(|it| it.state.health.current() == Health::Up);
         Self {
-            state: state(target, site, !addresses.is_empty(), is_monitored),
+            state: state(target, site, !addresses.is_empty(), is_probed),
             addresses,
             all_addresses: distinct(members().map(|it| it.address.ip())),
             spill_percent: site.status.spill_percent,
@@ -71,7 +73,7 @@ fn state(
     target: &GlobalTarget,
     site: &SiteView,
     has_address: bool,
-    is_monitored: bool,
+    is_probed: bool,
 ) -> TargetState {
     let is_reporting = site.status.reporting_count > 0;
     match target
@@ -84,7 +86,7 @@ fn state(
         Some(Some(false)) => TargetState::ReportedDown,
         _ if !has_address => TargetState::PoolDown,
         // A broken link alone proves nothing while probes reach the site.
-        _ if site.status.link == SiteLink::Unreachable && !is_monitored => TargetState::Unreachable,
+        _ if site.status.link == SiteLink::Unreachable && !is_probed => TargetState::Unreachable,
         _ if site.status.drained => TargetState::Drained,
         _ => TargetState::Up,
     }

@@ -9,7 +9,6 @@
 //! writes itself counts.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use ballast_http::{HeadersRef, list};
 use ballast_model::ForwardedFor;
@@ -107,22 +106,6 @@ impl Announced {
         // Members get the whole way that a request has come, of which the proxy is the last part.
         let is_appended = forwarded_for == ForwardedFor::Append;
         (client, if is_appended { proxy.ip() } else { client.ip() })
-    }
-}
-
-/// Logs, at most once a minute, that a trusted proxy has not named the client.
-#[cold]
-pub(super) fn log_missing_client(virtual_server: &str, http: &HttpSettings, proxy: IpAddr) {
-    static LOGGED_MINUTE: AtomicU64 = AtomicU64::new(0);
-    let minute = ballast_clock::now_ms() / 60_000;
-    if LOGGED_MINUTE.load(Relaxed) != minute && LOGGED_MINUTE.swap(minute, Relaxed) != minute {
-        let header = http.custom_address_header().unwrap_or("X-Forwarded-For");
-        tracing::warn!(
-            virtual_server,
-            header,
-            %proxy,
-            "a trusted proxy sent no valid client address, so it counts as the client; check client_address_header"
-        );
     }
 }
 

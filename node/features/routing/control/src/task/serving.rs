@@ -12,12 +12,12 @@ use ballast_model::bgp::RouteReason;
 use ballast_model::issuance::Challenge;
 use ballast_model::spec::site::{self, SiteSpec};
 use ballast_model::status::ServedBy;
-use ballast_model::{
-    Action, Availability, ChallengeType, Config, Kind, Protocol, Spec, VirtualServerSpec,
-};
+use ballast_model::{Availability, ChallengeType, Config, Protocol};
 use ballastd_traffic::Traffic;
 use ballastd_traffic::ha_view::View;
 use tokio::sync::oneshot;
+
+use crate::pools::{serving_pools, site_pools};
 
 /// How often the lists that grow with the number of virtual servers are read.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
@@ -167,36 +167,6 @@ impl Serving {
     }
 }
 
-/// The pools that respond to a virtual server's clients. Mirrors, authentication services and shares of 0 do not.
-fn serving_pools(config: &Config, server: &VirtualServerSpec) -> BTreeSet<String> {
-    let policies = || server.policies.iter().filter_map(|name| config.policies.get(name));
-    let mut direct = BTreeSet::from([&server.pool]);
-    direct.extend(policies().flat_map(|it| &it.spec.rules).flat_map(|it| pools_of(&it.action)));
-    // What is left after this is the direct pools and those of scripts.
-    let mut pools = config.pools_behind(server);
-    let named = policies()
-        .flat_map(|it| it.spec.references())
-        .chain(server.references())
-        .map(|it| it.target);
-    for pool in named.filter(|it| it.kind == Kind::Pool && !direct.contains(&it.name)) {
-        pools.remove(&pool.name);
-    }
-    pools
-}
-
-/// The pools that respond to a site's clients, including those that its scripts can select.
-fn site_pools(config: &Config, site: &SiteSpec) -> BTreeSet<String> {
-    let routed = site.routes.iter().filter(|it| it.enabled).flat_map(|it| pools_of(&it.action));
-    let direct = routed.chain([&site.pool]).filter(|it| !it.is_empty()).cloned();
-    let scripts = site.references().into_iter().filter(|it| it.target.kind == Kind::Script);
-    let scripted = scripts
-        .filter_map(|it| config.scripts.get(&it.target.name))
-        .flat_map(|it| it.spec.references());
-    direct
-        .chain(scripted.filter(|it| it.target.kind == Kind::Pool).map(|it| it.target.name))
-        .collect()
-}
-
 /// Whether TLS handshakes fail because the site's only certificate has not been issued yet.
 fn awaits_certificate(config: &Config, server: &str, name: &str, spec: &SiteSpec) -> bool {
     let server = config.virtual_servers.get(server).map(|it| &it.spec);
@@ -206,16 +176,6 @@ fn awaits_certificate(config: &Config, server: &str, name: &str, spec: &SiteSpec
             .certificates
             .get(&site::certificate_name(name))
             .is_none_or(|it| it.spec.is_awaited())
-}
-
-fn pools_of(action: &Action) -> Vec<&String> {
-    match action {
-        Action::Pool(name) => vec![name],
-        Action::Split(split) => {
-            split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool).collect()
-        }
-        _ => Vec::new(),
-    }
 }
 
 impl LocalNode for Serving {
@@ -260,36 +220,5 @@ impl LocalNode for Serving {
 
     fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)> {
         self.traffic.plane.sample_rtts(is_wanted)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use ballast_model::{AnyDraft, Edit};
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn mirrors_and_shares_of_zero_do_not_serve_clients() {
-        let shares = json!([{ "pool": "web", "percent": 100 }, { "pool": "old", "percent": 0 }]);
-        let rules = json!([{ "name": "copy", "mirror": { "pool": "shadow" }, "action": { "split": { "pools": shares } } }]);
-        let server = json!({ "protocol": "http", "addresses": ["127.0.0.1"], "ports": [80], "pool": "web", "policies": ["p"] });
-        let edits = [
-            (Kind::Pool, "web", json!({})),
-            (Kind::Pool, "shadow", json!({})),
-            (Kind::Pool, "old", json!({})),
-            (Kind::Policy, "p", json!({ "rules": rules })),
-            (Kind::VirtualServer, "v", server),
-        ]
-        .map(|(kind, name, spec)| {
-            Edit::put(
-                AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap(),
-                name,
-            )
-        });
-        let config = Config::default().edited(&edits, 1, 1).unwrap();
-        let pools = serving_pools(&config, &config.virtual_servers.get("v").unwrap().spec);
-        assert_eq!(pools, BTreeSet::from(["web".to_owned()]));
     }
 }

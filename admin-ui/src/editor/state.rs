@@ -289,7 +289,8 @@ impl FormState {
         if self.faults.try_with_untracked(|faults| !faults.is_empty())? {
             return None;
         }
-        if self.planned.with_untracked(|planned| planned.as_ref() == Some(&document)) {
+        let is_planned = || self.planned.with_untracked(|it| it.as_ref() == Some(&document));
+        if is_planned() {
             return Some(self.impact.get_untracked());
         }
         let sent = document::outgoing(self.forms, self.kind, &document);
@@ -297,6 +298,10 @@ impl FormState {
         // The form may have been closed or edited during the request.
         if self.document.try_with_untracked(|now| *now != document)? {
             return None;
+        }
+        // Another dry run may have finished first, and its impact may have gained a health check's warning since.
+        if is_planned() {
+            return Some(self.impact.get_untracked());
         }
         match planned {
             Ok(impact) => {

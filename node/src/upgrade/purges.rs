@@ -29,9 +29,7 @@ pub(super) async fn send(purge: PeerPurge, successor: &Channel) -> Option<PeerPu
 
 /// Waits until the new process has responded to all queued purges.
 pub(crate) async fn flush(services: &Services) {
-    if let Some(last) = services.purges.push(Vec::new(), PurgeRequest::default(), false) {
-        let _dropped = timeout(FLUSH_TIMEOUT, last).await;
-    }
+    services.purges.flush(FLUSH_TIMEOUT).await;
 }
 
 /// Applies a purge of the old process as if a worker had received it. Returns the number of removed responses.

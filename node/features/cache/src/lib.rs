@@ -66,12 +66,8 @@ impl Feature for Cache {
             Arc::clone(&self.follower).run(app.store.clone(), self.applied.clone(), stop)
         });
         if let Some(queue) = self.queue.clone() {
-            queue.set_handing_over(false);
-            let forward =
-                peers::forward(Arc::clone(&self.node), app.store.clone(), Arc::clone(&queue));
-            tasks.spawn("cache purge forwarding", |stop| async move {
-                stop.run_until_cancelled(forward).await;
-                queue.set_handing_over(true);
+            tasks.spawn("cache purge forwarding", |stop| {
+                peers::forward(Arc::clone(&self.node), app.store.clone(), queue, stop)
             });
         }
     }

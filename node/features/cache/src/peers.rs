@@ -16,6 +16,7 @@ use ballast_raft_store::Store;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use crate::journal::{Delta, Id, LOCAL, Position, Record};
 use crate::node::Node;
@@ -132,25 +133,39 @@ pub(crate) async fn purge(
 }
 
 /// Records the workers' `PURGE` requests, and sends them to the other nodes.
-pub(crate) async fn forward(node: Arc<Node>, store: Store, queue: Arc<PurgeQueue>) {
+/// After `stop`, the unfinished ones are left for the new process of a reload.
+pub(crate) async fn forward(
+    node: Arc<Node>,
+    store: Store,
+    queue: Arc<PurgeQueue>,
+    stop: CancellationToken,
+) {
     let send = |_| async {
-        while let Some(ballast_filters::PeerPurge { caches, request, all_nodes, result }) =
-            queue.next().await
-        {
-            let outcome = if all_nodes {
-                purge(&node, &store, caches, request, true)
-                    .await
-                    .map(|it| it.purged_count)
-                    .map_err(|it| it.text)
-            } else {
-                let issued = node.blocking(|node| node.issue(LOCAL, caches, request, true).1).await;
-                issued.flatten().map_err(|error| format!("cannot record the purge: {error}"))
+        while let Some(queued) = stop.run_until_cancelled(queue.next()).await.flatten() {
+            let (caches, request, all_nodes) =
+                (queued.caches.clone(), queued.request.clone(), queued.all_nodes);
+            let outcome = async {
+                if all_nodes {
+                    purge(&node, &store, caches, request, true)
+                        .await
+                        .map(|it| it.purged_count)
+                        .map_err(|it| it.text)
+                } else {
+                    let issued =
+                        node.blocking(|node| node.issue(LOCAL, caches, request, true).1).await;
+                    issued.flatten().map_err(|error| format!("cannot record the purge: {error}"))
+                }
             };
-            // The client may have left.
-            let _delivered = result.send(outcome);
+            match stop.run_until_cancelled(outcome).await {
+                // The client may have left.
+                Some(outcome) => drop(queued.result.send(outcome)),
+                None => queue.put_back(queued),
+            }
         }
     };
+    queue.set_handing_over(false);
     join_all((0..CONCURRENT_COUNT).map(send)).await;
+    queue.set_handing_over(true);
 }
 
 async fn receive(

@@ -12,6 +12,7 @@
 //! authenticated request only if the key contains all of the request's [identities](crate::Dependencies).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ballast_http::{Headers, RequestHead, Response};
 use ballast_model::spec::filters::cache::Cache;
@@ -63,6 +64,9 @@ pub use partition::CacheResult;
 pub(crate) use purge_filter::PurgeFilter;
 pub use purge_queue::{PeerPurge, PurgeQueue};
 pub use store::CacheStore;
+
+/// How long the response to an unsafe request waits for the new process of a reload.
+const HANDOVER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Serves requests from the node's [`CacheStore`], and stores responses in it.
 #[derive(Debug)]
@@ -141,6 +145,10 @@ impl Filter for CacheFilter {
                     let count = self.invalidate(&partition, cx, &response.head.headers);
                     if let Some((disk, open)) = self.store.disk().zip(open) {
                         disk.end_invalidation(open, count);
+                    }
+                    if self.purges.is_handing_over() {
+                        // The client's next request goes to the new process.
+                        Box::pin(self.purges.flush(HANDOVER_TIMEOUT)).await;
                     }
                 }
                 Forwarded::Method

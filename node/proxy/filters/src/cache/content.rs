@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::disk::Extent;
 use super::partition::{Charge, Partition};
+use super::ranges::Progress;
 use super::store::CacheStore;
 use crate::MemberId;
 
@@ -49,16 +50,28 @@ pub(super) struct Slices {
     pub(super) slice_bytes: u64,
     /// A member that has this version. Others may have another `ETag` for the same file.
     member: Mutex<Option<MemberId>>,
+    /// How long that member last took to respond.
+    pub(super) response_ms: AtomicU64,
+    /// How far the foremost client of the request below has read.
+    pub(super) read_offset: AtomicU64,
     /// The progress of the request that is fetching all missing slices.
-    bulk: Mutex<Weak<watch::Sender<u64>>>,
+    bulk: Mutex<Weak<watch::Sender<Progress>>>,
 }
 
 impl Slices {
     pub(super) fn new(id: u64, length: u64, slice_bytes: u64) -> Self {
-        Self { id, length, slice_bytes, member: Mutex::default(), bulk: Mutex::default() }
+        Self {
+            id,
+            length,
+            slice_bytes,
+            member: Mutex::default(),
+            response_ms: 0.into(),
+            read_offset: 0.into(),
+            bulk: Mutex::default(),
+        }
     }
 
-    pub(super) fn bulk(&self) -> MutexGuard<'_, Weak<watch::Sender<u64>>> {
+    pub(super) fn bulk(&self) -> MutexGuard<'_, Weak<watch::Sender<Progress>>> {
         self.bulk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

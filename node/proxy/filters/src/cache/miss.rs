@@ -17,7 +17,7 @@ use crate::{Context, Flow, Rejection};
 
 /// How many times a request waits for other requests before it is forwarded itself.
 const WAIT_MAX_COUNT: usize = 3;
-/// How long a large response waits for a second request. A member that serves one request at a time never responds.
+/// How much longer than the first request a second one may take. A member that serves one request at a time never responds.
 const SECOND_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves a stored response, waits for another request, or prepares `head` to be forwarded.
@@ -148,8 +148,8 @@ pub(super) async fn receive(
             return Ok(Flow::Respond(stale));
         }
     }
-    let of_source =
-        timeout(SECOND_REQUEST_TIMEOUT, fetch.ask_source(cx, response)).await.ok().flatten();
+    let limit = SECOND_REQUEST_TIMEOUT + Duration::from_millis(fetch.waited_ms(now_ms));
+    let of_source = timeout(limit, fetch.ask_source(cx, response)).await.ok().flatten();
     let update = of_source.as_ref().unwrap_or(&response.head);
     if update.status == 304
         && let Some(entry) = fetch.refresh(update, now_ms)
@@ -166,7 +166,7 @@ pub(super) async fn receive(
     {
         // The member's response is kept until a range request has succeeded.
         let served = serve(state, cx, &fetch, &entry, Status { is_stored: true, ..status });
-        if let Ok(Some(served)) = timeout(SECOND_REQUEST_TIMEOUT, served).await {
+        if let Ok(Some(served)) = timeout(limit, served).await {
             fetch.insert(entry, charge, None);
             return Ok(with_cookies(served, &response.head.headers));
         }

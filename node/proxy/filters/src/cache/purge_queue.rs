@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
 
 use ballast_model::cache::PurgeRequest;
 use tokio::sync::{Mutex, Notify, mpsc, oneshot};
@@ -64,6 +65,18 @@ impl PurgeQueue {
                 purge = receiver.recv() => return purge,
             }
         }
+    }
+
+    /// Waits up to `limit` until the new process has applied everything that is queued.
+    pub async fn flush(&self, limit: Duration) {
+        if let Some(last) = self.push(Vec::new(), PurgeRequest::default(), false) {
+            let _dropped = tokio::time::timeout(limit, last).await;
+        }
+    }
+
+    /// Queues an unfinished purge again. If the queue is full, its request fails.
+    pub fn put_back(&self, purge: PeerPurge) {
+        let _queued = self.sender.try_send(purge);
     }
 
     /// While this is set, the URLs that unsafe requests invalidate are queued too.

@@ -6,11 +6,12 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use ballast_http::{Body, BodyError, BodyEvent, BodySource, Response, ResponseHead};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::content::Slices;
 use super::entry::Entry;
@@ -23,11 +24,14 @@ use super::store::{Download, Lookup};
 use crate::{Fetcher, MemberId};
 
 mod bulk;
+mod stall;
 
-pub(super) use bulk::Bulk;
+pub(super) use bulk::{Bulk, Progress};
 
 /// How many requests it may take to find a member that has the stored version.
 const REQUEST_MAX_COUNT: usize = 4;
+/// How much longer than twice its usual time a member may take to respond, before the pool selects again, in ms.
+const PATIENCE_MS: u64 = 5_000;
 
 /// Why a part of the content cannot be had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -166,10 +170,23 @@ impl Ranges {
         head.headers.append("Range", format!("bytes={}-{}", range.start, range.end - 1));
         // After an error, every second attempt goes wherever the pool sends it.
         let mut preferred = self.member.get().filter(|_| !self.is_member_failing.take());
-        for _ in 0..REQUEST_MAX_COUNT {
-            let asked = preferred.take();
-            let fetched = self.fetcher.fetch(head.clone(), asked).await;
-            let Ok((response, member)) = fetched else {
+        let usual_ms = self.slices().map_or(0, |it| it.response_ms.load(Relaxed));
+        let (patience, mut why) =
+            (Duration::from_millis(PATIENCE_MS + 2 * usual_ms), Unavailable::Changed);
+        for number in 1..=REQUEST_MAX_COUNT {
+            let (asked, sent) = (preferred.take(), Instant::now());
+            // The last request has only the configured timeout, in case all members have become slow.
+            let limit = if number < REQUEST_MAX_COUNT { patience } else { Duration::MAX };
+            let Ok(fetched) = timeout(limit, self.fetcher.fetch(head.clone(), asked)).await else {
+                why = Unavailable::Failed;
+                // Another client may have found a working member.
+                preferred = self
+                    .slices()
+                    .and_then(|it| *it.member())
+                    .filter(|it| ![asked, self.member.get()].contains(&Some(*it)));
+                continue;
+            };
+            let Ok((mut response, member)) = fetched else {
                 self.is_member_failing.set(asked.is_some());
                 return Err(Unavailable::Failed);
             };
@@ -177,7 +194,12 @@ impl Ranges {
             let is_expected = match response.head.status {
                 200 => response.body.length().is_none_or(|length| length == self.length()),
                 206 => {
-                    headers.get_str("content-range") == Some(&content_range(range, self.length()))
+                    // Some members limit the size of a range. The first slice is enough.
+                    let least = self.bounds(range.start).end.min(range.end);
+                    let end =
+                        range.start.saturating_add(response.body.length().unwrap_or(u64::MAX));
+                    let sent = range.start..end.clamp(least, range.end);
+                    headers.get_str("content-range") == Some(&content_range(&sent, self.length()))
                 }
                 404 | 410 | 416 => false,
                 status if fetch::is_error(status) || status == 429 => {
@@ -187,13 +209,19 @@ impl Ranges {
                 status => return Err(Unavailable::Refused(status)),
             };
             if is_expected && self.entry.is_same_version(headers) {
-                self.slices().into_iter().for_each(|it| *it.member() = member);
+                if let Some(slices) = self.slices() {
+                    *slices.member() = member;
+                    slices.response_ms.store(sent.elapsed().as_millis() as u64, Relaxed);
+                }
+                response.body = stall::limit(response.body, 2 * patience);
                 self.depend_on(member);
                 return Ok(response);
             }
         }
-        self.forget();
-        Err(Unavailable::Changed)
+        if why == Unavailable::Changed {
+            self.forget();
+        }
+        Err(why)
     }
 
     fn depend_on(&self, member: Option<MemberId>) {

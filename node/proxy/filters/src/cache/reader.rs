@@ -6,6 +6,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -129,15 +130,19 @@ impl Reader {
             return Ok(());
         };
         self.is_partial = true;
-        if !self.ranges.parent.facts.has_range {
+        // While members are down, a player can still use the part that is stored.
+        let has_useful_start = offset > start && self.ranges.parent.facts.has_range;
+        if self.ranges.parent.is_download() {
             let last = offsets.rev().take(CHECKED_MAX_COUNT).find(is_missing).unwrap_or(offset);
-            self.bulk = self.ranges.fetch_bulk(offset..self.ranges.bounds(last).end).await?;
+            self.bulk = match self.ranges.fetch_bulk(offset..self.ranges.bounds(last).end).await {
+                Err(Unavailable::Failed) if has_useful_start => return Ok(()),
+                bulk => bulk?,
+            };
         }
         match self.fetch(offset.max(start)..end, false).await {
             Ok(body) if offset <= start => self.arriving = Some(body),
             Ok(_) => {}
-            // While members are down, a player can still use the part that is stored.
-            Err(Unavailable::Failed) if offset > start && self.ranges.parent.facts.has_range => {}
+            Err(Unavailable::Failed) if has_useful_start => {}
             Err(why) => return Err(why),
         }
         Ok(())
@@ -145,6 +150,7 @@ impl Reader {
 
     /// Like [`Ranges::fetch`], but it leaves the request to the bulk fetch where possible.
     async fn fetch(&mut self, range: Range<u64>, is_urgent: bool) -> Result<Body, Unavailable> {
+        self.note_demand(range.start);
         let (Some(bulk), bounds) = (&mut self.bulk, self.ranges.bounds(range.start)) else {
             return self.ranges.fetch(range, is_urgent).await;
         };
@@ -165,6 +171,13 @@ impl Reader {
         fetched
     }
 
+    /// Lets the bulk fetch advance to `offset`.
+    fn note_demand(&self, offset: u64) {
+        if let Some(slices) = self.ranges.entry.content.slices().filter(|_| self.bulk.is_some()) {
+            slices.read_offset.fetch_max(offset, Relaxed);
+        }
+    }
+
     async fn next_with_retries(&mut self) -> Result<Bytes, Unavailable> {
         let mut pauses = RETRY_PAUSES_MS.into_iter().map(Duration::from_millis);
         loop {
@@ -176,6 +189,7 @@ impl Reader {
     }
 
     async fn next(&mut self) -> Result<Bytes, Unavailable> {
+        self.note_demand(self.range.start);
         self.prefetch();
         for _ in 0..ATTEMPT_MAX_COUNT {
             if let Some(mut body) = self.arriving.take()
@@ -228,7 +242,9 @@ impl Reader {
     /// Reads the next bytes from memory or disk.
     async fn read_stored(&mut self) -> Option<Bytes> {
         let (Range { start, end }, parent) = (self.range.clone(), &self.ranges.parent);
-        let (entry, bounds) = (self.ranges.stored(start)?, self.ranges.bounds(start));
+        let bounds = self.ranges.bounds(start);
+        let entry =
+            self.ranges.stored(start).or_else(|| self.bulk.as_ref()?.slice(bounds.start))?;
         let (blob, range) =
             (entry.content.blob()?, start - bounds.start..end.min(bounds.end) - bounds.start);
         let bytes = match from_memory(blob, &range) {

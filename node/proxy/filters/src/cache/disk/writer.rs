@@ -311,7 +311,7 @@ impl<'a> Writer<'a> {
     /// used, up to half of it. Returns false if there is no segment.
     fn evict_segment(&mut self) -> bool {
         let sparse = self.segments.iter().find(|(_, it)| it.live_bytes < it.bytes() / 2);
-        let Some((&number, segment)) = sparse.or(self.segments.first_key_value()) else {
+        let Some((&number, segment)) = sparse.or_else(|| self.oldest_unneeded()) else {
             return false;
         };
         let mut budget_bytes = (segment.bytes() / 2).min(self.disk.max_bytes / SEGMENT_COUNT);
@@ -334,6 +334,18 @@ impl<'a> Writer<'a> {
         }
         self.delete(number);
         true
+    }
+
+    /// The oldest segment without slices of running downloads, which members may not have anymore. Downloads can hold
+    /// only half of the segments.
+    fn oldest_unneeded(&self) -> Option<(&u64, &Segment)> {
+        let ids = self.store.downloading();
+        let is_needed =
+            |item: &Item| key::content_id_of(&item.key).is_some_and(|id| ids.contains(&id));
+        let mut older = self.segments.iter().take(self.segments.len() / 2 + 1);
+        let unneeded =
+            older.find(|(_, it)| !it.entries.values().any(|placed| is_needed(&placed.item)));
+        unneeded.or(self.segments.first_key_value())
     }
 
     /// Deletes a segment with all of its entries.

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use ballast_http::{Response, ResponseHead};
 
@@ -59,7 +60,20 @@ impl Fetch {
                 slice_bytes,
             ))),
         };
+        content.slices()?.response_ms.store(self.waited_ms(now_ms), Relaxed);
         Some(Arc::new(Entry { content, ..entry }))
+    }
+
+    /// The time since the request was forwarded.
+    pub(in crate::cache) fn waited_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.sent_ms)
+    }
+
+    /// Whether the client is likely to read to the end of the file. A browser's player asks for that too, but then seeks.
+    pub(in crate::cache) fn is_download(&self) -> bool {
+        let headers = &self.request.headers;
+        let is_player = matches!(headers.get_str("sec-fetch-dest"), Some("audio" | "video"));
+        headers.get("range").is_none_or(|it| it.ends_with(b"-") && !is_player)
     }
 
     /// How much this cache can hold, in memory or on disk.

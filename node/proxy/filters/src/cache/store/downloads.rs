@@ -2,7 +2,7 @@
 //!
 //! Invariant: new requests cannot find those slices, because the purge has removed the entry with their ID.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::CacheStore;
@@ -28,6 +28,15 @@ impl Downloads {
 
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Readers>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl CacheStore {
+    /// The content IDs of the sliced responses that clients are reading.
+    pub(in crate::cache) fn downloading(&self) -> HashSet<u64> {
+        let mut ids = HashSet::new();
+        self.shards.iter().for_each(|shard| ids.extend(shard.downloads.lock().keys()));
+        ids
     }
 }
 

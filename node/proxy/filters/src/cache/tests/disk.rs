@@ -197,10 +197,29 @@ async fn a_slow_disk_is_still_read_if_the_member_cannot_supply_the_file() {
                 rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
             }
             let now = std::time::Instant::now();
-            while !site.disk().latency().record(now, now + std::time::Duration::from_secs(600)) {}
+            while !site.disk().latency().record(now, now + Duration::from_secs(600)) {}
             site.serves(status, &[]);
             assert!(read(begun.body).await.unwrap() == file("/0", 1, SLICED).as_bytes());
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn eviction_spares_the_slices_of_a_running_download() {
+    const SLICED: usize = 2 << 20;
+    local(async {
+        let directory = tempfile::tempdir().unwrap();
+        let site = Site::on_disk(directory.path(), None).await;
+        site.serves_file(1, SLICED);
+        for start in (0..SLICED).step_by(1 << 18) {
+            site.get("/large", &[("Range", &format!("bytes={start}-{start}"))]).await;
+            site.disk().settle().await;
+        }
+        let (begun, _) = site.host.run(&site.filters, get("/large", &[])).await;
+        site.serves_file(1, LENGTH);
+        site.hits(0..400, LENGTH).await;
+        assert!(read(begun.body).await.unwrap() == file("/large", 1, SLICED).as_bytes());
     })
     .await;
 }

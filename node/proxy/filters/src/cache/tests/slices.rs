@@ -77,11 +77,7 @@ async fn a_download_outlasts_a_short_outage_of_its_member() {
                 site.host.run(&site.filters, get("/", &[("Range", "bytes=0-9999")])).await;
             site.serves(status, &[]);
             let mut download = Box::pin(read(begun.body));
-            assert!(
-                tokio::time::timeout(std::time::Duration::from_secs(10), &mut download)
-                    .await
-                    .is_err()
-            );
+            assert!(tokio::time::timeout(Duration::from_secs(10), &mut download).await.is_err());
             site.serves_file(1, LENGTH);
             assert_eq!(download.await.unwrap(), file("/", 1, LENGTH).as_bytes());
         }
@@ -144,6 +140,118 @@ async fn a_whole_download_completes_although_its_file_is_replaced() {
             }
             assert_eq!(site.get("/", &[]).await.body, file("/", 2, LENGTH));
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_resumed_download_fetches_the_rest_at_once_but_a_player_does_not() {
+    local(async {
+        for (destination, last) in [("empty", "bytes=2048-9999"), ("video", "bytes=9216-9999")] {
+            let site = site();
+            site.get("/", &[("Range", "bytes=0-0")]).await;
+            let got =
+                site.get("/", &[("Range", "bytes=3000-"), ("Sec-Fetch-Dest", destination)]).await;
+            assert_eq!(got.body, file("/", 1, LENGTH)[3000..]);
+            assert_eq!(site.last_sent("range").unwrap(), last);
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_is_requested_again_if_its_member_falls_silent() {
+    use std::task::{Context, Poll};
+
+    use ballast_http::{Body, BodyError, BodyEvent, BodySource};
+    use tokio::time::timeout;
+
+    struct Silent;
+
+    impl BodySource for Silent {
+        fn poll_event(&mut self, _cx: &mut Context<'_>) -> Poll<Result<BodyEvent, BodyError>> {
+            Poll::Pending
+        }
+    }
+
+    local(async {
+        for sends_head in [false, true] {
+            let site = site();
+            site.get("/", &[("Range", "bytes=0-0")]).await;
+            site.host.respond(move |_, _| async move {
+                if !sends_head {
+                    std::future::pending::<()>().await;
+                }
+                let mut response = fresh("")
+                    .with_header("ETag", "\"1\"")
+                    .with_header("Content-Range", "bytes 1024-9999/10000");
+                (response.head.status, response.body) = (206, Body::new(Silent, None));
+                Ok(response)
+            });
+            let mut download = Box::pin(site.get("/", &[]));
+            assert!(timeout(Duration::from_secs(1), &mut download).await.is_err());
+            site.serves_file(1, LENGTH);
+            assert_eq!(
+                timeout(Duration::from_secs(20), download).await.unwrap().body,
+                file("/", 1, LENGTH)
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_disk_the_member_is_read_only_a_little_ahead_of_the_client() {
+    local(async {
+        let site = site();
+        let (begun, _) = site.host.run(&site.filters, get("/", &[])).await;
+        assert!(
+            tokio::time::timeout(Duration::from_secs(60), std::future::pending::<()>())
+                .await
+                .is_err()
+        );
+        let used_bytes = site.stats().used_bytes;
+        assert_eq!(read(begun.body).await.unwrap(), file("/", 1, LENGTH).as_bytes());
+        assert!(site.stats().used_bytes > used_bytes + 4_000);
+        assert_eq!(site.sent_count(), 2);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_member_may_limit_the_size_of_ranges() {
+    local(async {
+        let site = site();
+        site.get("/", &[("Range", "bytes=0-0")]).await;
+        site.host.respond(|_, Request { head, .. }| async move {
+            let (first, last) =
+                head.headers.get_str("range").unwrap()[6..].split_once('-').unwrap();
+            let first: usize = first.parse().unwrap();
+            let last = (first + 2_500).min(last.parse().unwrap());
+            let mut response = fresh(file("/", 1, LENGTH)[first..=last].to_owned());
+            response.head.status = 206;
+            Ok(response
+                .with_header("ETag", "\"1\"")
+                .with_header("Content-Range", format!("bytes {first}-{last}/{LENGTH}")))
+        });
+        assert_eq!(site.get("/", &[]).await.body, file("/", 1, LENGTH));
+        assert_eq!(site.result("/", &[]).await, "hit");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_keeps_its_unread_slices_while_other_responses_fill_the_memory() {
+    local(async {
+        let settings = json!({"cache": {"max_object_bytes": 1024, "max_sliced_bytes": LENGTH}});
+        let site = Site::with_store(settings, CacheStore::new(64 * 1024));
+        site.serves_file(1, LENGTH);
+        let (begun, _) = site.host.run(&site.filters, get("/", &[])).await;
+        site.serves_file(2, 1_000);
+        for number in 0..1_000 {
+            site.get(&format!("/{}", number / 2), &[]).await;
+        }
+        assert_eq!(read(begun.body).await.unwrap(), file("/", 1, LENGTH).as_bytes());
     })
     .await;
 }

@@ -7,15 +7,14 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_file_points_to_the_rollback_that_restores_its_certificate() -> Result<()> {
-    let (lab, authority) = (Lab::loopback()?, TestCa::new()?);
+    let (lab, ca) = (Lab::loopback()?, TestCa::new()?);
     let [plain_port, port] = common_ports(&lab)?;
-    let mut pebble =
-        Pebble::start(&lab, &authority, (plain_port, port), lab.address(NODES[0]).into())?;
+    let mut pebble = Pebble::start(&lab, &ca, (plain_port, port), lab.address(NODES[0]).into())?;
     let cluster =
         Cluster::form(&lab, &[("a", NodeOptions::new(NodeRole::Traffic))], |_| ()).await?;
     let root = lab.dir().join("root.pem");
     fs::write(&root, pebble.root_pem().await?)?;
-    let account = account(&pebble, &authority, "ca", &json!({"challenge": "tls-alpn-01"}));
+    let account = account(&pebble, &ca, "ca", &json!({"challenge": "tls-alpn-01"}));
     let file = |domain: &str| {
         json!({
             "acme_accounts": [account],

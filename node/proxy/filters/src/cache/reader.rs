@@ -242,9 +242,7 @@ impl Reader {
     /// Reads the next bytes from memory or disk.
     async fn read_stored(&mut self) -> Option<Bytes> {
         let (Range { start, end }, parent) = (self.range.clone(), &self.ranges.parent);
-        let bounds = self.ranges.bounds(start);
-        let entry =
-            self.ranges.stored(start).or_else(|| self.bulk.as_ref()?.slice(bounds.start))?;
+        let (entry, bounds) = (self.ranges.stored(start)?, self.ranges.bounds(start));
         let (blob, range) =
             (entry.content.blob()?, start - bounds.start..end.min(bounds.end) - bounds.start);
         let bytes = match from_memory(blob, &range) {

@@ -31,8 +31,8 @@ pub(in crate::cache) struct Bulk(watch::Receiver<Progress>);
 pub(in crate::cache) struct Progress {
     /// The end of the slice that is arriving.
     end: u64,
-    /// The newest slices with their offsets. Eviction prefers them, because no client has used them yet.
-    newest: VecDeque<(u64, Arc<Entry>)>,
+    /// Protects the newest slices from eviction, which would prefer them because no client has used them yet.
+    newest: VecDeque<Arc<Entry>>,
 }
 
 impl Bulk {
@@ -43,11 +43,6 @@ impl Bulk {
 
     pub(in crate::cache) fn is_running(&self) -> bool {
         self.0.has_changed().is_ok()
-    }
-
-    /// The slice that starts at `offset`, if it is among the newest.
-    pub(in crate::cache) fn slice(&self, offset: u64) -> Option<Arc<Entry>> {
-        self.0.borrow().newest.iter().find(|it| it.0 == offset).map(|it| Arc::clone(&it.1))
     }
 
     /// Waits until it has begun the slice with the byte at `offset`, or has ended.
@@ -131,7 +126,7 @@ impl Ranges {
             if let Some(slice) = self.stored(start) {
                 progress.send_modify(|it| {
                     it.newest.truncate(AHEAD_MAX_COUNT as usize);
-                    it.newest.push_front((start, slice));
+                    it.newest.push_front(slice);
                 });
             }
         }

@@ -202,8 +202,12 @@ impl Sweep {
     fn evict_from(&mut self, table: &mut Table, key: &[u8]) {
         let is_on_disk =
             |entry: &Entry| entry.content.blob().is_none_or(|it| it.copies().disk.is_some());
+        // Removing a slice that a download holds would free nothing.
+        let is_held = |entry: &Arc<Entry>| entry.is_slice() && Arc::strong_count(entry) > 1;
         let mut freed_bytes = 0;
-        for victim in table.remove(key, |entry| !(self.keeps_heads && is_on_disk(entry))) {
+        for victim in
+            table.remove(key, |entry| !(is_held(entry) || (self.keeps_heads && is_on_disk(entry))))
+        {
             let body = victim.entry.content.blob().filter(|it| it.copies().memory.is_some());
             freed_bytes += victim.charge.bytes() + body.map_or(0, |it| it.length as usize);
             self.victims.push(victim);

@@ -255,3 +255,27 @@ async fn a_download_keeps_its_unread_slices_while_other_responses_fill_the_memor
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn slow_downloads_that_exceed_the_memory_need_no_further_requests() {
+    const LARGE: usize = 400_000;
+    local(async {
+        let settings = json!({"cache": {"max_object_bytes": 16_384, "max_sliced_bytes": LARGE}});
+        let site = Site::with_store(settings, CacheStore::new(1 << 20));
+        site.serves_file(1, LARGE);
+        let download = async |number: u8| {
+            let target = format!("/{number}");
+            let (mut response, mut body) =
+                (site.host.run(&site.filters, get(&target, &[])).await.0, Vec::new());
+            while let BodyEvent::Data(data) = response.body.next_event().await.unwrap() {
+                body.extend_from_slice(&data);
+                tokio::time::advance(Duration::from_secs(1)).await;
+                settle().await;
+            }
+            assert!(body == file(&target, 1, LARGE).as_bytes());
+        };
+        join_all((0..6).map(download)).await;
+        assert_eq!(site.sent_count(), 12);
+    })
+    .await;
+}

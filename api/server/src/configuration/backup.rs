@@ -40,7 +40,7 @@ use crate::context::route::{Access, ParameterText, Route};
 use crate::peers::protocol::BACKUPS;
 
 mod account_rules;
-pub(crate) mod credentials;
+mod credentials;
 mod failback;
 
 pub(crate) use credentials::revived_for_clients;

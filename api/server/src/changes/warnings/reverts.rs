@@ -3,11 +3,10 @@
 use ballast_clock::now_ms;
 use ballast_model::plan::{Plan, Warning};
 use ballast_model::spec::site::certificate_name;
-use ballast_model::{AnyDraft, CertificateSpec, Config, Kind, ResourceRef, message};
+use ballast_model::{AnyDraft, CertificateSpec, Config, Kind, Message, ResourceRef, message};
 use ballast_raft_store::History;
 
 use super::changed;
-use crate::configuration::backup::credentials::trusted_again;
 use crate::context::app::App;
 
 /// How many sites are examined, and how many earlier versions of each resource.
@@ -53,6 +52,15 @@ pub(crate) fn warnings(app: &App, [before, after]: [&Config; 2], plan: &Plan) ->
         Some(Warning::about("certificate_in_history", Kind::Site, site, message))
     }));
     warnings
+}
+
+/// The effect of bringing back a location's CA.
+pub(crate) fn trusted_again(fingerprint: &str) -> Message {
+    message!(
+        "restore.location_ca_trusted",
+        "the CA {fingerprint} becomes trusted; if a key rotation has retired it, replace it again",
+        fingerprint
+    )
 }
 
 fn versions(history: &History, kind: Kind, name: &str) -> impl Iterator<Item = (u64, AnyDraft)> {

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use ballast_model::plan::Warning;
 use ballast_model::{AnyDraft, Config, CredentialSetSpec, Message, TokenSpec, UserSpec, message};
 
+use crate::changes::warnings::reverts::trusted_again;
+
 use crate::credentials::password;
 
 const CODE: &str = "credential_restored";
@@ -97,15 +99,6 @@ pub(crate) fn revived_for_clients(draft: &AnyDraft, config: &Config) -> Vec<Warn
         Warning::new(CODE, kind, name, message)
     };
     effects.into_iter().map(warning).collect()
-}
-
-/// The effect of bringing back a location's CA.
-pub(crate) fn trusted_again(fingerprint: &str) -> Message {
-    message!(
-        "restore.location_ca_trusted",
-        "the CA {fingerprint} becomes trusted; if a key rotation has retired it, replace it again",
-        fingerprint
-    )
 }
 
 fn of_set(saved: &CredentialSetSpec, present: &CredentialSetSpec) -> Vec<Message> {

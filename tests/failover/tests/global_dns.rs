@@ -194,6 +194,12 @@ async fn resolvers_are_sent_to_a_site_that_serves() -> Result<()> {
             .await
             .context("each site of a partition serves")?;
     }
+    sites.clusters[1].nodes[0].upgrade(RETURN_LIMIT).await?;
+    assert_eq!(
+        sites.dig(sites.host(1), "www.shop.g.test +short").await?.trim(),
+        sites.host(1).ip().to_string(),
+        "an unreachable site stays out across a reload"
+    );
     sites.lab.heal()?;
     sites.expect(sites.host(1), WWW, 0).await?;
 

@@ -167,7 +167,7 @@ impl Task {
                         if handover.has_started() {
                             self.serving.assume_ready();
                         }
-                        self.gslb.assume_drained(&handover.drained_sites);
+                        self.gslb.assume_unavailable(&handover.drained_sites, &handover.unreachable_sites);
                         self.announcer.adopt(handover, &mut sockets);
                         self.gslb.inherit(sockets);
                     }
@@ -180,7 +180,7 @@ impl Task {
                     }
                     Command::HandOver(reply) => {
                         let (mut handover, mut sockets) = self.announcer.hand_over().await;
-                        handover.drained_sites = self.gslb.drained_sites();
+                        (handover.drained_sites, handover.unreachable_sites) = self.gslb.unavailable_sites();
                         sockets.extend(self.gslb.hand_over());
                         // An error means that the upgrade has stopped waiting.
                         let _late = reply.send((handover, sockets));

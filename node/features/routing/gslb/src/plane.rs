@@ -187,18 +187,20 @@ impl Gslb {
         self.inherited = Some(Inherited(sockets.into_iter().map(Into::into).collect()));
     }
 
-    /// The sites whose last report was that they are drained.
-    pub fn drained_sites(&self) -> Vec<String> {
-        self.links
-            .iter()
-            .filter(|(_, link)| link.was_drained)
-            .map(|(name, _)| name.clone())
-            .collect()
+    /// The sites that have last reported a drain, and those that are unreachable.
+    pub fn unavailable_sites(&self) -> (Vec<String>, Vec<String>) {
+        let names = |matches: fn(&Link) -> bool| {
+            self.links.iter().filter(|it| matches(it.1)).map(|it| it.0.clone()).collect()
+        };
+        (names(|it| it.was_drained), names(|it| it.was_unreachable))
     }
 
-    /// Takes the previous process's [`Self::drained_sites`]. They hold until the sites report again.
-    pub fn assume_drained(&mut self, sites: &[String]) {
-        self.links.iter_mut().for_each(|(name, link)| link.was_drained |= sites.contains(name));
+    /// Takes the previous process's [`Self::unavailable_sites`]. They hold until the sites report again.
+    pub fn assume_unavailable(&mut self, drained: &[String], unreachable: &[String]) {
+        for (name, link) in &mut self.links {
+            link.was_drained |= drained.contains(name);
+            link.was_unreachable |= unreachable.contains(name);
+        }
     }
 
     /// The listening sockets, for the next process. This one keeps responding to DNS queries until it is dropped.

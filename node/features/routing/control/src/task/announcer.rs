@@ -55,6 +55,8 @@ pub struct Handover {
     routes: BTreeMap<IpAddr, Route>,
     /// The global sites that have last reported a drain.
     pub(super) drained_sites: Vec<String>,
+    #[serde(default)]
+    pub(super) unreachable_sites: Vec<String>,
 }
 
 /// An address of a BGP traffic group, and what uses it.

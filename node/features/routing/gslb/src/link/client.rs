@@ -49,6 +49,8 @@ pub(crate) struct Link {
     started: Instant,
     /// A drain outlasts the link, so that shutting a drained site down cannot bring it clients.
     pub(crate) was_drained: bool,
+    /// Ends the grace period of a new link, so that a reload cannot bring clients to a site that is down.
+    pub(crate) was_unreachable: bool,
     comparison: Comparison,
     _tasks: JoinSet<()>,
 }
@@ -110,6 +112,7 @@ impl Link {
             rtts,
             started: Instant::now(),
             was_drained,
+            was_unreachable: previous.is_some_and(|it| it.was_unreachable),
             comparison: Comparison::default(),
             _tasks: tasks,
         }
@@ -173,7 +176,7 @@ impl Link {
         let mut view = SiteView { rtts: self.rtts.clone(), ..SiteView::default() };
         let (status, request) = (&mut view.status, self.request.borrow());
         let (mut nodes, mut is_drained) = (BTreeSet::new(), false);
-        let is_new = self.started.elapsed() < CONNECT_LIMIT;
+        let is_new = !self.was_unreachable && self.started.elapsed() < CONNECT_LIMIT;
         for (host, state) in self.settings.hosts.iter().zip(&self.hosts) {
             let state = state.borrow();
             let Some((_, asked, report)) =
@@ -206,6 +209,7 @@ impl Link {
         if status.reporting_count > 0 {
             self.was_drained = is_drained;
         }
+        self.was_unreachable = status.reporting_count == 0 && !is_new;
         self.rtts.write().expire(ballast_clock::since_epoch().as_secs());
         *status = GlobalSiteStatus {
             link: match (status.reporting_count, is_new) {

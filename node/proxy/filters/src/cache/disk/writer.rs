@@ -252,7 +252,7 @@ impl<'a> Writer<'a> {
         Ok(self.last_number)
     }
 
-    /// Evicts a team's oldest responses if `item` would exceed its share. Returns false if it can never fit.
+    /// Evicts a team's oldest responses if `item` would exceed its share. Returns false if it does not fit.
     fn fit_quota(&mut self, item: &Item) -> bool {
         let Some(quota) = item.partition.quota.load_full() else { return true };
         let share = quota.max_bytes as f64 / self.store.max_bytes() as f64;
@@ -261,12 +261,14 @@ impl<'a> Writer<'a> {
             item.body_bytes + quota.partitions().map(|it| it.disk_bytes.load(Relaxed)).sum::<u64>();
         if used_bytes > max_bytes && item.body_bytes <= max_bytes {
             let own: HashSet<_> = quota.partitions().map(|it| it.id).collect();
-            let mut victims = Vec::new();
+            let (is_needed, mut victims) = (self.needed_by_downloads(), Vec::new());
             let entries = self.segments.values().flat_map(|segment| &segment.entries);
             // Without its head, which has no body, all slices of a response would be lost.
-            for (id, placed) in entries
-                .filter(|(_, it)| own.contains(&it.item.partition.id) && it.item.body_bytes > 0)
-            {
+            for (id, placed) in entries.filter(|(_, it)| {
+                own.contains(&it.item.partition.id)
+                    && it.item.body_bytes > 0
+                    && !is_needed(&it.item)
+            }) {
                 victims.push(*id);
                 used_bytes = used_bytes.saturating_sub(placed.bytes());
                 // Evicting a little more makes this search rare.
@@ -336,12 +338,15 @@ impl<'a> Writer<'a> {
         true
     }
 
-    /// The oldest segment without slices of running downloads, which members may not have anymore. Downloads can hold
-    /// only half of the segments.
-    fn oldest_unneeded(&self) -> Option<(&u64, &Segment)> {
+    /// A test for the slices of running downloads, which members may not have anymore.
+    fn needed_by_downloads(&self) -> impl Fn(&Item) -> bool + use<> {
         let ids = self.store.downloading();
-        let is_needed =
-            |item: &Item| key::content_id_of(&item.key).is_some_and(|id| ids.contains(&id));
+        move |item| key::content_id_of(&item.key).is_some_and(|id| ids.contains(&id))
+    }
+
+    /// The oldest segment that no download needs. Downloads can hold only half of the segments.
+    fn oldest_unneeded(&self) -> Option<(&u64, &Segment)> {
+        let is_needed = self.needed_by_downloads();
         let mut older = self.segments.iter().take(self.segments.len() / 2 + 1);
         let unneeded =
             older.find(|(_, it)| !it.entries.values().any(|placed| is_needed(&placed.item)));

@@ -207,10 +207,16 @@ async fn a_slow_disk_is_still_read_if_the_member_cannot_supply_the_file() {
 
 #[tokio::test]
 async fn eviction_spares_the_slices_of_a_running_download() {
+    download_while_the_disk_fills(Vec::new()).await;
+    download_while_the_disk_fills(vec![(3 << 19, vec!["shop".to_owned()])]).await;
+}
+
+async fn download_while_the_disk_fills(quotas: Vec<(usize, Vec<String>)>) {
     const SLICED: usize = 2 << 20;
     local(async {
         let directory = tempfile::tempdir().unwrap();
         let site = Site::on_disk(directory.path(), None).await;
+        site.services.cache.set_quotas(quotas);
         site.serves_file(1, SLICED);
         for start in (0..SLICED).step_by(1 << 18) {
             site.get("/large", &[("Range", &format!("bytes={start}-{start}"))]).await;

@@ -240,10 +240,7 @@ impl Follower {
     }
 
     fn health(&self) -> Health {
-        Health {
-            disk_error: self.node.disk().and_then(|disk| disk.problem()),
-            is_revalidating: self.state().is_revalidating,
-        }
+        Health { disk_error: self.node.disk_error(), is_revalidating: self.state().is_revalidating }
     }
 
     fn position(&self) -> Position {

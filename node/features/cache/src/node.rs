@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use ballast_clock::now_ms;
 use ballast_filters::{CacheDisk, CacheStore};
@@ -19,6 +20,8 @@ use crate::journal::{Delta, Id, Journal, Position, Record};
 const APPENDED_MAX_BYTES: usize = 4 * 1024 * 1024;
 /// How many results of syncs are kept.
 const EARLY_MAX_COUNT: usize = 64;
+/// A write to the file that takes longer is reported in the status.
+const STALL_LIMIT: Duration = Duration::from_secs(5);
 
 /// The methods that change it wait for the disk.
 pub(crate) struct Node {
@@ -27,6 +30,7 @@ pub(crate) struct Node {
     journal: Mutex<Journal>,
     /// Locked for the whole of a change.
     file: Mutex<JournalFile>,
+    writing_since: Mutex<Option<Instant>>,
 }
 
 /// One [`Delta`] in JSON on each line.
@@ -46,6 +50,7 @@ impl Node {
             cache,
             journal: Mutex::default(),
             file: Mutex::new(JournalFile { path, ..JournalFile::default() }),
+            writing_since: Mutex::default(),
         }
     }
 
@@ -55,6 +60,18 @@ impl Node {
 
     pub(crate) fn disk(&self) -> Option<&Arc<CacheDisk>> {
         self.cache.as_ref()?.disk()
+    }
+
+    /// Why the journal or the disk tier is failing.
+    pub(crate) fn disk_error(&self) -> Option<String> {
+        let is_stuck = self.writing_since().is_some_and(|it| it.elapsed() > STALL_LIMIT);
+        is_stuck
+            .then(|| "the disk of the state directory does not respond, so purges fail".to_owned())
+            .or_else(|| self.disk()?.problem())
+    }
+
+    fn writing_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.writing_since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn journal(&self) -> MutexGuard<'_, Journal> {
@@ -135,9 +152,10 @@ impl Node {
     fn record(&self, file: &mut JournalFile, delta: Delta) -> io::Result<()> {
         let line = line_of(&delta)?;
         self.journal().add(delta);
-        let Err(error) = file.append(&line, || self.journal().since(&Position::new())) else {
-            return Ok(());
-        };
+        *self.writing_since() = Some(Instant::now());
+        let result = file.append(&line, || self.journal().since(&Position::new()));
+        *self.writing_since() = None;
+        let Err(error) = result else { return Ok(()) };
         tracing::warn!(%error, "cannot write the journal of cache purges");
         self.disk().map_or(Ok(()), |_| Err(error))
     }

@@ -145,6 +145,7 @@ test("the WAF is on in 3 clicks, and blocks after one more", async () => {
   await expect(async () => {
     await send("/?q=attack");
     await page.reload();
+    await expect(features()).toContainText(/would have been blocked: \d/);
     await expect(features()).toContainText(/would have been blocked: [1-9]/, { timeout: 2000 });
   }).toPass();
   await button("Start blocking").click();

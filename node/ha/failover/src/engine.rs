@@ -86,7 +86,7 @@ pub(crate) enum Command {
         report: PeerReport,
         neighbour: Option<Neighbour>,
     },
-    /// A node ended its reports as it meant to, and begins anew.
+    /// A node's reports were interrupted on purpose, by that node or by this one.
     HeartbeatPaused {
         node_id: u64,
     },

@@ -141,6 +141,8 @@ pub(crate) async fn run(inner: Arc<Inner>, attached: Arc<Attached>) {
                 let (inner, attached) = (Arc::clone(inner), Arc::clone(attached));
                 inner.tasks.clone().spawn(async move {
                     attached.stop.run_until_cancelled(follow(&inner, &attached.store, id)).await;
+                    // This node has stopped listening, as it does for an upgrade. That must not end the peer's veto.
+                    inner.command(Command::HeartbeatPaused { node_id: id });
                 })
             });
         }

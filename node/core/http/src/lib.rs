@@ -9,12 +9,14 @@
 
 mod body;
 mod field;
+mod future;
 mod headers;
 mod message;
 
 pub use body::{Body, BodyError, BodyEvent, BodySource};
 pub use bytes::Bytes;
 pub use field::{Field, FieldName, Span, is_same_to_applications, is_token, list};
+pub use future::boxed;
 pub use headers::{Headers, HeadersRef};
 pub use http::Method;
 pub use message::{Request, RequestHead, Response, ResponseHead};

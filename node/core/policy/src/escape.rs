@@ -54,6 +54,10 @@ impl Place {
 
 /// Appends text whose delimiters are meant, such as a literal or the request's path.
 pub(crate) fn push(text: &[u8], place: Place, out: &mut Vec<u8>) {
+    if place == Place::FieldValue && text.iter().fold(true, |all, it| all & !it.is_ascii_control())
+    {
+        return out.extend_from_slice(text);
+    }
     for octet in text {
         if place.allows(*octet) {
             out.push(*octet);

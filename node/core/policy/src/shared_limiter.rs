@@ -7,8 +7,8 @@
 //! in a full set may one request too many pass, or one be refused.
 
 use std::sync::atomic::{
-    AtomicU64,
-    Ordering::{Acquire, Relaxed, Release},
+    AtomicBool, AtomicU64, AtomicUsize,
+    Ordering::{Acquire, Relaxed, Release, SeqCst},
 };
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -21,6 +21,23 @@ pub type ClusterLimiter = Arc<dyn Fn(&[u8], Rate) -> Admission + Send + Sync>;
 
 /// Locks for new keys, each for every 64th set: threads that meet new keys rarely meet each other.
 const CLAIM_LOCK_COUNT: usize = 64;
+/// The slots that share a flag in [`SharedLimiter::charged`].
+const BLOCK_SLOT_COUNT: usize = 64;
+const SHARD_COUNT: usize = 64;
+
+static THREAD_COUNT: AtomicUsize = AtomicUsize::new(0);
+
+thread_local! {
+    static SHARD: usize = THREAD_COUNT.fetch_add(1, Relaxed) % SHARD_COUNT;
+}
+
+/// One thread's counters, in a cache line of their own.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct Shard {
+    passed_count: AtomicU64,
+    refused_count: AtomicU64,
+}
 
 /// A table of keys and their instants. A known key is looked up and charged without a lock.
 #[derive(Debug)]
@@ -29,8 +46,10 @@ pub struct SharedLimiter {
     /// Made when the first limit is asked, since most nodes have none.
     slots: OnceLock<Box<[Slot]>>,
     claims: [Mutex<()>; CLAIM_LOCK_COUNT],
-    passed_count: AtomicU64,
-    refused_count: AtomicU64,
+    /// Whether a block of slots may have something to publish. Reading the whole table ten times a second would empty
+    /// the CPU's caches. A flag is set after the charge, and cleared before the charges are read.
+    charged: Box<[AtomicBool]>,
+    shards: Box<[Shard]>,
     forgotten_count: AtomicU64,
     unpublished_count: AtomicU64,
 }
@@ -48,12 +67,13 @@ struct Slot {
 impl SharedLimiter {
     /// A table for that many keys, rounded up to a power of two and at least 8; each takes 32 bytes.
     pub fn new(key_max_count: usize) -> Self {
+        let key_max_count = key_max_count.clamp(WAY_COUNT, 1 << 28).next_power_of_two();
         Self {
-            key_max_count: key_max_count.clamp(WAY_COUNT, 1 << 28).next_power_of_two(),
+            key_max_count,
             slots: OnceLock::new(),
             claims: [const { Mutex::new(()) }; CLAIM_LOCK_COUNT],
-            passed_count: AtomicU64::new(0),
-            refused_count: AtomicU64::new(0),
+            charged: (0..key_max_count.div_ceil(BLOCK_SLOT_COUNT)).map(|_| false.into()).collect(),
+            shards: (0..SHARD_COUNT).map(|_| Shard::default()).collect(),
             forgotten_count: AtomicU64::new(0),
             unpublished_count: AtomicU64::new(0),
         }
@@ -64,13 +84,13 @@ impl SharedLimiter {
     /// moment.
     pub fn check(&self, key: u128, rate: Rate, now_ns: u64) -> Admission {
         let key = folded(key);
-        let slot = self.place(key, now_ns);
+        let (slot, shard) = (self.place(key, now_ns), &self.shards[SHARD.with(|it| *it)]);
         let mut instant_ns = slot.instant_ns.load(Relaxed);
         loop {
             let next_ns = instant_ns.max(now_ns).saturating_add(rate.emission_ns);
             let ahead_ns = next_ns - now_ns;
             if ahead_ns > rate.tolerance_ns {
-                self.refused_count.fetch_add(1, Relaxed);
+                shard.refused_count.fetch_add(1, Relaxed);
                 return Admission::Refused { retry_after_ns: ahead_ns - rate.tolerance_ns };
             }
             match slot.instant_ns.compare_exchange_weak(instant_ns, next_ns, Relaxed, Relaxed) {
@@ -79,15 +99,20 @@ impl SharedLimiter {
             }
         }
         slot.tolerance_ns.store(rate.tolerance_ns, Relaxed);
-        slot.charge_ns.fetch_add(rate.emission_ns, Relaxed);
-        self.passed_count.fetch_add(1, Relaxed);
+        slot.charge_ns.fetch_add(rate.emission_ns, SeqCst);
+        let flag = &self.charged[set_of(self.key_max_count, key) * WAY_COUNT / BLOCK_SLOT_COUNT];
+        if !flag.load(SeqCst) {
+            flag.store(true, SeqCst);
+        }
+        shard.passed_count.fetch_add(1, Relaxed);
         Admission::Passed
     }
 
     /// Whether a request with that key would pass now; nothing is counted.
     pub fn peek(&self, key: u128, rate: Rate, now_ns: u64) -> Admission {
         let key = folded(key);
-        let known = self.slots.get().and_then(|slots| known(ways(slots, set_of(slots, key)), key));
+        let known =
+            self.slots.get().and_then(|slots| known(ways(slots, set_of(slots.len(), key)), key));
         let instant_ns = known.map_or(0, |slot| slot.instant_ns.load(Relaxed));
         let ahead_ns = instant_ns.max(now_ns).saturating_add(rate.emission_ns) - now_ns;
         if ahead_ns > rate.tolerance_ns {
@@ -98,18 +123,27 @@ impl SharedLimiter {
     }
 
     /// Appends what has been let through since it was last told, of at most `max_count` keys
-    /// beginning at slot `from`; the slot to go on at, 0 after the last. It looks at the whole table,
-    /// which is for a thread that may take its time.
+    /// beginning at slot `from`; the slot to go on at, 0 after the last.
     pub fn publish(&self, from: usize, max_count: usize, out: &mut Vec<Consumption>) -> usize {
         let Some(slots) = self.slots.get() else { return 0 };
         let mut count = 0;
-        for (at, slot) in slots.iter().enumerate().skip(from) {
+        let blocks =
+            self.charged.iter().zip((0..).step_by(BLOCK_SLOT_COUNT)).skip(from / BLOCK_SLOT_COUNT);
+        // A block that is read only in part keeps its flag.
+        let blocks = blocks.filter(|(flag, start)| {
+            flag.load(Relaxed) && (*start < from || flag.swap(false, SeqCst))
+        });
+        for at in
+            blocks.flat_map(|(_, start)| from.max(start)..slots.len().min(start + BLOCK_SLOT_COUNT))
+        {
+            let slot = &slots[at];
             let key = slot.key.load(Relaxed);
             // Without a key it changes hands.
-            if key == 0 || slot.charge_ns.load(Relaxed) == 0 {
+            if key == 0 || slot.charge_ns.load(SeqCst) == 0 {
                 continue;
             }
             if count == max_count {
+                self.charged[at / BLOCK_SLOT_COUNT].store(true, SeqCst);
                 return at;
             }
             let charge_ns = slot.charge_ns.swap(0, Relaxed);
@@ -183,8 +217,8 @@ impl SharedLimiter {
     /// What it has done so far.
     pub fn counts(&self) -> LimiterCounts {
         LimiterCounts {
-            passed_count: self.passed_count.load(Relaxed),
-            refused_count: self.refused_count.load(Relaxed),
+            passed_count: self.shards.iter().map(|it| it.passed_count.load(Relaxed)).sum(),
+            refused_count: self.shards.iter().map(|it| it.refused_count.load(Relaxed)).sum(),
             forgotten_count: self.forgotten_count.load(Relaxed),
             unpublished_count: self.unpublished_count.load(Relaxed),
         }
@@ -195,7 +229,7 @@ impl SharedLimiter {
         let slots = self.slots.get_or_init(|| {
             std::iter::repeat_with(Slot::default).take(self.key_max_count).collect()
         });
-        let set = set_of(slots, key);
+        let set = set_of(slots.len(), key);
         let ways = ways(slots, set);
         if let Some(slot) = known(ways, key) {
             return slot;
@@ -222,9 +256,9 @@ impl SharedLimiter {
     }
 }
 
-/// The number of a key's set.
-fn set_of(slots: &[Slot], key: u64) -> usize {
-    key as usize % (slots.len() / WAY_COUNT)
+/// The number of a key's set. `slot_count` is a power of two.
+fn set_of(slot_count: usize, key: u64) -> usize {
+    key as usize & (slot_count / WAY_COUNT - 1)
 }
 
 fn ways(slots: &[Slot], set: usize) -> &[Slot] {

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use ballast_http::{Request, RequestHead, Response};
+use ballast_http::{Request, RequestHead, Response, boxed};
 use ballast_model::FilterName;
 use ballast_telemetry::FailureReason;
 use futures_util::future::LocalBoxFuture;
@@ -25,6 +25,7 @@ pub(crate) trait Running {
     fn depends_on(&self, head: &RequestHead, record: &mut Dependencies);
     fn select_upstream(&mut self, cx: &Context<'_>, selection: &mut Selection);
     fn response<'a>(&'a mut self, cx: &'a Context<'_>, response: &'a mut Response) -> Step<'a>;
+    fn reads_responses(&self) -> bool;
     fn sees_late_errors(&self) -> bool;
     fn accepts_purge(&self, cx: &Context<'_>) -> bool;
     fn log(&mut self, fields: &mut LogFields);
@@ -43,7 +44,7 @@ impl<F: Filter> AnyFilter for F {
 impl<F: Filter> Running for (&F, F::State) {
     fn request<'a>(&'a mut self, cx: &'a Context<'_>, request: &'a mut Request) -> Step<'a> {
         let (filter, state) = self;
-        Box::pin(async move {
+        boxed(|| async move {
             match filter.request_head(state, cx, &mut request.head).await? {
                 Flow::Continue if request.body.length() != Some(0) => {
                     filter.request_body(state, cx, request).await
@@ -63,7 +64,7 @@ impl<F: Filter> Running for (&F, F::State) {
 
     fn response<'a>(&'a mut self, cx: &'a Context<'_>, response: &'a mut Response) -> Step<'a> {
         let (filter, state) = self;
-        Box::pin(async move {
+        boxed(|| async move {
             match filter.response_head(state, cx, &mut response.head).await? {
                 Flow::Continue if response.head.status != 101 => {
                     filter.response_body(state, cx, response).await
@@ -75,6 +76,10 @@ impl<F: Filter> Running for (&F, F::State) {
 
     fn accepts_purge(&self, cx: &Context<'_>) -> bool {
         self.0.accepts_purge(cx)
+    }
+
+    fn reads_responses(&self) -> bool {
+        self.0.reads_responses()
     }
 
     fn sees_late_errors(&self) -> bool {
@@ -206,7 +211,7 @@ impl<'a> Chain<'a> {
 
     /// Whether a filter has yet to see the response. None has if the first one responded.
     pub fn expects_response(&self) -> bool {
-        self.open_count > 0
+        self.filters[..self.open_count].iter().any(|(_, filter)| filter.reads_responses())
     }
 
     /// Runs the response phases of the filters that have not seen a response yet, last filter first. `failure` is the

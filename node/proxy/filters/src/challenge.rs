@@ -61,6 +61,10 @@ impl Filter for ChallengeFilter {
     }
 
     /// Passing the challenge does not identify a client.
+    fn reads_responses(&self) -> bool {
+        false
+    }
+
     fn depends_on(&self, _state: &bool, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(

@@ -189,6 +189,11 @@ pub trait Filter: Debug + Send + Sync + Sized + 'static {
     ) {
     }
 
+    /// Whether the response phases do anything. If they do not for any filter, the response is relayed without a copy.
+    fn reads_responses(&self) -> bool {
+        true
+    }
+
     /// Sees the head of the final response, including 101 and Ballast's own errors ([`Context::failure`]). The rules'
     /// response header edits and the persistence cookie are applied after all filters.
     async fn response_head(

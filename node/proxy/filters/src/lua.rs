@@ -57,6 +57,10 @@ impl Filter for LuaFilter {
         Ok(Self { keeps_request, reads_response_body: any(Handler::ResponseBody), scripts })
     }
 
+    fn reads_responses(&self) -> bool {
+        self.keeps_request || self.reads_response_body
+    }
+
     fn depends_on(&self, state: &State, _head: &RequestHead, record: &mut Dependencies) {
         record.choose("lua", &state.exchange.variant);
         if state.exchange.is_private {
@@ -114,7 +118,7 @@ impl Filter for LuaFilter {
         cx: &Context<'_>,
         response: &mut Response,
     ) -> Result<Flow, Rejection> {
-        if !self.keeps_request && !self.reads_response_body {
+        if !self.reads_responses() {
             return Ok(Flow::Continue);
         }
         if self.reads_response_body {

@@ -95,7 +95,7 @@ impl<'a> Exchange<'a> {
     pub(crate) async fn run(&mut self, request: &mut Request<'_>) -> Ending {
         let mut ending = match request.filters.take() {
             None => self.serve(request, None).await,
-            Some(filters) => Box::pin(self.serve_filtered(request, filters)).await,
+            Some(filters) => ballast_http::boxed(|| self.serve_filtered(request, filters)).await,
         };
         let session = self.session;
         if request.grpc.is_some() {

@@ -65,7 +65,7 @@ pub(crate) struct Routing<'a> {
     pub(crate) timeouts: RequestTimeouts,
     /// Overrides the virtual server's queue priority.
     pub(crate) queue_priority: Option<Priority>,
-    /// The header fields that the rules inspect.
+    /// The header fields that the rules inspect, if there are any.
     pub(crate) seen: Option<&'a SeenFields>,
     /// Changes to the request headers.
     pub(crate) request: HeaderChanges,
@@ -103,7 +103,7 @@ impl Routing<'_> {
     /// Whether the request's trailers must be dropped. Some members merge trailers into the headers, and would then get
     /// fields that the rules removed or never inspected.
     pub(crate) fn drops_trailer(&self) -> bool {
-        self.request.is_any() || self.seen.is_some_and(|seen| !seen.is_empty())
+        self.request.is_any() || self.seen.is_some()
     }
 }
 
@@ -282,7 +282,7 @@ impl<'a> Routing<'a> {
         if matches!(decision.verdict(), Verdict::Pool(_) | Verdict::Split(_)) {
             self.pool = decision.pool(worker.context.random()).and_then(pool_of);
         }
-        self.seen = Some(policies.policy().fields());
+        self.seen = Some(policies.policy().fields()).filter(|it| !it.is_empty());
         self.mirror = decision.mirror(worker.context.random()).and_then(pool_of);
         self.persistence = decision.persistence();
         self.timeouts = decision.timeouts();

@@ -33,7 +33,9 @@ pub(crate) fn serve(worker: Rc<HttpWorker>, connection: Connection) -> Connectio
     let mut session = Session::new(worker, server, peer, local, admission, guard);
     // Each protocol has its own box, so that an idle connection holds only what it needs.
     let Some(tls) = session.server.tls.clone() else {
-        return Box::pin(async move { http1::Serving::new(&mut session, stream).run().await });
+        return ballast_http::boxed(|| async move {
+            http1::Serving::new(&mut session, stream).run().await
+        });
     };
     Box::pin(async move {
         let Some(stream) = handshake::accept(&mut session, &tls, stream).await else { return };

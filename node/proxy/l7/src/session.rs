@@ -38,14 +38,17 @@ mod secrets;
 mod site;
 pub(crate) mod worker;
 
+/// One connection's reference to a virtual server. Its streams clone the `Rc`, because all workers share the `Arc`'s count.
+type LocalServer = Rc<Arc<VirtualServer>>;
+
 /// What the requests of a connection share.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) worker: Rc<HttpWorker>,
     /// The virtual server as of the last request, or that request's site.
-    pub(crate) server: Arc<VirtualServer>,
+    pub(crate) server: LocalServer,
     /// The virtual server, while `server` is one of its sites.
-    host: Option<Arc<VirtualServer>>,
+    host: Option<LocalServer>,
     /// The slot's, when `server` was taken from it; 0 before the first request.
     slot_version: u64,
     pub(crate) pool: Rc<WorkerPool>,
@@ -98,6 +101,8 @@ struct Shared {
     held_bytes: Cell<usize>,
     /// The one used last is at the end.
     authenticated: RefCell<Vec<AuthenticatedConnection>>,
+    /// The site of the last request.
+    site: RefCell<Option<LocalServer>>,
 }
 
 impl Session {
@@ -114,11 +119,13 @@ impl Session {
         let facts = ClientFacts::new(peer.ip(), local, scheme);
         let pool = worker.pools.of(&server.pool);
         let (held_bytes, authenticated) = (Cell::new(0), RefCell::default());
-        let (facts, shared) =
-            (Rc::new(facts), Rc::new(Shared { admission, held_bytes, authenticated }));
+        let (facts, shared) = (
+            Rc::new(facts),
+            Rc::new(Shared { admission, held_bytes, authenticated, site: RefCell::default() }),
+        );
         Self {
             worker,
-            server,
+            server: Rc::new(server),
             host: None,
             slot_version: 0,
             pool,
@@ -141,7 +148,7 @@ impl Session {
     pub(crate) fn of_stream(&self) -> Self {
         Self {
             worker: Rc::clone(&self.worker),
-            server: Arc::clone(&self.server),
+            server: Rc::clone(&self.server),
             host: self.host.clone(),
             slot_version: self.slot_version,
             pool: Rc::clone(&self.pool),
@@ -236,7 +243,7 @@ impl Session {
         self.slot_version = version;
         self.leave_site();
         if !Arc::ptr_eq(current, &self.server) {
-            self.server = Arc::clone(current);
+            self.server = Rc::new(Arc::clone(current));
             self.take_over_tls();
             self.pool = self.worker.pools.of(&self.server.pool);
         }

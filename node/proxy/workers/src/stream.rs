@@ -18,7 +18,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::transfer::{poll_receive, poll_send};
+use crate::transfer::{poll_receive, poll_send, poll_send_vectored};
 
 /// Transfers without the reactor. It also sees to it that a task which always finds work lets others
 /// have their turn (tokio's "coop" budget).
@@ -250,7 +250,7 @@ impl AsyncWrite for ClientStream {
         }
         match self.attempt(|stream| stream.write_vectored(slices)) {
             Some(written) => Poll::Ready(written),
-            None => self.poll_registered(|stream| stream.poll_write_vectored(cx, slices)),
+            None => self.poll_registered(|stream| poll_send_vectored(&stream, cx, slices)),
         }
     }
 

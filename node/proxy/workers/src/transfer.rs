@@ -6,11 +6,11 @@
 //! Invariant: a short read or write tells the reactor that the socket is not ready, which saves the system call that
 //! would return `EAGAIN`. epoll(7) allows this for streams.
 
-use std::io::{self, ErrorKind::WouldBlock};
+use std::io::{self, ErrorKind::WouldBlock, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use rustix::net::{RecvFlags, SendFlags, recv, send};
+use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, recv, send, sendmsg};
 use tokio::io::{AsyncRead, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -44,10 +44,31 @@ pub fn poll_send(
     cx: &mut Context<'_>,
     bytes: &[u8],
 ) -> Poll<io::Result<usize>> {
+    poll_write(stream, cx, bytes.len(), || send(stream, bytes, SendFlags::NOSIGNAL))
+}
+
+/// Like [`poll_send`], for several slices. TLS writes all of its records this way, and usually has only one.
+pub(crate) fn poll_send_vectored(
+    stream: &TcpStream,
+    cx: &mut Context<'_>,
+    slices: &[IoSlice<'_>],
+) -> Poll<io::Result<usize>> {
+    if let [bytes] = slices {
+        return poll_send(stream, cx, bytes);
+    }
+    let send = || sendmsg(stream, slices, &mut SendAncillaryBuffer::default(), SendFlags::NOSIGNAL);
+    poll_write(stream, cx, slices.iter().map(|it| it.len()).sum(), send)
+}
+
+fn poll_write(
+    stream: &TcpStream,
+    cx: &mut Context<'_>,
+    wanted_bytes: usize,
+    send: impl Fn() -> rustix::io::Result<usize>,
+) -> Poll<io::Result<usize>> {
     loop {
         // The socket is almost always writable, so try the write before polling the reactor.
-        let send = || send(stream, bytes, SendFlags::NOSIGNAL);
-        if let Some(count) = transfer(stream, Interest::WRITABLE, bytes.len(), send)? {
+        if let Some(count) = transfer(stream, Interest::WRITABLE, wanted_bytes, &send)? {
             return Poll::Ready(Ok(count));
         }
         ready!(stream.poll_write_ready(cx))?;

@@ -147,3 +147,17 @@ fn what_several_limiters_say_that_a_key_owes_counts_once() {
     new.merge(&absurd, NOW_NS);
     assert!(passes(&new, 7, rate, NOW_NS + SECOND_NS), "no more than the burst is used up");
 }
+
+#[test]
+fn requests_that_pass_during_a_publication_are_published_once() {
+    let (limiter, rate) = (SharedLimiter::new(1_024), Rate::new(1_000, 1, 1_000));
+    let (mut from, mut out) = (0, Vec::new());
+    for number in 0..2_000 {
+        assert_eq!(limiter.check(1 + number * 37 % 500, rate, NOW_NS), Admission::Passed);
+        if number % 7 == 0 {
+            from = limiter.publish(from, 3, &mut out);
+        }
+    }
+    assert_eq!(limiter.publish(0, usize::MAX, &mut out), 0);
+    assert_eq!(out.iter().map(|it| it.charge_ns).sum::<u64>(), 2_000 * rate.emission_ns);
+}

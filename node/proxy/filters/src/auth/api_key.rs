@@ -90,6 +90,10 @@ impl Filter for ApiKeyFilter {
         })
     }
 
+    fn reads_responses(&self) -> bool {
+        false
+    }
+
     fn depends_on(&self, state: &Option<String>, _head: &RequestHead, record: &mut Dependencies) {
         let user = state.as_deref().unwrap_or_default();
         record.identify("api_key", format!("{} {user}", self.settings.credential_set));

@@ -80,6 +80,10 @@ impl Filter for BasicAuthFilter {
         })
     }
 
+    fn reads_responses(&self) -> bool {
+        false
+    }
+
     fn depends_on(&self, state: &Option<String>, _head: &RequestHead, record: &mut Dependencies) {
         let user = state.as_deref().unwrap_or_default();
         record.identify("basic_auth", format!("{} {user}", self.settings.credential_set));

@@ -69,6 +69,10 @@ impl Filter for PurgeFilter {
         })
     }
 
+    fn reads_responses(&self) -> bool {
+        false
+    }
+
     fn depends_on(&self, _failure: &Self::State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     fn accepts_purge(&self, cx: &Context<'_>) -> bool {

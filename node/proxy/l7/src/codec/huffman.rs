@@ -77,15 +77,19 @@ const fn code() -> Code {
 pub(crate) struct Undecodable;
 
 /// Calls `see` with each byte that `bytes` stand for.
-pub(crate) fn decode(bytes: &[u8], mut see: impl FnMut(u8)) -> Result<(), Undecodable> {
+#[inline]
+pub(crate) fn decode(mut bytes: &[u8], mut see: impl FnMut(u8)) -> Result<(), Undecodable> {
     let (mut window, mut window_bits) = (0_u64, 0_u32);
-    let mut bytes = bytes.iter();
     loop {
-        while window_bits <= 56
-            && let Some(byte) = bytes.next()
-        {
-            window |= u64::from(*byte) << (56 - window_bits);
-            window_bits += 8;
+        if window_bits < 32 && !bytes.is_empty() {
+            let (next, rest) = bytes.split_at(bytes.len().min(4));
+            let word = match next.try_into() {
+                Ok(word) => u32::from_be_bytes(word),
+                Err(_) => next.iter().fold(0, |word, byte| word << 8 | u32::from(*byte)),
+            };
+            window_bits += 8 * next.len() as u32;
+            window |= u64::from(word) << (64 - window_bits);
+            bytes = rest;
         }
         let (symbol, bits) = CODE.short[(window >> (64 - SHORT_BITS)) as usize];
         let (symbol, bits) = match bits {
@@ -102,6 +106,7 @@ pub(crate) fn decode(bytes: &[u8], mut see: impl FnMut(u8)) -> Result<(), Undeco
 }
 
 /// The symbol of a code that is longer than [`SHORT_BITS`], and its length.
+#[cold]
 fn long(window: u64, window_bits: u32) -> Result<(u16, u32), Undecodable> {
     for bits in SHORT_BITS + 1..=MAX_BITS as u32 {
         let place = (window >> (64 - bits)) as u32;

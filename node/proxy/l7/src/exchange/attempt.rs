@@ -180,7 +180,7 @@ impl Exchange<'_> {
                 }
             }
             interim_count += 1;
-            let holds = filters.is_some();
+            let holds = filters.as_ref().is_some_and(|it| it.expects_response());
             match asked.receive_head(self.record, &mut relay, options, interim_count, holds)? {
                 (_, Step::Interim) => {}
                 last => break last,

@@ -170,10 +170,12 @@ impl Feed {
             let Poll::Ready(is_wanted) = self.sender.poll_ready(cx) else { break };
             match source.peek(cx)? {
                 Peek::Data { bytes, .. } => {
-                    let count = bytes.len();
+                    let count = bytes.len().min(BUFFER_BYTES);
                     if is_wanted {
-                        self.sender
-                            .send(cx.waker(), BodyEvent::Data(Bytes::copy_from_slice(bytes)));
+                        self.sender.send(
+                            cx.waker(),
+                            BodyEvent::Data(Bytes::copy_from_slice(&bytes[..count])),
+                        );
                     }
                     source.consume(count);
                 }

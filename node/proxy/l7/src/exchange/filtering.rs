@@ -13,7 +13,7 @@ use std::task::Poll;
 use ballast_filters::{
     Chain, Context, Destination, FilterSet, LogFields, Outcome, PathCheck, Rejection,
 };
-use ballast_http::{Body, Headers, Response, ResponseHead};
+use ballast_http::{Body, Headers, Response, ResponseHead, boxed};
 use ballast_model::FilterName;
 use ballast_policy::target;
 use ballast_telemetry::FailureReason;
@@ -290,7 +290,7 @@ impl Exchange<'_> {
             feed: None,
         };
         let local = match self.filter_request(request, filters, &host).await {
-            Ok(Outcome::Continue) => Err(Box::pin(self.serve(request, Some(filters))).await),
+            Ok(Outcome::Continue) => Err(boxed(|| self.serve(request, Some(filters))).await),
             Ok(Outcome::Respond(response)) => Ok(LocalResponse::of_rule(response)),
             Ok(Outcome::Reject(rejection)) => Ok(filters.rejected(rejection)),
             Ok(Outcome::Close) => {

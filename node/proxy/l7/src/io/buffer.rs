@@ -1,4 +1,4 @@
-//! Byte buffers of one fixed size, lent by their worker and given back when they are empty.
+//! Byte buffers of two fixed sizes, lent by their worker and given back when they are empty.
 //!
 //! Invariant: `start <= end <= capacity`; a buffer without storage holds nothing.
 
@@ -8,46 +8,71 @@ use ballast_workers::splice::PipePool;
 
 /// Size of a lent buffer, in bytes: the content of a TLS record, and a head before it.
 pub(crate) const BUFFER_BYTES: usize = 20 * 1024;
-/// Idle buffers that a worker keeps though none of them was needed lately.
+/// Size of a buffer for responses, in bytes. With the fields that are added to a head, it fits the 64 KiB that rustls
+/// accepts in one write.
+pub(crate) const LARGE_BUFFER_BYTES: usize = 62 * 1024;
+/// Idle buffers of each size that a worker keeps though none of them was needed lately.
 const IDLE_MIN_COUNT: usize = 256;
+const LARGE_IDLE_MIN_COUNT: usize = 4;
 
 /// The idle buffers of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct BufferPool {
+    usual: FreeList,
+    large: FreeList,
+    /// For content that needs no buffer.
+    pub(crate) pipes: PipePool,
+}
+
+/// The idle buffers of one size.
+#[derive(Debug, Default)]
+struct FreeList {
     idle: RefCell<Vec<Box<[u8]>>>,
     /// Fewest that were idle at once since the last [`BufferPool::trim`]: so many were not needed.
     spare_count: Cell<usize>,
-    /// For content that needs no buffer.
-    pub(crate) pipes: PipePool,
 }
 
 impl BufferPool {
     /// Storage of [`BUFFER_BYTES`].
     #[inline]
     pub(crate) fn take(&self) -> Box<[u8]> {
-        let mut idle = self.idle.borrow_mut();
-        let storage = idle.pop();
-        self.spare_count.set(self.spare_count.get().min(idle.len()));
-        storage.unwrap_or_else(|| vec![0; BUFFER_BYTES].into_boxed_slice())
+        self.usual.take(BUFFER_BYTES)
     }
 
     /// Takes storage back.
     #[inline]
     pub(crate) fn give(&self, storage: Box<[u8]>) {
-        if storage.len() == BUFFER_BYTES {
-            self.idle.borrow_mut().push(storage);
-        }
+        let list = match storage.len() {
+            BUFFER_BYTES => &self.usual,
+            LARGE_BUFFER_BYTES => &self.large,
+            _ => return,
+        };
+        list.idle.borrow_mut().push(storage);
     }
 
     /// Frees what was not needed since the last time; call it every second or so, for as long as it says that there may
     /// be more.
     pub(crate) fn trim(&self) -> bool {
+        self.usual.trim(IDLE_MIN_COUNT) | self.large.trim(LARGE_IDLE_MIN_COUNT)
+    }
+}
+
+impl FreeList {
+    #[inline]
+    fn take(&self, bytes: usize) -> Box<[u8]> {
         let mut idle = self.idle.borrow_mut();
-        let surplus = idle.len().saturating_sub(IDLE_MIN_COUNT).min(self.spare_count.get());
+        let storage = idle.pop();
+        self.spare_count.set(self.spare_count.get().min(idle.len()));
+        storage.unwrap_or_else(|| vec![0; bytes].into_boxed_slice())
+    }
+
+    fn trim(&self, min_count: usize) -> bool {
+        let mut idle = self.idle.borrow_mut();
+        let surplus = idle.len().saturating_sub(min_count).min(self.spare_count.get());
         let kept = idle.len() - surplus;
         idle.truncate(kept);
         self.spare_count.set(kept);
-        kept > IDLE_MIN_COUNT
+        kept > min_count
     }
 }
 
@@ -103,6 +128,14 @@ impl Buffer {
     pub(crate) fn acquire(&mut self, pool: &BufferPool) {
         if self.storage.is_empty() {
             self.storage = pool.take();
+        }
+    }
+
+    /// Borrows storage of [`LARGE_BUFFER_BYTES`] from `pool` if it has none.
+    #[inline]
+    pub(crate) fn acquire_large(&mut self, pool: &BufferPool) {
+        if self.storage.is_empty() {
+            self.storage = pool.large.take(LARGE_BUFFER_BYTES);
         }
     }
 

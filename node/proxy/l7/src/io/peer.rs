@@ -307,12 +307,14 @@ pub(crate) struct Peer<S> {
     /// Whether writing was told of a reset. The kernel tells of it once, and reads nothing more than an
     /// end from then on.
     pub(crate) was_reset: bool,
+    /// Whether `input` borrows large buffers, so that most responses take one read and one write.
+    pub(crate) reads_responses: bool,
 }
 
 impl<S: Stream> Peer<S> {
     pub(crate) fn new(stream: S) -> Self {
         let (input, output) = (Buffer::default(), Buffer::default());
-        Self { stream, input, output, sent_bytes: 0, was_reset: false }
+        Self { stream, input, output, sent_bytes: 0, was_reset: false, reads_responses: false }
     }
 
     /// Reads once behind what `input` holds, which must have room; 0 bytes are the end. While
@@ -322,7 +324,10 @@ impl<S: Stream> Peer<S> {
         cx: &mut Context<'_>,
         buffers: &BufferPool,
     ) -> Poll<io::Result<usize>> {
-        self.input.acquire(buffers);
+        match self.reads_responses {
+            true => self.input.acquire_large(buffers),
+            false => self.input.acquire(buffers),
+        }
         let mut space = ReadBuf::new(self.input.space());
         debug_assert!(space.remaining() > 0);
         match Pin::new(&mut self.stream).poll_read(cx, &mut space) {

@@ -9,7 +9,7 @@ use crate::session::worker::HttpWorker;
 /// The fields to remove, and the fields to add.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderChanges {
-    /// Names, each followed by a line feed.
+    /// Names, each after its length as a `u32`.
     dropped: Vec<u8>,
     edits: Edits,
 }
@@ -80,9 +80,18 @@ impl HeaderChanges {
             if self.dropped.capacity() == 0 {
                 self.dropped = worker.take_text();
             }
+            self.dropped.extend((name.len() as u32).to_ne_bytes());
             self.dropped.extend_from_slice(name.as_bytes());
-            self.dropped.push(b'\n');
         }
+    }
+
+    fn dropped(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.dropped[..];
+        std::iter::from_fn(move || {
+            let length;
+            (length, rest) = rest.split_first_chunk()?;
+            rest.split_off(..u32::from_ne_bytes(*length) as usize)
+        })
     }
 
     /// Whether there are any edits.
@@ -92,14 +101,12 @@ impl HeaderChanges {
 
     /// Whether the field is removed.
     pub(crate) fn drops(&self, name: &[u8]) -> bool {
-        !self.dropped.is_empty()
-            && self.dropped.split(|b| *b == b'\n').any(|other| other.eq_ignore_ascii_case(name))
+        self.dropped().any(|other| other.eq_ignore_ascii_case(name))
     }
 
     /// Like [`drops`](Self::drops), but also for the spellings that applications treat alike.
     pub(crate) fn drops_for_applications(&self, name: &[u8]) -> bool {
-        !self.dropped.is_empty()
-            && self.dropped.split(|b| *b == b'\n').any(|other| is_same_to_applications(other, name))
+        !self.dropped.is_empty() && self.dropped().any(|other| is_same_to_applications(other, name))
     }
 
     /// Appends the added fields, unless the edits are deferred.

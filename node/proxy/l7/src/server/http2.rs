@@ -70,7 +70,8 @@ pub(crate) async fn serve<S: Stream>(session: &mut Session, stream: S, input: Bu
     };
     drop(handshake);
     // Boxed, because `FuturesUnordered` would otherwise move futures of several KiB.
-    let mut driver = Driver::new(session, wire, h2, windows, |start| Box::pin(run_stream(start)));
+    let mut driver =
+        Driver::new(session, wire, h2, windows, |start| ballast_http::boxed(|| run_stream(start)));
     let ended = poll_fn(|cx| driver.poll(cx)).await;
     driver.conclude(ended).await;
 }

@@ -40,7 +40,7 @@ impl Service for HttpWorker {
                 }
             };
             // Boxed, because `FuturesUnordered` would otherwise move futures of several KiB.
-            let run = |start| Box::pin(stream::run(start));
+            let run = |start| ballast_http::boxed(|| stream::run(start));
             let mut driver = Driver::new(&mut session, quic, start_us, run);
             poll_fn(|cx| driver.poll(cx)).await;
             driver.conclude().await;

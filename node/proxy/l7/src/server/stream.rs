@@ -42,7 +42,7 @@ pub(super) fn accept<'s>(
 ) -> Result<Request<'s>, Refused> {
     record.received_bytes = head.size_bytes() as u64;
     let headers = head.headers();
-    let accepted = match (refusal, &head.parse(&RequestLimits::from(&*session.server))) {
+    let accepted = match (refusal, &head.parse(&RequestLimits::from(&**session.server))) {
         (Some(failure), _) => Err(Refused::new(failure, head.is_head)),
         (None, Ok(parsed)) => exchange::accept(session, record, Received { parsed, headers }),
         (None, Err(error)) => {

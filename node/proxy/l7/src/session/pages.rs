@@ -27,7 +27,8 @@ pub(crate) async fn apply(
         !is_site || sets.iter().any(|it| it.set.mentions(FilterName::ErrorPages))
     });
     let now_ms = session.worker.context.clock.coarse_unix_ms();
-    for (server, is_used) in [(&*session.server, !is_up_to_filter), (session.listener(), is_site)] {
+    for (server, is_used) in [(&**session.server, !is_up_to_filter), (session.listener(), is_site)]
+    {
         // The response has this page already.
         if ErrorPage::of(&server.http.error_pages, response.head.status).is_some() {
             return;

@@ -1,5 +1,6 @@
 //! Selects the site of each request. From then on, the request sees the site as its virtual server.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_telemetry::outcome::{Outcome, OutcomeCounters};
@@ -53,7 +54,9 @@ impl Session {
         match site {
             Some(site) if Arc::ptr_eq(site, &self.server) => {}
             Some(site) => {
-                let site = Arc::clone(site);
+                let mut last = self.shared.site.borrow_mut();
+                last.take_if(|it| !Arc::ptr_eq(it, site));
+                let site = Rc::clone(last.get_or_insert_with(|| Rc::new(Arc::clone(site))));
                 self.pool = self.worker.pools.of(&site.pool);
                 let previous = std::mem::replace(&mut self.server, site);
                 self.host.get_or_insert(previous);

@@ -19,6 +19,7 @@ use crate::io::peer::Stream;
 
 impl<S: Stream> Member for Connection<S> {
     fn send_request(&mut self, request: &OutgoingRequest<'_>) {
+        self.peer.reads_responses = true;
         if self.is_uwsgi {
             return;
         }

@@ -34,14 +34,16 @@ fn in_range(block: u8x16, low: u8, high: u8) -> u8x16 {
 
 #[inline(always)]
 fn first(bytes: &[u8], mut at: usize, test: impl Fn(u8x16) -> u8x16) -> usize {
-    while at < bytes.len() {
-        let found = matches(bytes, at, &test);
+    let (blocks, rest) = bytes.get(at..).unwrap_or_default().as_chunks();
+    for block in blocks {
+        let found = test(u8x16::from_array(*block)).to_bitmask();
         if found != 0 {
             return at + found.trailing_zeros() as usize;
         }
         at += BLOCK_BYTES;
     }
-    bytes.len()
+    let found = if rest.is_empty() { 0 } else { matches(bytes, at, test) };
+    bytes.len().min(at + found.trailing_zeros() as usize)
 }
 
 /// One bit for each byte of the block at `at` that passes `test`. `at` must be within `bytes`.

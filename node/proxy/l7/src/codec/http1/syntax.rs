@@ -130,7 +130,17 @@ pub(crate) fn field_lines(
 
 /// Whether `text` is a token.
 pub(crate) fn is_token(text: &[u8]) -> bool {
-    !text.is_empty() && token_end(text, 0) == text.len()
+    !text.is_empty() && text.iter().fold(true, |all, byte| all & TOKEN[usize::from(*byte)])
+}
+
+/// Whether `text` is a valid field name in HTTP/2 and HTTP/3.
+pub(crate) fn is_lowercase_token(text: &[u8]) -> bool {
+    is_token(text) && !text.iter().fold(false, |any, byte| any | byte.is_ascii_uppercase())
+}
+
+/// Whether `text` has no control character except for tabs (RFC 9110 §5.5).
+pub(crate) fn is_field_value(text: &[u8]) -> bool {
+    value_end(text, 0) == text.len()
 }
 
 /// Where the token that begins `at` ends.
@@ -147,11 +157,17 @@ fn token_end(head: &[u8], at: usize) -> usize {
 /// value nor a reason phrase may hold.
 #[inline(always)]
 fn line_end(head: &[u8], at: usize) -> Option<usize> {
+    let end = value_end(head, at);
+    (head.get(end..end + 2) == Some(b"\r\n")).then_some(end)
+}
+
+#[inline(always)]
+fn value_end(head: &[u8], at: usize) -> usize {
     let mut end = control(head, at);
     while head.get(end) == Some(&b'\t') {
         end = control(head, end + 1);
     }
-    (head.get(end..end + 2) == Some(b"\r\n")).then_some(end)
+    end
 }
 
 /// Without the white space around it.

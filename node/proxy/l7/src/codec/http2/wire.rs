@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::header_guard::HeaderGuard;
 use super::inflow::Inflows;
 use super::watch::FrameWatch;
-use crate::io::buffer::{BUFFER_BYTES, Buffer, BufferPool};
+use crate::io::buffer::{Buffer, BufferPool, LARGE_BUFFER_BYTES};
 use crate::io::peer::Stream;
 
 /// Most pieces of output that are written in one call: our own buffer, and what the protocol gives.
@@ -171,9 +171,9 @@ impl<S: Stream> Inner<S> {
     ) -> Poll<io::Result<usize>> {
         let now_ms = self.clock.coarse_ms();
         let total: usize = bufs.iter().map(|buf| buf.len()).sum();
-        let free = if self.output.is_empty() { BUFFER_BYTES } else { self.output.free() };
+        let free = if self.output.is_empty() { LARGE_BUFFER_BYTES } else { self.output.free() };
         if total <= free {
-            self.output.acquire(&self.buffers);
+            self.output.acquire_large(&self.buffers);
             for buf in bufs {
                 self.output.push(buf);
                 self.watch.goes(buf, now_ms);

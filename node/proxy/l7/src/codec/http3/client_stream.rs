@@ -17,10 +17,11 @@ use crate::codec::endpoint::{
     BodyReader, BodyWriter, Client, Endpoint, OutgoingResponse, Peek, TransferError,
 };
 use crate::codec::http2::{Accept, malformed, tunnel_status};
+use crate::io::buffer::LARGE_BUFFER_BYTES;
 use crate::io::peer::Link;
 
 /// Frames are handed to QUIC when they amount to this many bytes, or on a flush.
-const BATCH_BYTES: usize = 32 * 1024;
+const BATCH_BYTES: usize = LARGE_BUFFER_BYTES;
 /// The most bytes that the header of a frame takes.
 const FRAME_HEADER_BYTES: usize = 8;
 /// The bytes that a head is counted with in addition to its fields, as for an HTTP/1.1 status line.

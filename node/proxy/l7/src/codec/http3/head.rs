@@ -41,7 +41,7 @@ pub fn decode(
 ) -> Result<(), RequestFault> {
     let (mut seen, mut regular_count, mut has_regular) = ([false; PSEUDO.len()], 0, false);
     qpack::decode(section, scratch, |name, value| {
-        if value.iter().any(|byte| matches!(byte, 0..=8 | 10..=31 | 0x7f)) {
+        if !syntax::is_field_value(value) {
             return malformed(&"a header value has a control character");
         }
         if name.starts_with(b":") {
@@ -49,7 +49,7 @@ pub fn decode(
             if has_regular || position.is_none_or(|at| std::mem::replace(&mut seen[at], true)) {
                 return malformed(&"an unknown, duplicate or misplaced pseudo-header");
             }
-        } else if !syntax::is_token(name) || name.iter().any(u8::is_ascii_uppercase) {
+        } else if !syntax::is_lowercase_token(name) {
             return malformed(&"a header name is not a token in lower case");
         } else {
             has_regular = true;

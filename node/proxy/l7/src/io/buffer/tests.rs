@@ -51,12 +51,12 @@ fn storage_goes_back_to_the_pool_and_comes_again() {
     assert_eq!(buffer.free(), BUFFER_BYTES);
     buffer.push(b"x");
     buffer.release(&pool);
-    assert_eq!(pool.idle.borrow().len(), 0, "it holds something");
+    assert_eq!(pool.usual.idle.borrow().len(), 0, "it holds something");
     buffer.consume(1);
     buffer.release(&pool);
-    assert_eq!(pool.idle.borrow().len(), 1);
+    assert_eq!(pool.usual.idle.borrow().len(), 1);
     buffer.acquire(&pool);
-    assert_eq!(pool.idle.borrow().len(), 0);
+    assert_eq!(pool.usual.idle.borrow().len(), 0);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn grown_storage_is_not_kept() {
     buffer.push(&vec![0; BUFFER_BYTES + 1]);
     buffer.consume(BUFFER_BYTES + 1);
     buffer.release(&pool);
-    assert_eq!(pool.idle.borrow().len(), 0);
+    assert_eq!(pool.usual.idle.borrow().len(), 0);
 }
 
 #[test]
@@ -96,8 +96,8 @@ fn storage_is_kept_for_as_long_as_it_is_needed() {
     for _ in 0..3 {
         use_all();
         assert!(pool.trim());
-        assert_eq!(pool.idle.borrow().len(), count, "all were needed");
+        assert_eq!(pool.usual.idle.borrow().len(), count, "all were needed");
     }
     assert!(!pool.trim());
-    assert_eq!(pool.idle.borrow().len(), IDLE_MIN_COUNT);
+    assert_eq!(pool.usual.idle.borrow().len(), IDLE_MIN_COUNT);
 }

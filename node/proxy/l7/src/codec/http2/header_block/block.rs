@@ -30,6 +30,7 @@ struct Text<'a> {
 }
 
 impl Text<'_> {
+    #[inline(always)]
     fn each(&self, mut see: impl FnMut(u8)) -> Result<(), Undecodable> {
         if self.is_coded {
             return huffman::decode(self.bytes, see);
@@ -159,21 +160,24 @@ impl<'a> Block<'a> {
 fn see_value(field: &mut Field, value: &Text<'_>) -> Result<(), Undecodable> {
     let name = field.name;
     let (mut length, mut first, mut is_fine, mut is_ascii) = (0, 0, true, true);
-    value.each(|byte| {
-        is_fine &= match name {
-            Name::Plain => is_value_byte(byte),
-            Name::Method => is_token_byte(byte),
-            Name::Status => byte.is_ascii_digit(),
-            // RFC 9113 §8.3.1: the path and the query alone.
-            Name::Path => byte != b'#',
-            Name::Scheme | Name::Authority | Name::Protocol => true,
-        };
-        is_ascii &= byte.is_ascii();
-        if length == 0 {
-            first = byte;
-        }
-        length += 1;
-    })?;
+    if name == Name::Plain {
+        value.each(|byte| (is_fine, length) = (is_fine & is_value_byte(byte), length + 1))?;
+    } else {
+        value.each(|byte| {
+            is_fine &= match name {
+                Name::Method => is_token_byte(byte),
+                Name::Status => byte.is_ascii_digit(),
+                // RFC 9113 §8.3.1: the path and the query alone.
+                Name::Path => byte != b'#',
+                _ => true,
+            };
+            is_ascii &= byte.is_ascii();
+            if length == 0 {
+                first = byte;
+            }
+            length += 1;
+        })?;
+    }
     field.value_bytes = length;
     field.is_informational = name == Name::Status && first == b'1';
     let is_whole = match name {

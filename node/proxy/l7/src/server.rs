@@ -34,7 +34,7 @@ pub(crate) fn serve(worker: Rc<HttpWorker>, connection: Connection) -> Connectio
     // Each protocol has its own box, so that an idle connection holds only what it needs.
     let Some(tls) = session.server.tls.clone() else {
         return ballast_http::boxed(|| async move {
-            http1::Serving::new(&mut session, stream).run().await
+            http1::Serving::new(&mut session, stream).run().await;
         });
     };
     Box::pin(async move {

@@ -7,23 +7,21 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use ballast_model::Cidr;
 use ballast_model::limits::DNS_ALIAS_MAX_COUNT;
-use hickory_proto::op::{Edns, Message, Metadata, OpCode, ResponseCode, emit_message_parts};
+use hickory_proto::op::{Message, Metadata, OpCode, ResponseCode};
 use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsCode, EdnsOption};
 use hickory_proto::rr::{DNSClass, Record, RecordType};
-use hickory_proto::serialize::binary::BinEncoder;
 use smallvec::SmallVec;
 
 use crate::catalog::{Catalog, GlobalName, Zone};
 
 mod domain;
+mod encode;
 
 const HEADER_BYTES: usize = 12;
 const RESPONSE_BIT: u8 = 0x80;
 /// The opcode and the RD bit, in the header's third byte.
 const ECHOED_BITS: u8 = 0x79;
 const OPCODE_BITS: u8 = 0x78;
-/// The largest UDP response. It avoids fragmentation on common paths.
-const UDP_MAX_BYTES: u16 = 1_232;
 
 /// A query, and how it arrived.
 #[derive(Clone, Copy, Debug)]
@@ -97,7 +95,7 @@ impl Catalog {
                 self.look_up(&request, query, subnet, &mut response);
             }
         }
-        encode(&request, response, query.is_udp, output);
+        response.encode(&request, query.is_udp, output);
     }
 
     fn look_up<'a>(
@@ -244,61 +242,8 @@ fn client_subnet(request: &Message) -> Option<&ClientSubnet> {
     }
 }
 
-fn encode(request: &Message, mut response: Response<'_>, is_udp: bool, output: &mut Vec<u8>) {
-    let code = response.metadata.response_code;
-    let edns = request.edns.as_ref().map(|asked| {
-        let mut edns = Edns::new();
-        edns.set_max_payload(UDP_MAX_BYTES)
-            .set_dnssec_ok(asked.flags().dnssec_ok)
-            .set_rcode_high(code.high());
-        if let Some(subnet) = client_subnet(request)
-            .filter(|_| !matches!(code, ResponseCode::BADVERS | ResponseCode::FormErr))
-        {
-            let scope = if response.is_client_specific { scope(subnet) } else { 0 };
-            edns.options_mut().insert(EdnsOption::Subnet(ClientSubnet::new(
-                subnet.addr(),
-                subnet.source_prefix(),
-                scope,
-            )));
-        }
-        edns
-    });
-    let max_bytes = if is_udp { request.max_payload().min(UDP_MAX_BYTES) } else { u16::MAX };
-    loop {
-        output.clear();
-        let encoded = emit_message_parts(
-            &response.metadata,
-            &mut request.queries.iter(),
-            &mut response.answers.iter(),
-            &mut response.authority.into_iter(),
-            &mut response.additionals.iter(),
-            edns.as_ref(),
-            None,
-            &mut BinEncoder::new(output),
-        );
-        match encoded {
-            Ok(_) if output.len() <= usize::from(max_bytes) => return,
-            // RFC 2181 §9: dropping additional records is not truncation.
-            Ok(_) if !response.additionals.is_empty() => response.additionals = &[],
-            Ok(_) if !response.metadata.truncation => {
-                response.answers.clear();
-                (response.authority, response.metadata.truncation) = (None, true);
-            }
-            _ => return output.clear(),
-        }
-    }
-}
-
 fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Relaxed);
-}
-
-/// RFC 7871 §7.2.1. Only the first address of a short prefix was looked up, so the response must not be cached for all of it.
-fn scope(subnet: &ClientSubnet) -> u8 {
-    match subnet.source_prefix() {
-        0 => 0,
-        prefix => prefix.max(if subnet.addr().is_ipv4() { 24 } else { 48 }),
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 use ballast_model::Kind;
 use ballast_model::gslb::TargetState;
-use hickory_proto::op::Query as Question;
+use hickory_proto::op::{Edns, Query as Question};
 use hickory_proto::rr::Name;
 use serde_json::{Value, json};
 

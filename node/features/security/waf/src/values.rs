@@ -49,6 +49,8 @@ pub(crate) struct Values {
     texts: Vec<Text>,
     edges: Vec<Edge>,
     lists: [SmallVec<[Entry; 2]>; Source::COUNT],
+    /// See [`Self::list_summary`]. For each list, that of the values comes before that of the names.
+    list_summaries: [[(Traits, u8); 2]; Source::COUNT],
     /// The lengths of `texts` and `bytes` after the last input.
     inputs: (usize, usize),
     buffer: Vec<u8>,
@@ -61,6 +63,7 @@ impl Values {
             texts: Vec::with_capacity(128),
             edges: Vec::with_capacity(128),
             lists: std::array::from_fn(|_| SmallVec::new()),
+            list_summaries: [[(0, 0); 2]; Source::COUNT],
             inputs: (0, 0),
             buffer: Vec::with_capacity(256),
         };
@@ -86,6 +89,14 @@ impl Values {
         &self.lists[source as usize]
     }
 
+    /// All traits of a list's names or values, and their greatest length up to 255. What this rules out is also ruled
+    /// out for each entry. `None` if the list is empty.
+    #[inline]
+    pub(crate) fn list_summary(&self, source: Source, is_name: bool) -> Option<(Traits, usize)> {
+        let (traits, length) = self.list_summaries[source as usize][usize::from(is_name)];
+        (traits & alphabet::ANY != 0).then_some((traits, length.into()))
+    }
+
     /// The first value with this name.
     pub(crate) fn find(&self, source: Source, name: &str) -> Option<&[u8]> {
         let is_named = |it: &&Entry| self.bytes(it.name).eq_ignore_ascii_case(name.as_bytes());
@@ -107,6 +118,10 @@ impl Values {
 
     pub(crate) fn push(&mut self, source: Source, name: Id, value: Id) {
         self.lists[source as usize].push(Entry { name, value });
+        let added = [self.summary(value), self.summary(name)];
+        for (all, (traits, length)) in self.list_summaries[source as usize].iter_mut().zip(added) {
+            *all = (all.0 | traits, all.1.max(length.try_into().unwrap_or(u8::MAX)));
+        }
         self.inputs = (self.texts.len(), self.bytes.len());
     }
 

@@ -1,6 +1,7 @@
 //! Runs the rules of a phase: selects each rule's values, transforms them and tests them.
 
 use super::{State, Stored};
+use crate::alphabet::Traits;
 use crate::operator::Operator;
 use crate::pattern::Caches;
 use crate::rule::{Link, Rule};
@@ -95,19 +96,24 @@ impl<'a> Evaluator<'a> {
     }
 
     /// Tests the selected values of the request or response, or only counts them. So do the next two methods.
-    #[inline]
+    #[inline(always)]
     fn inputs(&mut self, link: &Link, target: &Target, sources: &[Source], is_name: bool) -> usize {
         let (lengths, mut count) = (link.operator.lengths(), 0);
         let is_all = matches!(target.selector, Selector::All);
         let can_skip = !link.is_negated && !target.is_count;
+        let may_match = |(traits, length): (Traits, usize)| {
+            !can_skip || traits & link.triggers != 0 || lengths.admits(traits, length)
+        };
         for &source in sources {
+            if !self.state.values.list_summary(source, is_name).is_some_and(may_match) {
+                continue;
+            }
             let mut next = 0;
             loop {
                 let values = &self.state.values;
                 let value = |entry: &Entry| if is_name { entry.name } else { entry.value };
                 let is_candidate = |entry: &Entry| {
-                    let (traits, length) = values.summary(value(entry));
-                    (!can_skip || traits & link.triggers != 0 || lengths.admits(traits, length))
+                    may_match(values.summary(value(entry)))
                         && (is_all || target.selector.selects(values.bytes(entry.name)))
                 };
                 let rest = &values.list(source)[next..];

@@ -118,11 +118,14 @@ impl Store {
     pub(super) async fn lead_key_change(self) {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut snapshots = self.watch();
         loop {
-            // Cancel-safe: both branches only wait.
-            tokio::select! {
-                () = self.0.stop.cancelled() => return,
-                _ = ticks.tick() => {}
+            let due = async {
+                drop(snapshots.wait_for(|it| it.state.cluster.key_change.is_some()).await);
+                ticks.tick().await;
+            };
+            if self.0.stop.run_until_cancelled(due).await.is_none() {
+                return;
             }
             let snapshot = self.snapshot();
             if snapshot.state.cluster.key_change.is_none() || !leads_with_quorum(&self.metrics()) {

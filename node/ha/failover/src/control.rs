@@ -58,6 +58,11 @@ impl Judgements {
         Self { has_ended: true, ..Self::default() }
     }
 
+    /// Whether the node has finished starting and catching up.
+    fn is_settled(&self) -> bool {
+        self.has_ended && self.behind_at.is_none_or(|at| at.elapsed() >= CATCH_UP_SPREAD)
+    }
+
     /// Holds the node down after its start until everything is ready, or for long enough.
     fn hold_down(&mut self, index: u64, ready: impl FnOnce() -> Result<(), String>) {
         if self.has_ended {
@@ -83,12 +88,16 @@ pub(crate) async fn run(inner: Arc<Inner>, mut reports: mpsc::Receiver<Report>) 
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut noted = Noted::default();
     loop {
+        let round = async {
+            if inner.judgements.load().is_settled() {
+                inner.pause_while_unused().await;
+            }
+            ticks.tick().await;
+        };
         // Cancel-safe: all branches only wait.
         tokio::select! {
             () = inner.stop.cancelled() => break,
-            _ = ticks.tick() => {
-                judge_all(&inner);
-            }
+            () = round => judge_all(&inner),
             report = reports.recv() => match report {
                 Some(report) => take(&inner, report, &mut noted),
                 None => break,

@@ -23,6 +23,7 @@ mod epoch;
 mod finishing;
 mod handover;
 mod heartbeat;
+mod idle;
 mod leaving;
 mod mailbox;
 mod management;

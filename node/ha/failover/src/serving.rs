@@ -229,7 +229,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_first = true;
-    while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+    while inner.next_round(ticks.tick()).await {
         let snapshot = inner.snapshot.load_full();
         let config = &snapshot.state.config;
         let mut serving = inner.serving();

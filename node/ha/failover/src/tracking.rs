@@ -209,12 +209,7 @@ pub(crate) fn targets(config: &Config, published: &Published) -> Vec<Target> {
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut looks = interval(LOOK_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        // Cancel-safe: both branches only wait.
-        tokio::select! {
-            () = inner.stop.cancelled() => return,
-            _ = looks.tick() => {}
-        }
+    while inner.next_round(looks.tick()).await {
         let snapshot = inner.snapshot.load();
         let mut targets = targets(&snapshot.state.config, &inner.published.load());
         targets.truncate(GATEWAY_MAX_COUNT);

@@ -73,7 +73,7 @@ struct Watcher {
 pub(crate) async fn run(inner: Arc<Inner>) {
     let (mut ticks, mut watcher) = (interval(INTERVAL), Watcher::default());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+    while inner.next_round(ticks.tick()).await {
         inner.stop.run_until_cancelled(watcher.turn(&inner)).await;
     }
 }

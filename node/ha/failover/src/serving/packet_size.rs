@@ -140,7 +140,7 @@ impl Paths {
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while inner.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+    while inner.next_round(ticks.tick()).await {
         let due = {
             let (snapshot, mut serving) = (inner.snapshot.load(), inner.serving());
             let config = &snapshot.state.config;

@@ -48,7 +48,7 @@ pub(crate) struct DefaultRoute {
 /// Looks the routes up for the address families that traffic groups use, until the node stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut memories = [Memory::load(&inner, "ipv4").await, Memory::load(&inner, "ipv6").await];
-    while inner.stop.run_until_cancelled(sleep(INTERVAL)).await.is_some() {
+    while inner.next_round(sleep(INTERVAL)).await {
         let floating = [false, true].map(|is_ipv6| {
             let snapshot = inner.snapshot.load();
             let groups = snapshot.state.config.traffic_groups.iter().filter(|it| it.spec.enabled);

@@ -5,6 +5,9 @@
 //! tenth of the CPU, which can be too little for health checks and Raft. A busy worker therefore pings the control
 //! runtime, and gives up its weight while the pings are late.
 //!
+//! Even so, the kernel lets a thread continue until the next tick if its slice was about to end when the worker woke.
+//! The greater the worker's weight, the rarer that is. A worker that leaves half of its CPU to others therefore has more.
+//!
 //! Invariant: a scheduling policy that the operator chose is not changed, and threads that a worker starts do not
 //! inherit a negative nice value.
 #![expect(unsafe_code, reason = "rustix has no sched_setattr")]
@@ -18,7 +21,7 @@ use tokio::task::{JoinHandle, yield_now};
 
 use crate::heartbeat::BEAT_INTERVAL;
 
-/// How far a worker's nice value is below that of the process.
+/// How far a worker's nice value is below that of the process. It is twice as far while the worker has spare time.
 const NICE_STEP: i32 = 10;
 /// The shortest slice that the kernel accepts, in ns. Linux ignores it before 6.12.
 const SLICE_NS: u64 = 100_000;
@@ -32,6 +35,8 @@ const YIELD_BEAT_COUNT: u32 = 100;
 pub(crate) struct Priority {
     /// The nice value of the process.
     normal: i32,
+    /// The nice value that was last requested for the thread.
+    nice: i32,
     /// The runtime that must not starve.
     control: Option<Handle>,
     ping: Option<JoinHandle<()>>,
@@ -47,23 +52,23 @@ impl Priority {
     /// # Errors
     /// The process lacks `CAP_SYS_NICE`. The thread then gets only the short slice.
     pub(crate) fn raise(control: Option<Handle>) -> io::Result<Option<Self>> {
-        // SAFETY: no memory is passed; 0 means the calling thread.
-        if unsafe { libc::sched_getscheduler(0) } != libc::SCHED_OTHER {
+        if !has_default_policy() {
             return Ok(None);
         }
         let normal = rustix::process::getpriority_process(None)?;
-        set(normal - NICE_STEP).or_else(|error| set(normal).and(Err(error)))?;
-        Ok(Some(Self { normal, control, ping: None, used: Duration::ZERO, yield_count: 0 }))
+        let nice = normal - NICE_STEP;
+        set(nice).or_else(|error| set(normal).and(Err(error)))?;
+        Ok(Some(Self { normal, nice, control, ping: None, used: Duration::ZERO, yield_count: 0 }))
     }
 
-    /// Must be called on the same thread, every [`BEAT_INTERVAL`].
-    pub(crate) fn beat(&mut self) {
+    /// Must be called on the same thread, every [`BEAT_INTERVAL`]. `has_slept` refers to the time since the last call.
+    pub(crate) fn beat(&mut self, has_slept: bool) {
         let used = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-        let before = std::mem::replace(&mut self.used, used);
-        self.adjust(used.saturating_sub(before) >= BUSY_TIME);
+        let spent = used.saturating_sub(std::mem::replace(&mut self.used, used));
+        self.adjust(spent >= BUSY_TIME, has_slept && spent < BEAT_INTERVAL / 2);
     }
 
-    fn adjust(&mut self, is_busy: bool) {
+    fn adjust(&mut self, is_busy: bool, has_spare_time: bool) {
         let was_yielding = self.yield_count > 0;
         if self.ping.as_ref().is_some_and(|ping| !ping.is_finished()) {
             self.yield_count = YIELD_BEAT_COUNT;
@@ -72,20 +77,28 @@ impl Priority {
             // A new task can overtake those that wait. After it yields, it is behind them.
             self.ping = self.control.as_ref().filter(|_| is_busy).map(|it| it.spawn(yield_now()));
         }
-        let result = match (was_yielding, self.yield_count > 0) {
-            (false, true) => {
-                tracing::info!(
-                    "health checks and cluster work are delayed; this worker runs at normal priority until they recover"
-                );
-                set(self.normal)
-            }
-            (true, false) => set(self.normal - NICE_STEP),
-            _ => Ok(()),
-        };
-        if let Err(error) = result {
+        let is_yielding = self.yield_count > 0;
+        if is_yielding && !was_yielding {
+            tracing::info!(
+                "health checks and cluster work are delayed; this worker runs at normal priority until they recover"
+            );
+        }
+        let step_count = if is_yielding { 0 } else { 1 + i32::from(has_spare_time) };
+        let nice = self.normal - step_count * NICE_STEP;
+        // `RLIMIT_NICE` may allow only the first step.
+        if std::mem::replace(&mut self.nice, nice) != nice
+            && has_default_policy()
+            && let Err(error) = set(nice).or_else(|_| set(nice.max(self.normal - NICE_STEP)))
+        {
             tracing::warn!(%error, "cannot change the priority of a worker");
         }
     }
+}
+
+fn has_default_policy() -> bool {
+    // SAFETY: no memory is passed; 0 means the calling thread.
+    let policy = unsafe { libc::sched_getscheduler(0) };
+    policy & !libc::SCHED_RESET_ON_FORK == libc::SCHED_OTHER
 }
 
 /// The kernel clamps `nice` to its range.
@@ -147,15 +160,17 @@ mod tests {
                 });
             };
             let mut priority = Priority::raise(Some(control.handle().clone())).unwrap().unwrap();
+            priority.adjust(false, true);
+            assert_eq!(nice(), -2 * NICE_STEP);
             for is_busy in [false, false, true] {
-                priority.adjust(is_busy);
+                priority.adjust(is_busy, false);
                 assert_eq!(nice(), -NICE_STEP);
             }
-            priority.adjust(true);
+            priority.adjust(true, true);
             for _ in 0..YIELD_BEAT_COUNT {
                 assert_eq!(nice(), 0);
                 catch_up(&priority);
-                priority.adjust(true);
+                priority.adjust(true, false);
             }
             assert_eq!(nice(), -NICE_STEP);
         });
@@ -175,11 +190,13 @@ mod tests {
     #[test]
     fn a_policy_that_the_operator_chose_stays() {
         on_a_thread(|| {
+            let mut earlier = Priority::raise(None).expect("this test needs root").unwrap();
             let (before, thread) = (nice(), rustix::thread::gettid().to_string());
             let chosen = Command::new("chrt").args(["--batch", "--pid", "0", &thread]).status();
             assert!(chosen.expect("chrt is needed, from Debian's util-linux").success());
             Priority::raise(None).unwrap();
-            assert_eq!(nice(), before);
+            earlier.adjust(false, true);
+            assert_eq!((nice(), has_default_policy()), (before, false));
         });
     }
 }

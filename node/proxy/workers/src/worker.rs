@@ -487,7 +487,7 @@ impl Worker {
             let has_slept = sleep_count > before;
             self.shared.heartbeats.beat(self.context.index, due.elapsed(), has_slept);
             if let Some(priority) = &mut priority {
-                priority.beat();
+                priority.beat(has_slept);
             }
         }
     }

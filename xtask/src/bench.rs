@@ -26,7 +26,9 @@ pub(crate) fn run(
         "cache" => Some(setup::peers::caches()?),
         _ => None,
     };
-    build::packages(Profile::Release, &build::RELEASE_PACKAGES)?;
+    let mut packages = build::RELEASE_PACKAGES.to_vec();
+    packages.extend((name == "mesh").then_some("ballast-sidecar"));
+    build::packages(Profile::Release, &packages)?;
     let ballastd = Profile::Release.folder().join("ballastd");
     let mut perf = build::program(Profile::Release, "ballast-perf");
     perf.env("BALLASTD", ballastd).env("BALLAST_BROWSER_DIR", workspace::browser_dir()).arg(name);

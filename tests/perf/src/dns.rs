@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_test_support::{Cluster, Host, Lab, Process, geoip, process, wait_for};
+use futures_util::future::try_join_all;
 use serde_json::{Map, Value, json};
 
+use crate::l7::{LOAD_CPU, share_cpu};
 use crate::procfs::Usage;
 use crate::report::{Bar, Report};
 use crate::statistics::median;
 
-/// The target is 0.8 times Knot's queries per CPU second.
-const CPU_RATIO_LIMIT: f64 = 1.25;
+const CPU_RATIO_LIMIT: f64 = 0.9;
 const NETWORK_COUNT: u32 = 4_096;
 const NAME_COUNT: u32 = 100;
 const TURN_S: &str = "5";
@@ -44,17 +45,19 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
     let (client, peer) = (lab.host("client", 31)?, lab.host("knot", 32)?);
     let knot = start_knot(&peer, &database)?;
     let subjects = [("ballast", &node, pid), ("knot", &peer, knot.id())];
-    for (name, host, _) in subjects {
+    for (name, host, pid) in subjects {
         let responds = wait_for("the right response", LIMIT, async || {
             dig(&client, host).await.is_ok_and(|it| it == SITES[1].3)
         });
         responds.await.context(name)?;
+        share_cpu(pid).await?;
     }
     let mut samples: BTreeMap<&str, Vec<BTreeMap<String, f64>>> = BTreeMap::new();
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
-        for (name, host, pid) in subjects {
-            samples.entry(name).or_default().push(turn(&client, host, pid, &queries).await?);
+        let turns = subjects.map(|(_, host, pid)| turn(&client, host, pid, &queries));
+        for ((name, ..), figures) in subjects.into_iter().zip(try_join_all(turns).await?) {
+            samples.entry(name).or_default().push(figures);
         }
     }
     let mut report = Report::new("dns", rounds);
@@ -154,7 +157,7 @@ async fn turn(
     pid: u32,
     queries: &Path,
 ) -> Result<BTreeMap<String, f64>> {
-    let mut dnsperf = client.command("dnsperf");
+    let mut dnsperf = client.command_with(LOAD_CPU, "dnsperf");
     dnsperf
         .args([
             "-s",

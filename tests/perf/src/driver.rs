@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::statistics::percentile;
 
+pub(crate) mod browser;
 mod copy;
 mod device;
 pub(crate) mod handshakes;
@@ -32,13 +33,15 @@ pub(crate) mod udp;
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Longest answer that is read, in bytes.
-const ANSWER_MAX_BYTES: usize = 64 * 1024;
+const ANSWER_MAX_BYTES: usize = 256 * 1024;
 
 /// What to send.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Drive {
     /// Requests at a fixed rate, whatever the answers do, or as fast as answers come.
     Requests(requests::Options),
+    /// Visits to a site, as browsers make them.
+    Browser(browser::Options),
     /// A proxy that only copies bytes.
     Copy(copy::Options),
     /// A TLS handshake and one request per connection.
@@ -118,6 +121,7 @@ pub(crate) fn run(drive: &Drive) -> Result<()> {
         Drive::Requests(options) => requests::run(options)?,
         Drive::Handshakes(options) => local.block_on(&runtime, handshakes::run(options))?,
         Drive::Http3(options) => runtime.block_on(http3::run(options))?,
+        Drive::Browser(options) => runtime.block_on(browser::run(options))?,
         Drive::Copy(options) => return copy::run(options),
         Drive::Udp(options) => udp::run(options)?,
         Drive::Idle(options) => {

@@ -16,8 +16,8 @@ use crate::report::{Bar, Report};
 use crate::statistics::median;
 
 const WINDOW: Duration = Duration::from_secs(20);
-const RSS_LIMIT_MIB: f64 = 64.0;
-const CPU_LIMIT_PERCENT: f64 = 1.0;
+const RSS_LIMIT_MIB: f64 = 48.0;
+const CPU_LIMIT_PERCENT: f64 = 0.5;
 
 /// Measures `rounds` windows.
 pub(crate) async fn run(rounds: u32) -> Result<Report> {

@@ -59,7 +59,7 @@ const FLOOD_LOSS_LIMIT_PERCENT: f64 = 5.0;
 pub(crate) struct L4Options {
     #[command(flatten)]
     pub(crate) common: crate::Options,
-    /// Comma-separated rows to measure (default: all): forwarding, packets, connections, exchanges, flood.
+    /// Comma-separated rows to measure (default: all): forwarding, packets, connections, exchanges, flood, bans.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// The document whose section `l4` is replaced.
@@ -80,7 +80,7 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
         report.add_row(forwarding::run(&testbed, rounds).await.context("forwarding")?);
     }
     if wants("packets") {
-        report.add_row(packets(&testbed, rounds).await.context("packets")?);
+        report.add_row(packets(&testbed, &testbed.packets(), rounds).await.context("packets")?);
     }
     for (name, closes) in [("connections", true), ("exchanges", false)] {
         if wants(name) {
@@ -90,6 +90,9 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
     if wants("flood") {
         report.add_row(flood(&testbed, rounds).await.context("flood")?);
     }
+    if wants("bans") {
+        report.add_row(bans(&testbed, rounds).await.context("bans")?);
+    }
     ensure!(!report.rows.is_empty(), "no row has such a name");
     if let Some(path) = &options.document {
         crate::document::write_section(path, "l4", &table(&report)?)?;
@@ -98,9 +101,9 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
 }
 
 /// Measures the XDP program's cost per packet, without a network.
-async fn packets(testbed: &Testbed, rounds: u32) -> Result<Report> {
+async fn packets(testbed: &Testbed, arguments: &[String], rounds: u32) -> Result<Report> {
     let mut command = testbed.node.command_with(LOAD_CPU, programs::find("ballast-perf")?);
-    command.args(["drive", "packets", "--interface", "eth0"]).args(testbed.packets());
+    command.args(["drive", "packets", "--interface", "eth0"]).args(arguments);
     command.arg(format!("--turns={rounds}"));
     let output = process::run(command, SLACK * rounds.max(1)).await?;
     let costs: Costs = serde_json::from_slice(&output.stdout).context("the driver's costs")?;
@@ -116,6 +119,18 @@ async fn packets(testbed: &Testbed, rounds: u32) -> Result<Report> {
         report.subjects.insert(name, metrics.map(|(name, ns)| (name.to_owned(), ns)).collect());
     }
     Ok(report)
+}
+
+/// The same while the virtual server has bans.
+async fn bans(testbed: &Testbed, rounds: u32) -> Result<Report> {
+    let (arguments, mut result) = (testbed.ban().await?, None);
+    // The driver fails before it has opened any flow, unless the banned client's packets are dropped.
+    let waited = wait_for("the bans to reach the kernel", SLACK * rounds, async || {
+        result.insert(packets(testbed, &arguments, rounds).await).is_ok()
+    });
+    let waited = waited.await;
+    let measured = result.with_context(|| format!("{waited:?}"))??;
+    Ok(Report { subjects: measured.subjects, ..Report::new("bans", rounds) })
 }
 
 /// Sends the same load through each subject in turn. With `closes`, each request uses a new connection.
@@ -252,8 +267,7 @@ fn table(report: &Report) -> Result<String> {
     }
     text.push('\n');
     for bar in &report.bars {
-        let mark = if bar.holds { "✓" } else { "✗" };
-        writeln!(text, "- {mark} {}: {:.2} (at most {})", bar.name, bar.value, bar.limit)?;
+        writeln!(text, "- {}: {:.2}", bar.name, bar.value)?;
     }
     Ok(text)
 }

@@ -1,6 +1,6 @@
-//! The HTTP data plane: ballast, HAProxy and nginx in alternated rounds, one worker each.
+//! The HTTP data plane: Ballast, HAProxy and nginx at the same time, one worker each.
 //!
-//! The proxy has CPU 0; load and origin share CPU 1. All do the same to a request: pick a
+//! The proxies share CPU 0; load and origin share CPU 1. All do the same to a request: pick a
 //! member, reuse a connection to it, add X-Forwarded-For, -Proto, -Host and -Port; or pass bytes on.
 
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ballast_test_support::{Lab, wait_for};
 use clap::Args;
+use futures_util::future::try_join_all;
 use tokio::net::TcpStream;
 
 use crate::Options;
@@ -26,6 +27,8 @@ mod content;
 mod document;
 mod drive;
 mod h2load;
+#[cfg(test)]
+mod instructions;
 mod latency;
 mod load;
 mod memory;
@@ -37,9 +40,12 @@ mod references;
 mod scenario;
 mod script;
 pub(crate) mod sites;
+mod station;
 mod strace;
 mod subject;
 pub(crate) mod waf;
+mod whole_site;
+mod workers;
 mod wrk;
 
 use certificate::Certificate;
@@ -47,15 +53,15 @@ use load::Load;
 use origin::Origin;
 pub(crate) use origin::start_nginx;
 use references::FLOOR;
-use scenario::{Cost, FLOOR_LIMIT, Generator, SCENARIOS, Scenario};
+use scenario::{BARE, Cost, FLOOR_LIMIT, Generator, Listener, SCENARIOS, Scenario};
+use station::Station;
+pub(crate) use station::share_cpu;
 use subject::Subject;
 
 /// The proxies' CPU, and the one of origin and load.
 const PROXY_CPU: &[&str] = &["taskset", "-c", "0"];
-const LOAD_CPU: &[&str] = &["taskset", "-c", "1"];
+pub(crate) const LOAD_CPU: &[&str] = &["taskset", "-c", "1"];
 const LOAD_CPU_INDEX: usize = 1;
-/// For two workers.
-const BOTH_CPUS: &[&str] = &["taskset", "-c", "0,1"];
 
 /// Length of a turn. Short: the machine beneath changes its speed within seconds, and those who are compared should
 /// all see the same of it.
@@ -81,10 +87,6 @@ const PACKAGED: &str = "packaged";
 /// What a request of a kept connection may cost.
 const SYSCALL_LIMIT: f64 = 5.0;
 const CONTEXT_SWITCH_LIMIT: f64 = 0.05;
-/// CPU per request with two workers, relative to one.
-const TWO_WORKERS_LIMIT: f64 = 1.1;
-/// The rate at which they are compared besides, relative to one worker's capacity.
-const TWO_WORKERS_LOAD: f64 = 0.7;
 
 /// The peers that ballast is compared with.
 const PEERS: [&str; 2] = ["haproxy", "nginx"];
@@ -93,7 +95,7 @@ const PEERS: [&str; 2] = ["haproxy", "nginx"];
 pub(crate) struct L7Options {
     #[command(flatten)]
     pub(crate) common: Options,
-    /// Rows to measure, separated by commas; all without it. `memory`, `two-workers`, `latency-idle` and
+    /// Rows to measure, separated by commas; all without it. `memory`, `two-workers`, `many-workers`, `latency-idle` and
     /// `latency-busy` are rows too.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -103,7 +105,7 @@ pub(crate) struct L7Options {
     /// Also measures this build of `ballastd`, such as the one from `cargo xtask build --profile dist`.
     #[arg(long, value_name = "BALLASTD", conflicts_with = "baseline")]
     packaged: Option<PathBuf>,
-    /// The document whose section `l7` is replaced.
+    /// The document whose sections `l7` and `latency` are replaced.
     #[arg(long)]
     document: Option<PathBuf>,
 }
@@ -118,11 +120,8 @@ type Metrics = BTreeMap<String, f64>;
 
 /// Everything that is running.
 struct Bench {
-    load: Load,
-    origin: Origin,
-    subjects: Vec<Subject>,
-    /// The load for [`PACKAGED`], which has its own certificate.
-    packaged_load: Option<Load>,
+    /// This build of Ballast comes first.
+    stations: Vec<Station>,
 }
 
 fn expect_two_cpus() -> Result<()> {
@@ -131,7 +130,7 @@ fn expect_two_cpus() -> Result<()> {
     Ok(())
 }
 
-/// Measures `rounds` alternated rounds of each row.
+/// Measures `rounds` rounds of each row.
 pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
     ensure!(rounds > 0, "no rounds");
     expect_two_cpus()?;
@@ -143,40 +142,43 @@ pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
         ensure!(!scenarios.is_empty(), "no row that sends load has such a name");
         return baseline::compare(program, &scenarios, rounds).await;
     }
-    let lab = Lab::loopback()?;
-    let origin = Origin::start(&lab).await?;
-    let certificate = Certificate::issue(&lab)?;
-    let mut subjects = subject::all(&lab, &origin, &certificate).await?;
-    subjects.push(references::floor(&lab, &origin).await?);
+    let mut stations = vec![
+        Station::of_build(None, &Listener::ALL).await?,
+        Station::start(async |lab, origin, certificate| {
+            peers::haproxy(lab, origin, certificate, "").await
+        })
+        .await?,
+        Station::start(peers::nginx).await?,
+        Station::start(async |lab, origin, _| references::floor(lab, origin).await).await?,
+    ];
     if program::unpacked().is_some() {
-        subjects.push(references::caddy(&lab, &origin, &certificate).await?);
+        stations.push(Station::start(references::caddy).await?);
     }
     let mut report = Report::new("l7", rounds);
-    let versions = subjects.iter().map(|subject| subject.version.clone());
+    let versions = stations.iter().map(|it| it.subject.version.clone());
     report.versions = versions.filter(|version| !version.is_empty()).collect();
     eprintln!("{}", report.versions.join(", "));
-    let mut packaged_load = None;
     if let Some(program) = &options.packaged {
-        // A lab has room for one cluster.
-        let lab = Lab::loopback()?;
-        let certificate = Certificate::issue(&lab)?;
-        let subject = subject::build(&lab, &origin, &certificate, Some(program), true).await?;
-        subjects.push(Subject { name: PACKAGED, ..subject });
-        packaged_load = Some(Load { lab, certificate, members: origin.load.clone() });
+        let mut packaged = Station::of_build(Some(program), &Listener::ALL).await?;
+        packaged.subject.name = PACKAGED;
+        stations.push(packaged);
     }
-    let load = Load { lab, certificate, members: origin.load.clone() };
-    let bench = Bench { load, origin, subjects, packaged_load };
+    let bench = Bench { stations };
     for scenario in scenarios {
         report.add_row(bench.row(scenario, rounds).await.context(scenario.name)?);
     }
     if options.wants("memory") {
-        report.add_row(memory::row(&bench).await.context("memory")?);
+        report.add_row(memory::row(&bench.stations[0]).await.context("memory")?);
     }
+    drop(bench);
     if options.wants("two-workers") {
-        report.add_row(bench.two_workers(rounds).await.context("two-workers")?);
+        report.add_row(workers::two(rounds).await.context("two-workers")?);
     }
-    let Bench { subjects, origin, .. } = bench;
-    drop(subjects);
+    if options.wants("many-workers") {
+        report.add_row(workers::many().await.context("many-workers")?);
+    }
+    let lab = Lab::loopback()?;
+    let origin = Origin::start(&lab).await?;
     for (name, is_busy) in [("latency-idle", false), ("latency-busy", true)] {
         if options.wants(name) {
             let rows = latency::rows(&origin, is_busy, rounds).await.context(name)?;
@@ -193,18 +195,19 @@ pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
 impl Bench {
     async fn row(&self, scenario: &Scenario, rounds: u32) -> Result<Report> {
         let (shown, unit) = scenario.cost.shown();
-        let has_it = |subject: &&Subject| subject.listeners.contains_key(&scenario.listener);
-        let subjects: Vec<&Subject> = self.subjects.iter().filter(has_it).collect();
+        let mut stations: Vec<_> = self
+            .stations
+            .iter()
+            .filter(|it| it.subject.listeners.contains_key(&scenario.listener))
+            .collect();
         let mut samples: BTreeMap<&str, Vec<Metrics>> = BTreeMap::new();
-        // What only the first requests cost is nobody's.
-        for subject in &subjects {
-            self.measure(subject, scenario).await.context(subject.name)?;
-        }
-        for turn in 0..(rounds * TURN_COUNT) as usize {
-            for place in 0..subjects.len() {
-                // Another subject is first in each turn: none always follows the same one.
-                let subject = subjects[(turn + place) % subjects.len()];
-                let metrics = self.measure(subject, scenario).await.context(subject.name)?;
+        // Warm up, because the first requests cost more than later ones.
+        try_join_all(stations.iter().map(|it| it.measure(scenario))).await?;
+        for turn in 0..rounds * TURN_COUNT {
+            // Another load starts first in each turn.
+            stations.rotate_left(1);
+            let measured = try_join_all(stations.iter().map(|it| it.measure(scenario))).await?;
+            for (Station { subject, .. }, metrics) in stations.iter().zip(measured) {
                 // An error costs less than an answer: who gives some would look good.
                 let is_sound = subject.is_ballast() || metrics["failures"] == 0.0;
                 ensure!(is_sound, "{} requests to {} failed", metrics["failures"], subject.name);
@@ -238,25 +241,14 @@ impl Bench {
         Ok(report)
     }
 
-    async fn measure(&self, subject: &Subject, scenario: &Scenario) -> Result<Metrics> {
-        let before = Usage::of(subject.pid)?;
-        let load = self.packaged_load.as_ref().filter(|_| subject.name == PACKAGED);
-        let outcome = load.unwrap_or(&self.load).send(subject, scenario, TURN_S).await?;
-        metrics(scenario, &outcome, &Usage::of(subject.pid)?.since(before))
-    }
-
-    /// As [`Self::measure`], for keep-alive requests at a fixed rate, per second.
-    async fn measure_at(&self, subject: &Subject, rate: f64) -> Result<Metrics> {
-        let before = Usage::of(subject.pid)?;
-        let outcome = self.load.send_at(subject, rate, TURN_S).await?;
-        metrics(&SCENARIOS[0], &outcome, &Usage::of(subject.pid)?.since(before))
-    }
-
     /// What a request costs besides CPU time.
     async fn look_closer(&self, report: &mut Report) -> Result<()> {
-        for subject in &self.subjects {
-            let syscalls = strace::count(&self.load.lab, subject).await?;
+        for station @ Station { subject, load, .. } in &self.stations {
+            let syscalls = strace::count(&load.lab, subject).await?;
             let metrics = report.subjects.entry(subject.name.to_owned()).or_default();
+            // Measured alone, because proxies that share a CPU interrupt each other.
+            metrics
+                .extend(station.measure(&BARE).await?.remove_entry("context_switches_per_request"));
             metrics.insert("syscalls_per_request".to_owned(), syscalls);
         }
         let of = |subject: &str, metric: &str| report.subjects[subject][metric];
@@ -275,48 +267,6 @@ impl Bench {
         report.bars.extend(bars);
         Ok(())
     }
-
-    /// Whether workers cost each other anything: one against two of them, in alternated turns.
-    ///
-    /// On two CPUs one of two workers shares its own with the load. What is left of the difference where both are
-    /// sent the same is measured beside it.
-    async fn two_workers(&self, rounds: u32) -> Result<Report> {
-        let lab = Lab::loopback()?;
-        let pair =
-            subject::ballast(&lab, &self.origin, &self.load.certificate, BOTH_CPUS, 2, false)
-                .await?;
-        let keep_alive = &SCENARIOS[0];
-        let mut samples: BTreeMap<&str, Vec<Metrics>> = BTreeMap::new();
-        let mut ratios = Vec::new();
-        let mut paced_ratios = Vec::new();
-        for turn in 0..rounds * TURN_COUNT {
-            let subjects = [("one worker", &self.subjects[0]), ("two workers", &pair)];
-            let (mut costs, mut rates) = (Vec::new(), Vec::new());
-            for (name, subject) in subjects {
-                let metrics = self.measure(subject, keep_alive).await?;
-                costs.push(metrics["cpu_us_per_request"]);
-                rates.push(metrics["requests_per_s"]);
-                samples.entry(name).or_default().push(metrics);
-            }
-            let rate = rates[0] * TWO_WORKERS_LOAD;
-            let mut paced = Vec::new();
-            for (_, subject) in subjects {
-                paced.push(self.measure_at(subject, rate).await?["cpu_us_per_request"]);
-            }
-            let (ratio, paced) = (costs[1] / costs[0], paced[1] / paced[0]);
-            eprintln!("two-workers {}: {ratio:.3}, {paced:.3} at {rate:.0}/s", turn + 1);
-            ratios.push(ratio);
-            paced_ratios.push(paced);
-        }
-        let mut report = Report::new("two-workers", rounds);
-        for (name, samples) in &samples {
-            report.subjects.insert((*name).to_owned(), medians(samples));
-        }
-        let ratio = median(&ratios);
-        report.ratios.insert(PACED_RATIO.to_owned(), median(&paced_ratios));
-        report.bars.push(Bar::at_most("CPU per request vs one worker", ratio, TWO_WORKERS_LIMIT));
-        Ok(report)
-    }
 }
 
 /// Ballast alone, for whoever looks at what it does with other means.
@@ -333,12 +283,12 @@ impl Alone {
         wrapper: &'static [&'static str],
         rows: &[&str],
     ) -> Result<Self> {
-        let has_recent =
-            SCENARIOS.iter().any(|it| it.listener.is_recent() && rows.contains(&it.name));
+        let wanted = SCENARIOS.iter().filter(|it| rows.contains(&it.name)).map(|it| it.listener);
+        let wanted: Vec<_> = wanted.collect();
         expect_two_cpus()?;
         let origin = Origin::start(lab).await?;
         let certificate = Certificate::issue(lab)?;
-        let subject = subject::ballast(lab, &origin, &certificate, wrapper, 1, has_recent).await?;
+        let subject = subject::ballast(lab, &origin, &certificate, wrapper, 1, &wanted).await?;
         let load = Load { lab: lab.clone(), certificate, members: origin.load.clone() };
         Ok(Self { load, subject, _origin: origin })
     }
@@ -350,20 +300,15 @@ impl Alone {
     /// Applies a merge patch to the spec of every pool.
     pub(crate) async fn patch_pools(&self, spec: &serde_json::Value) -> Result<()> {
         let subject::Running::Cluster { cluster } = &self.subject.running else { return Ok(()) };
-        let (patch, options) = (
-            serde_json::json!({ "spec": spec }),
-            ballast_client::WriteOptions::new().wait_applied(),
-        );
         for pool in cluster.client().list_all::<ballast_model::PoolSpec>().await? {
-            cluster.client().patch::<ballast_model::PoolSpec>(&pool.name, &patch, &options).await?;
+            self.subject.patch_pool(&pool.name, spec).await?;
         }
         Ok(())
     }
 
     /// Requests as the row `name` has them, for `seconds`.
     pub(crate) async fn send(&self, name: &str, seconds: u32) -> Result<Outcome> {
-        let scenario = SCENARIOS.iter().find(|scenario| scenario.name == name);
-        let scenario = scenario.with_context(|| format!("no row is called {name}"))?;
+        let scenario = scenario::named(name)?;
         self.load.send(&self.subject, scenario, seconds).await.context(scenario.name)
     }
 

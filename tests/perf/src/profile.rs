@@ -9,6 +9,7 @@ use anyhow::{Result, ensure};
 use ballast_test_support::{Lab, process};
 use clap::Args;
 
+use crate::driver::Outcome;
 use crate::l7::Alone;
 
 /// How long requests are counted, in s; they are about fifty times slower than without.
@@ -50,34 +51,55 @@ impl Profile {
 
 pub(crate) async fn run(options: &ProfileOptions) -> Result<()> {
     let lab = Lab::loopback()?;
-    let counts = lab.dir().join("callgrind.out");
-    let file = format!("--callgrind-out-file={}", counts.display());
-    // For as long as this program runs.
-    let wrapper: &'static [&'static str] = vec![
-        "valgrind",
-        "--tool=callgrind",
-        "--instr-atstart=no",
-        Box::leak(file.into_boxed_str()),
-    ]
-    .leak();
+    let mut callgrind = Callgrind::new(&lab);
     let row = if options.http2 { "http2" } else { &options.row };
-    let subject = Alone::start(&lab, wrapper, &[row]).await?;
+    let subject = Alone::start(&lab, callgrind.wrapper(None), &[row]).await?;
     if let Some(patch) = &options.pools {
         subject.patch_pools(patch).await?;
     }
     subject.send(row, WARM_UP_S).await?;
-    control(&lab, subject.pid(), &["-i", "on"]).await?;
-    let outcome = subject.send(row, COUNT_S).await?;
-    control(&lab, subject.pid(), &["-i", "off"]).await?;
-    ensure!(outcome.failures == 0, "{} requests failed", outcome.failures);
-    control(&lab, subject.pid(), &["-d"]).await?;
-    let profile = Profile { requests: outcome.requests, functions: functions(&counts).await? };
+    let profile = callgrind.count(subject.pid(), subject.send(row, COUNT_S)).await?;
     let text = crate::document::breakdown(&profile)?;
     println!("{text}");
     if let Some(path) = &options.document {
         crate::document::write_section(path, "profile", &text)?;
     }
     Ok(())
+}
+
+/// Counts the instructions of one process.
+pub(crate) struct Callgrind {
+    lab: Lab,
+    dump_count: u32,
+}
+
+impl Callgrind {
+    pub(crate) fn new(lab: &Lab) -> Self {
+        Self { lab: lab.clone(), dump_count: 0 }
+    }
+
+    /// The command to put in front of `ballastd`.
+    pub(crate) fn wrapper(&self, option: Option<&'static str>) -> &'static [&'static str] {
+        let file = format!("--callgrind-out-file={}/callgrind", self.lab.dir().display());
+        let command = ["valgrind", "--tool=callgrind", "--instr-atstart=no", file.leak()];
+        command.into_iter().chain(option).collect::<Vec<_>>().leak()
+    }
+
+    /// Counts while `load` runs.
+    pub(crate) async fn count(
+        &mut self,
+        pid: u32,
+        load: impl Future<Output = Result<Outcome>>,
+    ) -> Result<Profile> {
+        control(&self.lab, pid, &["-i", "on"]).await?;
+        let outcome = load.await?;
+        control(&self.lab, pid, &["-d"]).await?;
+        control(&self.lab, pid, &["-i", "off"]).await?;
+        ensure!(outcome.failures == 0, "{} requests failed", outcome.failures);
+        self.dump_count += 1;
+        let dump = self.lab.dir().join(format!("callgrind.{}", self.dump_count));
+        Ok(Profile { requests: outcome.requests, functions: functions(&dump).await? })
+    }
 }
 
 async fn control(lab: &Lab, pid: u32, arguments: &[&str]) -> Result<()> {
@@ -88,10 +110,9 @@ async fn control(lab: &Lab, pid: u32, arguments: &[&str]) -> Result<()> {
 }
 
 /// Reads the counts that were dumped.
-async fn functions(counts: &std::path::Path) -> Result<Vec<(String, u64)>> {
-    let dumped = counts.with_extension("out.1");
+async fn functions(dump: &std::path::Path) -> Result<Vec<(String, u64)>> {
     let mut command = Command::new("callgrind_annotate");
-    command.args(["--auto=no", "--threshold=100"]).arg(&dumped);
+    command.args(["--auto=no", "--threshold=100"]).arg(dump);
     let output = process::run(command, CONTROL_LIMIT).await?;
     let text = String::from_utf8_lossy(&output.stdout);
     let functions = summed(text.lines().filter_map(parse));

@@ -16,8 +16,10 @@ pub(crate) struct TrainOptions {
 /// Sends each kind of load once, then stops ballast: it writes what it counted as it ends.
 pub(crate) async fn run(options: &TrainOptions) -> Result<()> {
     let lab = Lab::loopback()?;
-    let subject = Alone::start(&lab, &[], &l7::rows().collect::<Vec<_>>()).await?;
-    for row in l7::rows() {
+    // The headline rows must show what traffic gains that the build was not trained on.
+    let rows: Vec<_> = l7::rows().filter(|it| !it.starts_with("site-")).collect();
+    let subject = Alone::start(&lab, &[], &rows).await?;
+    for row in rows {
         let outcome = subject.send(row, options.seconds).await?;
         ensure!(outcome.failures == 0, "{row}: {} requests failed", outcome.failures);
         eprintln!("{row}: {} requests", outcome.requests);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ballast_model::NodeRole;
+use ballast_model::security::BanRequest;
 use ballast_model::status::{KernelDriver, ServedBy};
 use ballast_test_support::{Cluster, Host, Lab, NodeOptions, Process, process, wait_for};
 use serde_json::json;
@@ -121,15 +122,32 @@ impl Testbed {
 
     /// The arguments that describe the node to the per-packet driver.
     pub(super) fn packets(&self) -> [String; 6] {
+        self.driver_arguments(CLIENTS, GUARDED_PORT, DENIED_CLIENT)
+    }
+
+    fn driver_arguments(&self, clients: &str, guarded_port: u16, denied: &str) -> [String; 6] {
         let ip = self.node.ip();
         [
             format!("--target={ip}:{PORT}"),
             format!("--direct={ip}:{DR_PORT}"),
-            format!("--guarded={ip}:{GUARDED_PORT}"),
+            format!("--guarded={ip}:{guarded_port}"),
             format!("--stranger={}:{PORT}", self.attacker.ip()),
-            format!("--client={CLIENTS}"),
-            format!("--denied={DENIED_CLIENT}"),
+            format!("--client={clients}"),
+            format!("--denied={denied}"),
         ]
+    }
+
+    /// Bans 1,000 addresses from the plain virtual server. Returns the arguments for the per-packet driver, with the last
+    /// of them as the denied client.
+    pub(super) async fn ban(&self) -> Result<[String; 6]> {
+        let mut address = String::new();
+        for number in 0..1_000 {
+            // They share a /16 network with the other clients, so that lookups go deep into the trie.
+            address = format!("198.19.{}.{}", number % 250, 100 + number / 250 * 40);
+            let network = address.parse().map_err(anyhow::Error::msg)?;
+            self.cluster.client().ban("plain", &BanRequest::new(network, 3_600)).await?;
+        }
+        Ok(self.driver_arguments("198.19.1.1", PORT, &address))
     }
 
     /// Whether SYN cookies are active on the flooded virtual server.

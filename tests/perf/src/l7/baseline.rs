@@ -8,30 +8,21 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use ballast_test_support::Lab;
 
-use super::certificate::Certificate;
-use super::load::Load;
-use super::origin::Origin;
-use super::scenario::{Generator, Scenario};
-use super::subject::{self, Subject};
-use super::{TURN_S, metrics};
-use crate::driver::Outcome;
-use crate::procfs::{ThreadTimes, Usage};
+use super::scenario::Scenario;
+use super::station::Station;
 use crate::report::{Bar, Report};
 use crate::statistics::{median, median_interval};
 
 /// Maximum CPU time relative to the other build.
 const LIMIT: f64 = 1.02;
-/// Length of a wrk turn over TLS. Two instances on one CPU may spend the first second on handshakes.
-const TLS_TURN_S: u32 = 4;
 /// Maximum number of process pairs per round.
 const PAIR_MAX_COUNT: u32 = 12;
 
 /// Measures this build's CPU time for each of these rows, relative to `program`.
 pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> Result<Report> {
     let mut samples: Vec<_> = rows.iter().map(|row| (*row, Vec::new())).collect();
-    let has_recent = rows.iter().any(|row| row.listener.is_recent());
+    let listeners: Vec<_> = rows.iter().map(|row| row.listener).collect();
     for number in 0..rounds * PAIR_MAX_COUNT {
         let open: Vec<_> =
             samples.iter_mut().filter(|(_, ratios)| is_inconclusive(ratios)).collect();
@@ -40,8 +31,8 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
         }
         // Alternate which build is started and loaded first.
         let is_own_first = number.is_multiple_of(2);
-        let first = Build::start((!is_own_first).then_some(program), has_recent).await?;
-        let second = Build::start(is_own_first.then_some(program), has_recent).await?;
+        let first = Station::of_build((!is_own_first).then_some(program), &listeners).await?;
+        let second = Station::of_build(is_own_first.then_some(program), &listeners).await?;
         for (row, ratios) in open {
             let ratio = ratio(&first, &second, row).await.context(row.name)?;
             let ratio = if is_own_first { ratio } else { ratio.recip() };
@@ -65,45 +56,14 @@ fn is_inconclusive(ratios: &[f64]) -> bool {
 }
 
 /// The first build's CPU time for the same work, relative to the second's.
-async fn ratio(first: &Build, second: &Build, row: &Scenario) -> Result<f64> {
+async fn ratio(first: &Station, second: &Station, row: &Scenario) -> Result<f64> {
     // Warm up, because the first requests cost more than later ones.
-    tokio::try_join!(first.send(row, TURN_S), second.send(row, TURN_S))?;
-    let (first, second) = tokio::try_join!(first.cost(row), second.cost(row))?;
-    Ok(first / second)
-}
-
-/// A process of one build, with its own members and load generator.
-struct Build {
-    subject: Subject,
-    load: Load,
-    _origin: Origin,
-}
-
-impl Build {
-    /// Starts `program`, or this build if it is `None`.
-    async fn start(program: Option<&Path>, has_recent: bool) -> Result<Self> {
-        let lab = Lab::loopback()?;
-        let origin = Origin::start(&lab).await?;
-        let certificate = Certificate::issue(&lab)?;
-        let subject = subject::build(&lab, &origin, &certificate, program, has_recent).await?;
-        let load = Load { lab, certificate, members: origin.load.clone() };
-        Ok(Self { subject, load, _origin: origin })
-    }
-
-    async fn send(&self, row: &Scenario, seconds: u32) -> Result<Outcome> {
-        self.load.send(&self.subject, row, seconds).await
-    }
-
-    async fn cost(&self, row: &Scenario) -> Result<f64> {
-        let begins_slowly = row.listener.is_tls() && matches!(row.generator, Generator::Wrk { .. });
-        let before = ThreadTimes::of(self.subject.pid)?;
-        let outcome = self.send(row, if begins_slowly { TLS_TURN_S } else { TURN_S }).await?;
-        let cpu_us = ThreadTimes::of(self.subject.pid)?.us_since(&before);
-        let usage = Usage { cpu_us, ..Usage::default() };
-        // Failed requests are cheaper than successful ones, and would skew the result.
-        ensure!(outcome.failures == 0, "{} requests failed", outcome.failures);
-        Ok(metrics(row, &outcome, &usage)?[row.cost.metric()])
-    }
+    tokio::try_join!(first.measure(row), second.measure(row))?;
+    let (first, second) = tokio::try_join!(first.measure(row), second.measure(row))?;
+    // Failed requests are cheaper than successful ones, and would skew the result.
+    let failures = first["failures"] + second["failures"];
+    ensure!(failures == 0.0, "{failures} requests failed");
+    Ok(first[row.cost.metric()] / second[row.cost.metric()])
 }
 
 #[cfg(test)]

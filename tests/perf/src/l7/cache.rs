@@ -9,7 +9,7 @@ use ballast_test_support::Lab;
 use clap::Args;
 
 use super::certificate::Certificate;
-use super::scenario::SCENARIOS;
+use super::scenario::BARE;
 use super::{Metrics, PEER_RATIO, TURN_COUNT, TURN_S, expect_two_cpus, medians, metrics, wrk};
 use crate::Options;
 use crate::procfs::Usage;
@@ -195,7 +195,7 @@ impl Row {
         let outcome =
             wrk::with_script(lab, &format!("{scheme}://{}/", cache.address), &script, TURN_S)
                 .await?;
-        let mut metrics = metrics(&SCENARIOS[0], &outcome, &Usage::of(cache.pid)?.since(before))?;
+        let mut metrics = metrics(&BARE, &outcome, &Usage::of(cache.pid)?.since(before))?;
         let (failures, misses) = (outcome.failures, origin.request_count() - request_count);
         // Ballast's own failures are reported as bars. A peer's would make the comparison meaningless.
         ensure!(

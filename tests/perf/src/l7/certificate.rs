@@ -21,7 +21,7 @@ impl Certificate {
         authority.write_pem(&ca)?;
         let names: Vec<String> =
             [11, 41, 42, 43].iter().map(|last| lab.address(*last).to_string()).collect();
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).chain(["*.bench.test"]).collect();
         let issued = authority.issue(&names)?;
         Ok(Self { ca, chain_pem: issued.chain_pem, key_pem: issued.key_pem })
     }

@@ -7,7 +7,8 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::latency::P99_RATIO;
-use super::{FLOOR, FLOOR_RATIO, PACED_RATIO, PACKAGED, PACKAGED_RATIO, PEER_RATIO};
+use super::{FLOOR, PACED_RATIO, PACKAGED, PACKAGED_RATIO, PEER_RATIO};
+use crate::document::write_section;
 use crate::report::Report;
 
 /// The chart's path, relative to the document.
@@ -22,18 +23,27 @@ const COLUMNS: [(&str, &str); 6] = [
     (FLOOR, "Floor"),
 ];
 
+/// Replaces the sections `l7` and `latency`, if the report has rows for them.
 pub(super) fn write(path: &Path, report: &Report) -> Result<()> {
-    fs::write(path.with_file_name(CHART), chart(report)?)?;
-    let text = format!(
-        "{} rounds on {}: {}.\n\n![Ballast's CPU time and p99 latency relative to the better peer]({CHART})\n{}{}{}",
+    let setup = format!(
+        "{} rounds on {}: {}.\n",
         report.rounds,
         report.machine,
-        report.versions.join(", "),
-        cpu_table(report)?,
-        latency_table(report)?,
-        checks(report)?
+        report.versions.join(", ")
     );
-    crate::document::write_section(path, "l7", &text)
+    if !rows_with(report, PEER_RATIO).is_empty() {
+        fs::write(path.with_file_name(CHART), chart(report)?)?;
+        let image = format!("![Ballast's CPU time relative to the better peer]({CHART})\n\n");
+        write_section(
+            path,
+            "l7",
+            &(image + &setup + &cpu_table(report)? + &other_results(report)?),
+        )?;
+    }
+    if !rows_with(report, P99_RATIO).is_empty() {
+        write_section(path, "latency", &(setup + &latency_table(report)?))?;
+    }
+    Ok(())
 }
 
 /// Starts a table, and returns the subjects that have a column.
@@ -64,23 +74,17 @@ fn value(row: &Report, subject: &str, metric: &str) -> Option<f64> {
     row.subjects.get(subject)?.get(metric).copied()
 }
 
-/// A ratio with its confidence interval, and its target if a bar's name ends with `bar`.
-fn ratio(row: &Report, name: &str, bar: Option<&str>) -> String {
+/// A ratio with its confidence interval.
+fn ratio(row: &Report, name: &str) -> String {
     let Some(ratio) = row.ratios.get(name) else { return "–".to_owned() };
     let interval = row.intervals.get(name).map(|(low, high)| format!(" ({low:.2}–{high:.2})"));
-    let bar = bar.and_then(|bar| row.bars.iter().find(|it| it.name.ends_with(bar)));
-    let target = bar
-        .map(|bar| format!(", target {} {}", bar.limit, if bar.holds { "met" } else { "missed" }));
-    format!("**{ratio:.2}**{}{}", interval.unwrap_or_default(), target.unwrap_or_default())
+    format!("**{ratio:.2}**{}", interval.unwrap_or_default())
 }
 
 fn cpu_table(report: &Report) -> Result<String> {
     let (mut text, rows) = (String::new(), rows_with(report, PEER_RATIO));
-    let ratios = [
-        ("Ballast / better peer", PEER_RATIO, Some("peer")),
-        ("Packaged / better peer", PACKAGED_RATIO, None),
-        ("Ballast / floor", FLOOR_RATIO, Some("floor")),
-    ];
+    let ratios =
+        [("Ballast / better peer", PEER_RATIO), ("Packaged / better peer", PACKAGED_RATIO)];
     let ratios: Vec<_> = ratios.iter().filter(|it| !rows_with(report, it.1).is_empty()).collect();
     let titles: Vec<_> = ratios.iter().map(|it| it.0).collect();
     let subjects = header(&mut text, &rows, "Unit", &titles)?;
@@ -93,8 +97,8 @@ fn cpu_table(report: &Report) -> Result<String> {
                 None => text.push_str(" – |"),
             }
         }
-        for (_, name, bar) in &ratios {
-            write!(text, " {} |", ratio(row, name, *bar))?;
+        for (_, name) in &ratios {
+            write!(text, " {} |", ratio(row, name))?;
         }
         text.push('\n');
     }
@@ -116,27 +120,9 @@ fn latency_table(report: &Report) -> Result<String> {
                 _ => text.push_str(" – |"),
             }
         }
-        writeln!(text, " {} |", ratio(row, P99_RATIO, Some("peer")))?;
+        writeln!(text, " {} |", ratio(row, P99_RATIO))?;
     }
-    Ok(text)
-}
-
-/// The results that are not in a table.
-fn checks(report: &Report) -> Result<String> {
-    let mut text = "\nOther checks:\n\n".to_owned();
-    let is_shown = |name: &str| name.ends_with("peer") || name.ends_with("floor");
-    for bar in report.bars.iter().filter(|bar| !is_shown(&bar.name)) {
-        if !(bar.holds && bar.name.ends_with("failed requests")) {
-            let mark = if bar.holds { "✓" } else { "✗" };
-            writeln!(text, "- {mark} {}: {:.3} (at most {})", bar.name, bar.value, bar.limit)?;
-        }
-    }
-    if report.bars.iter().all(|bar| bar.holds || !bar.name.ends_with("failed requests")) {
-        text.push_str("- ✓ No request failed\n");
-    }
-    for ratio in report.rows.iter().filter_map(|row| row.ratios.get(PACED_RATIO)) {
-        writeln!(text, "- two-workers: CPU per request vs one worker, at equal load: {ratio:.2}")?;
-    }
+    text.push('\n');
     for row in report.rows.iter().filter(|row| row.bench.starts_with("busy")) {
         let done = |(name, title)| {
             let [changes, scrapes] =
@@ -150,6 +136,23 @@ fn checks(report: &Report) -> Result<String> {
             row.bench,
             done.join(", ")
         )?;
+    }
+    Ok(text)
+}
+
+fn other_results(report: &Report) -> Result<String> {
+    let mut text = "\n".to_owned();
+    let is_shown = |name: &str| name.ends_with("peer") || name.ends_with("floor");
+    for bar in report.bars.iter().filter(|bar| !is_shown(&bar.name)) {
+        if !(bar.holds && bar.name.ends_with("failed requests")) {
+            writeln!(text, "- {}: {:.2}", bar.name, bar.value)?;
+        }
+    }
+    if report.bars.iter().all(|bar| bar.holds || !bar.name.ends_with("failed requests")) {
+        text.push_str("- No request failed\n");
+    }
+    for ratio in report.rows.iter().filter_map(|row| row.ratios.get(PACED_RATIO)) {
+        writeln!(text, "- two-workers: CPU per request vs one worker, at equal load: {ratio:.2}")?;
     }
     for row in report.rows.iter().filter(|row| row.bench == "gzip") {
         let size = |(name, title)| {
@@ -169,6 +172,9 @@ fn chart(report: &Report) -> Result<String> {
     let x = |ratio: f64| 130.0 + ratio.min(MAX) * 240.0;
     let (mut body, mut y) = (String::new(), 0);
     for (title, name) in [("CPU time", PEER_RATIO), ("p99 latency", P99_RATIO)] {
+        if rows_with(report, name).is_empty() {
+            continue;
+        }
         y += LINE + 10;
         writeln!(
             body,
@@ -220,7 +226,7 @@ mod tests {
     use crate::report::Bar;
 
     #[test]
-    fn a_row_shows_its_subjects_interval_and_missed_target() {
+    fn a_row_shows_its_subjects_interval_and_failures() {
         let mut row = Report::new("close", 1);
         row.shown = Some(("us".to_owned(), "µs CPU per request".to_owned()));
         row.ratios.insert(PEER_RATIO.to_owned(), 1.25);
@@ -234,14 +240,12 @@ mod tests {
         report.add_row(row);
         let table = cpu_table(&report).unwrap();
         assert!(
-            table.ends_with(
-                "| `close` | µs | 25.0 | 20.0 | **1.25** (1.20–1.30), target 1 missed |\n"
-            ),
+            table.ends_with("| `close` | µs | 25.0 | 20.0 | **1.25** (1.20–1.30) |\n"),
             "{table}"
         );
-        let checks = checks(&report).unwrap();
+        let checks = other_results(&report).unwrap();
         assert!(
-            checks.contains("✗ close: failed requests") && !checks.contains("No request"),
+            checks.contains("close: failed requests: 3") && !checks.contains("No request"),
             "{checks}"
         );
         assert!(chart(&report).unwrap().contains(">1.25</text>"));

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::LOAD_CPU;
 use super::certificate::Certificate;
 use crate::driver::Outcome;
+use crate::driver::browser::Protocol;
 
 /// Longest time until all connections stand.
 const OPEN_LIMIT: Duration = Duration::from_secs(60);
@@ -76,6 +77,25 @@ pub(super) async fn http3(
     let arguments: Vec<_> =
         ["http3"].into_iter().chain(arguments.iter().map(String::as_str)).collect();
     once(lab, LOAD_CPU, &arguments, seconds).await
+}
+
+/// Visits that begin within `seconds`.
+pub(super) async fn browser(
+    lab: &Lab,
+    address: SocketAddr,
+    certificate: &Certificate,
+    protocol: Protocol,
+    seconds: u32,
+) -> Result<Outcome> {
+    let arguments = [
+        "browser",
+        &format!("--address={address}"),
+        &format!("--ca={}", certificate.ca.display()),
+        &format!("--protocol={protocol:?}"),
+        &format!("--seconds={seconds}"),
+    ];
+    // The last visits take a while under a profiler.
+    once(lab, LOAD_CPU, &arguments, seconds + 60).await
 }
 
 /// Datagrams for `seconds`.

@@ -12,7 +12,7 @@ use super::certificate::Certificate;
 use super::chores::Chores;
 use super::load::Load;
 use super::origin::Origin;
-use super::scenario::SCENARIOS;
+use super::scenario::{BARE, Listener};
 use super::subject::{self, Running, Subject};
 use super::{Metrics, PEERS, PROXY_CPU, TURN_COUNT, TURN_S, limit, medians, peers, references};
 use crate::report::{Bar, Report};
@@ -25,8 +25,8 @@ const P99_LIMIT: f64 = 1.0;
 const CHANGE_INTERVAL_LIMIT_MS: f64 = 200.0;
 /// A percentile varies more than a mean, so these rows take this many times the turns of the others.
 const TURN_FACTOR: u32 = 3;
-/// The nice value that Ballast gives its worker.
-const NICE: &str = "-10";
+/// The lowest nice value that Ballast gives its worker.
+const NICE: &str = "-20";
 /// The name of the ratio in each row.
 pub(crate) const P99_RATIO: &str = "p99_vs_better_peer";
 
@@ -34,8 +34,9 @@ pub(crate) const P99_RATIO: &str = "p99_vs_better_peer";
 pub(super) async fn rows(origin: &Origin, is_busy: bool, rounds: u32) -> Result<Vec<Report>> {
     let lab = Lab::loopback()?;
     let certificate = Certificate::issue(&lab)?;
+    let listeners: Vec<_> = Listener::ALL.into_iter().filter(|it| !it.is_recent()).collect();
     let mut subjects =
-        vec![subject::ballast(&lab, origin, &certificate, PROXY_CPU, 1, false).await?];
+        vec![subject::ballast(&lab, origin, &certificate, PROXY_CPU, 1, &listeners).await?];
     let chores = if is_busy { Some(Chores::start(&lab, origin.load[0]).await?) } else { None };
     let sections = chores.as_ref().map(Chores::haproxy_sections).transpose()?.unwrap_or_default();
     subjects.push(peers::haproxy(&lab, origin, &certificate, &sections).await?);
@@ -108,7 +109,7 @@ impl Bench {
         let requests = async {
             match rate {
                 Some(rate) => self.load.send_at(subject, rate, TURN_S).await,
-                None => self.load.send(subject, &SCENARIOS[0], TURN_S).await,
+                None => self.load.send(subject, &BARE, TURN_S).await,
             }
         };
         let (earlier_count, mut scrape_count) = (*change_count, 0);

@@ -11,7 +11,7 @@ use super::scenario::{
 };
 use super::subject::Subject;
 use super::{LOAD_CPU, drive, h2load, program, script, wrk};
-use crate::driver::Outcome;
+use crate::driver::{Outcome, browser};
 
 /// Keeps other processes from delaying the load generator, which would count as the proxy's latency. Requires root.
 const REALTIME_LOAD_CPU: &[&str] = &["taskset", "-c", "1", "chrt", "--fifo", "1"];
@@ -43,6 +43,9 @@ impl Load {
                 options.extend(closes.then(|| "--closes".to_owned()));
                 drive::requests(&self.lab, LOAD_CPU, address, &self.members, &options, seconds)
                     .await
+            }
+            Generator::Browser(protocol) => {
+                drive::browser(&self.lab, address, &self.certificate, protocol, seconds).await
             }
             Generator::Wrk { path } => wrk::run(&self.lab, &url(path), seconds).await,
             Generator::Checked { page } => {
@@ -106,7 +109,9 @@ fn options(subject: &Subject, listener: Listener) -> Vec<String> {
         ],
         Listener::Script => {
             let fields = script::HEADERS.iter().map(|header| format!("--field={header}"));
-            fields.chain([format!("--clients={USER_COUNT}")]).collect()
+            let usual =
+                browser::HEADERS.iter().map(|(name, value)| format!("--field={name}: {value}"));
+            usual.chain(fields).chain([format!("--clients={USER_COUNT}")]).collect()
         }
         _ => Vec::new(),
     }

@@ -7,7 +7,7 @@ use ballast_test_support::Lab;
 
 use super::certificate::Certificate;
 use super::scenario::Listener;
-use super::{Bench, Metrics, drive, subject};
+use super::{Metrics, Station, drive, subject};
 use crate::procfs::Usage;
 use crate::report::{Bar, Report};
 
@@ -19,14 +19,14 @@ const STEP_COUNT: usize = 4;
 /// Listeners looked at, and what a connection may cost there, in KiB.
 const LIMITS: [(Listener, f64); 2] = [(Listener::Plain, 8.0), (Listener::Tls, 24.0)];
 
-pub(super) async fn row(bench: &Bench) -> Result<Report> {
+pub(super) async fn row(station: &Station) -> Result<Report> {
     let mut report = Report::new("memory", 1);
     for (listener, limit) in LIMITS {
         let name = format!("{}_kib_per_idle_connection", listener.name());
         let lab = Lab::loopback()?;
         // Its addresses are this lab's.
         let certificate = Certificate::issue(&lab)?;
-        for subject in &subject::all(&lab, &bench.origin, &certificate).await? {
+        for subject in &subject::all(&lab, &station.origin, &certificate).await? {
             let address = subject.address(listener);
             let certificate = listener.is_tls().then_some(&certificate);
             let mut opened = Vec::new();
@@ -34,7 +34,7 @@ pub(super) async fn row(bench: &Bench) -> Result<Report> {
             for _ in 0..STEP_COUNT {
                 let before = Usage::of(subject.pid)?.rss_bytes;
                 let idle =
-                    drive::idle(&bench.load.lab, address, certificate, CONNECTION_COUNT).await?;
+                    drive::idle(&station.load.lab, address, certificate, CONNECTION_COUNT).await?;
                 ensure!(idle.count == CONNECTION_COUNT as u64, "only {} were opened", idle.count);
                 opened.push(idle);
                 let after = Usage::of(subject.pid)?.rss_bytes;

@@ -10,12 +10,15 @@ use ballast_test_support::{Cluster, Lab, Process, Sidecar, TestCa};
 use serde_json::json;
 
 use super::origin::Origin;
+use super::station::share_cpu;
 use super::{Metrics, PROXY_CPU, expect_two_cpus, listening, medians, program, wrk};
 use crate::procfs::Usage;
 use crate::report::{Bar, Report};
 
 const CPU: &str = "cpu_us_per_request";
-const MEMORY: &str = "larger_rss_mib";
+/// The caller is `ballast-sidecar`, and the other one is `ballastd sidecar`.
+const CALLER_MEMORY: &str = "caller_rss_mib";
+const CALLED_MEMORY: &str = "called_rss_mib";
 const PEER_LIMIT: f64 = 0.8;
 const MEMORY_LIMIT_MIB: f64 = 25.0;
 const TURN_S: u32 = 3;
@@ -42,11 +45,16 @@ async fn compare(rounds: u32) -> Result<Report> {
     let (_processes, haproxy) = start_haproxies(&lab, origin.address).await?;
     let mut samples = BTreeMap::<_, Vec<_>>::new();
     for pair in [&ballast, &haproxy] {
+        for pid in pair.pids {
+            share_cpu(pid).await?;
+        }
         // Opens the connections.
         wrk::run(&lab, &format!("http://{}/", pair.address), 1).await?;
     }
-    for pair in [&ballast, &haproxy].repeat(rounds as usize) {
-        samples.entry(pair.name).or_default().push(measure(&lab, pair).await?);
+    for _ in 0..rounds {
+        let (own, other) = tokio::try_join!(measure(&lab, &ballast), measure(&lab, &haproxy))?;
+        samples.entry(ballast.name).or_default().push(own);
+        samples.entry(haproxy.name).or_default().push(other);
     }
     let mut row = Report::new("calls", rounds);
     row.subjects =
@@ -57,11 +65,12 @@ async fn compare(rounds: u32) -> Result<Report> {
         ratio.unwrap_or(f64::NAN),
         PEER_LIMIT,
     ));
-    row.bars.push(Bar::at_most(
-        "memory per sidecar, MiB",
-        row.subjects[ballast.name][MEMORY],
-        MEMORY_LIMIT_MIB,
-    ));
+    for (program, metric) in
+        [("ballast-sidecar", CALLER_MEMORY), ("ballastd sidecar", CALLED_MEMORY)]
+    {
+        let (name, mib) = (format!("memory of {program}, MiB"), row.subjects[ballast.name][metric]);
+        row.bars.push(Bar::at_most(&name, mib, MEMORY_LIMIT_MIB));
+    }
     let build = program::output(&lab.host("haproxy", 41)?, "haproxy", "-v").await?;
     row.versions.push(format!("HAProxy {}", program::word_after(&build, "HAProxy version")?));
     Ok(row)
@@ -80,7 +89,8 @@ async fn measure(lab: &Lab, pair: &Pair) -> Result<Metrics> {
     let metrics = [
         (CPU, per_request(caller.cpu_us + called.cpu_us)),
         ("kernel_us_per_request", per_request(caller.kernel_us + called.kernel_us)),
-        (MEMORY, mib(caller.rss_bytes.max(called.rss_bytes))),
+        (CALLER_MEMORY, mib(caller.rss_bytes)),
+        (CALLED_MEMORY, mib(called.rss_bytes)),
         ("larger_anonymous_mib", mib(caller.anonymous_bytes.max(called.anonymous_bytes))),
     ];
     Ok(metrics.map(|(name, value)| (name.to_owned(), value)).into())
@@ -107,7 +117,7 @@ async fn start_sidecars(
     for (host, app) in hosts.iter().zip([Some(app), None]) {
         let mut sidecar =
             Sidecar::prepare(cluster, host, host.name(), app).await?.with(PROXY_CPU, &[]);
-        sidecar.resume()?;
+        if sidecars.is_empty() { sidecar.resume() } else { sidecar.resume_standalone() }?;
         sidecar.wait_for_state(cluster, WorkloadState::Healthy).await?;
         sidecars.push(sidecar);
     }
@@ -140,8 +150,9 @@ async fn start_haproxies(lab: &Lab, app: SocketAddr) -> Result<([Process; 2], Pa
          http-request set-header X-Mesh-Identity %[ssl_c_s_dn(cn)]\n  server app {app}",
         tls("orders")
     );
+    // From 3.3 on, HAProxy would take the server name from the `Host` header, and verify that.
     let caller =
-        format!("bind {address}\n  server orders {inbound} {} verifyhost orders", tls("web"));
+        format!("bind {address}\n  server orders {inbound} {} sni str(orders)", tls("web"));
     let processes = [start("web", caller)?, start("orders", called)?];
     listening(inbound).await?;
     listening(address).await?;

@@ -39,6 +39,10 @@ impl Origin {
         for (name, bytes) in FILES {
             fs::write(dir.join(name), vec![b'x'; bytes])?;
         }
+        fs::create_dir_all(dir.join("assets"))?;
+        for (name, bytes, _) in crate::driver::browser::FILES {
+            fs::write(dir.join("assets").join(name), vec![b'x'; bytes])?;
+        }
         for page in [SMALL_PAGE, LARGE_PAGE] {
             fs::write(dir.join(page.name), page.content())?;
         }
@@ -46,7 +50,7 @@ impl Origin {
         let server = format!(
             "server {{ listen {address}; default_type text/plain; root {}; sendfile on; \
              open_file_cache max=16 inactive=1h; \
-             location ~ [.]html$ {{ add_header Cache-Control max-age=86400; }} \
+             location ~ [.]html$|^/assets/ {{ add_header Cache-Control max-age=86400; }} \
              location = / {{ return 200 \
              \"The quick brown fox jumps over the lazy dog, and back again.\\n\"; }} }}",
             dir.display()

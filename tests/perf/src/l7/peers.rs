@@ -16,7 +16,7 @@ use super::certificate::Certificate;
 use super::origin::{self, Origin};
 use super::scenario::{HOST_RULE_COUNT, Listener, USER_FIELD, rule_host};
 use super::subject::{Running, Subject};
-use super::{PROXY_CPU, listening, program, script};
+use super::{PROXY_CPU, listening, program, script, whole_site};
 
 const SUITE: &str = "TLS_AES_256_GCM_SHA384";
 
@@ -55,6 +55,9 @@ pub(super) async fn haproxy(
         format!("HAProxy {} (OpenSSL {openssl})", version.split('-').next().unwrap_or(version));
     let subject = of_process("haproxy", version, listeners, process).await?;
     script::check(subject.address(Listener::Script), origin.load[0]).await.context("haproxy")?;
+    whole_site::check(lab, subject.address(Listener::Site), certificate)
+        .await
+        .context("haproxy")?;
     Ok(subject)
 }
 
@@ -76,7 +79,8 @@ fn haproxy_configuration(
         let bind = match listener {
             Listener::Tls => format!("{address} {tls} alpn http/1.1"),
             Listener::Http2 => format!("{address} {tls} alpn h2"),
-            Listener::Http3 | Listener::Http3Bulk => format!("quic4@{address} {tls} alpn h3"),
+            Listener::Site => format!("{address} {tls} alpn h2,http/1.1"),
+            _ if listener.is_http3() => format!("quic4@{address} {tls} alpn h3"),
             _ => address.to_string(),
         };
         let scheme = if listener.is_tls() { "https" } else { "http" };
@@ -92,6 +96,7 @@ fn haproxy_configuration(
             Listener::HostRules => {
                 writeln!(text, "  use_backend %[req.hdr(host),lower,map({},none)]", map.display())?;
             }
+            Listener::Site | Listener::SiteHttp3 => text.push_str(&whole_site::haproxy(dir)?),
             Listener::Cookie => text.push_str("  default_backend sticky\n"),
             Listener::ByHeader => text.push_str("  default_backend by-header\n"),
             Listener::BySource => text.push_str("  default_backend by-source\n"),
@@ -166,6 +171,7 @@ pub(super) async fn nginx(
     let version = format!("nginx {version} (OpenSSL {openssl})");
     let subject = of_process("nginx", version, listeners, process).await?;
     script::check(subject.address(Listener::Script), origin.load[0]).await.context("nginx")?;
+    whole_site::check(lab, subject.address(Listener::Site), certificate).await.context("nginx")?;
     Ok(subject)
 }
 
@@ -196,7 +202,7 @@ fn nginx_configuration(
         origin.address,
         origin.load[0]
     );
-    text.push_str(&script::nginx_http());
+    text.extend([script::nginx_http(), whole_site::nginx_http()]);
     let members: String = origin.load.iter().map(|address| format!("server {address}; ")).collect();
     writeln!(
         text,
@@ -220,12 +226,14 @@ fn nginx_configuration(
         listeners[&Listener::Static],
         origin.root.display()
     )?;
+    let access_log =
+        format!("access_log {} combined buffer=64k flush=1s;", dir.join("access.log").display());
     let others = [Listener::Static, Listener::Tcp, Listener::Udp];
     for (listener, address) in listeners.iter().filter(|(it, _)| !others.contains(it)) {
         let listen = match listener {
             Listener::Tls => format!("{address} ssl"),
-            Listener::Http2 => format!("{address} ssl http2"),
-            Listener::Http3 | Listener::Http3Bulk => format!("{address} quic; quic_gso on"),
+            Listener::Http2 | Listener::Site => format!("{address} ssl http2"),
+            _ if listener.is_http3() => format!("{address} quic; quic_gso on"),
             _ => address.to_string(),
         };
         let upstream = match listener {
@@ -237,12 +245,7 @@ fn nginx_configuration(
             _ => "origin",
         };
         let settings = match listener {
-            Listener::Logged => {
-                format!(
-                    "access_log {} combined buffer=64k flush=1s;",
-                    dir.join("access.log").display()
-                )
-            }
+            Listener::Logged => access_log.clone(),
             // With the default buffers, it takes three times the CPU time and writes to a temporary file.
             Listener::Bulk | Listener::Http3Bulk => "proxy_buffering off; proxy_buffer_size 256k; proxy_buffers 4 256k;".to_owned(),
             Listener::Cache => format!(
@@ -256,20 +259,33 @@ fn nginx_configuration(
             Listener::Script => script::NGINX.to_owned(),
             _ => String::new(),
         };
-        // Over HTTP/3, nginx has no `Host` header.
-        let host = if listener.is_http3() { "$host" } else { "$http_host" };
-        writeln!(
-            text,
-            "server {{ listen {listen}; {settings} location / {{ proxy_pass http://{upstream}; \
-             proxy_http_version 1.1; proxy_set_header Connection \"\"; \
-             proxy_set_header Host {host}; \
-             proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; \
-             proxy_set_header X-Forwarded-Proto $scheme; \
-             proxy_set_header X-Forwarded-Host {host}; \
-             proxy_set_header X-Forwarded-Port $server_port; }} }}",
-        )?;
+        let servers = match listener {
+            Listener::Site | Listener::SiteHttp3 => whole_site::nginx_servers(&access_log),
+            _ => vec![settings],
+        };
+        for settings in servers {
+            writeln!(
+                text,
+                "server {{ listen {listen}; {settings} {} }}",
+                nginx_location(*listener, upstream)
+            )?;
+        }
     }
     Ok(text)
+}
+
+fn nginx_location(listener: Listener, upstream: &str) -> String {
+    // Over HTTP/3, nginx has no `Host` header.
+    let host = if listener.is_http3() { "$host" } else { "$http_host" };
+    format!(
+        "location / {{ proxy_pass http://{upstream}; \
+         proxy_http_version 1.1; proxy_set_header Connection \"\"; \
+         proxy_set_header Host {host}; \
+         proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; \
+         proxy_set_header X-Forwarded-Proto $scheme; \
+         proxy_set_header X-Forwarded-Host {host}; \
+         proxy_set_header X-Forwarded-Port $server_port; }}"
+    )
 }
 
 pub(super) async fn of_process(

@@ -1,6 +1,9 @@
 //! The rows of the benchmark: what is asked for, how, and what must hold.
 
+use anyhow::{Context, Result};
+
 use super::content::{LARGE_PAGE, Page, SMALL_PAGE};
+use crate::driver::browser::Protocol;
 
 /// What a client speaks and which listener it uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +40,10 @@ pub(super) enum Listener {
     Gzip,
     /// HTTP/1.1; a Lua script reads three headers and sets one.
     Script,
+    /// A [whole site](super::whole_site) over HTTP/1.1 and HTTP/2.
+    Site,
+    /// The same over HTTP/3.
+    SiteHttp3,
     /// A stream of bytes.
     Tcp,
     /// Datagrams.
@@ -44,7 +51,7 @@ pub(super) enum Listener {
 }
 
 impl Listener {
-    pub(super) const ALL: [Self; 18] = [
+    pub(super) const ALL: [Self; 20] = [
         Self::Direct,
         Self::Plain,
         Self::Tls,
@@ -61,6 +68,8 @@ impl Listener {
         Self::Static,
         Self::Gzip,
         Self::Script,
+        Self::Site,
+        Self::SiteHttp3,
         Self::Tcp,
         Self::Udp,
     ];
@@ -84,22 +93,29 @@ impl Listener {
             Self::Static => "static",
             Self::Gzip => "gzip",
             Self::Script => "script",
+            Self::Site => "site",
+            Self::SiteHttp3 => "site-http3",
             Self::Tcp => "tcp",
             Self::Udp => "udp",
         }
     }
 
-    /// Whether it needs what released builds of Ballast lack: HTTP filters, or HTTP/3.
+    /// Whether it needs what released builds of Ballast lack: HTTP filters, sites or HTTP/3.
     pub(super) fn is_recent(self) -> bool {
-        matches!(self, Self::Cache | Self::Static | Self::Gzip | Self::Script) || self.is_http3()
+        matches!(self, Self::Cache | Self::Static | Self::Gzip | Self::Script | Self::Site)
+            || self.is_http3()
+    }
+
+    pub(super) fn has_sites(self) -> bool {
+        matches!(self, Self::Site | Self::SiteHttp3)
     }
 
     pub(super) fn is_http3(self) -> bool {
-        matches!(self, Self::Http3 | Self::Http3Bulk)
+        matches!(self, Self::Http3 | Self::Http3Bulk | Self::SiteHttp3)
     }
 
     pub(super) fn is_tls(self) -> bool {
-        matches!(self, Self::Tls | Self::Http2) || self.is_http3()
+        matches!(self, Self::Tls | Self::Http2 | Self::Site) || self.is_http3()
     }
 }
 
@@ -122,6 +138,8 @@ pub(super) const USER_FIELD: &str = "X-User";
 pub(super) enum Generator {
     /// Our own, as fast as answers come, which it gives itself.
     Requests { connections: usize, closes: bool },
+    /// Visits of 100 requests, as browsers make them.
+    Browser(Protocol),
     /// wrk over 64 connections, as fast as answers come.
     Wrk { path: &'static str },
     /// The same, with a check of every response.
@@ -231,15 +249,33 @@ const fn measured(
     Scenario { cost, ratio_limit: None, ..row(name, listener, generator) }
 }
 
+/// The smallest request on a kept connection.
+pub(super) const BARE: Scenario = Scenario {
+    ratio_limit: Some(0.9),
+    is_close_up: true,
+    ..plaintext("keep-alive", Listener::Direct, KEEP_ALIVE)
+};
+
+/// The row with this name.
+pub(super) fn named(name: &str) -> Result<&'static Scenario> {
+    SCENARIOS.iter().find(|it| it.name == name).with_context(|| format!("no row is called {name}"))
+}
+
 /// All rows.
-pub(super) const SCENARIOS: [Scenario; 24] = [
+pub(super) const SCENARIOS: [Scenario; 27] = [
+    encrypted("site-http1", Listener::Site, Generator::Browser(Protocol::Http1)),
+    encrypted("site-http2", Listener::Site, Generator::Browser(Protocol::Http2)),
+    encrypted("site-http3", Listener::SiteHttp3, Generator::Browser(Protocol::Http3)),
+    BARE,
+    encrypted("tls-keep-alive", Listener::Tls, Generator::Wrk { path: "/" }),
     Scenario {
         ratio_limit: Some(0.9),
-        is_close_up: true,
-        ..plaintext("keep-alive", Listener::Direct, KEEP_ALIVE)
+        ..plaintext(
+            "close",
+            Listener::Direct,
+            Generator::Requests { connections: 64, closes: true },
+        )
     },
-    encrypted("tls-keep-alive", Listener::Tls, Generator::Wrk { path: "/" }),
-    plaintext("close", Listener::Direct, Generator::Requests { connections: 64, closes: true }),
     plaintext("body-16k", Listener::Plain, Generator::Wrk { path: "/16k" }),
     row("body-1m", Listener::Bulk, Generator::Wrk { path: "/1m" }),
     encrypted("http2", Listener::Http2, Generator::H2load),
@@ -254,7 +290,7 @@ pub(super) const SCENARIOS: [Scenario; 24] = [
     filtered("cache-hit", Listener::Cache, SMALL_PAGE),
     filtered("static-file", Listener::Static, SMALL_PAGE),
     filtered("gzip", Listener::Gzip, LARGE_PAGE),
-    Scenario { ratio_limit: Some(0.8), ..row("script", Listener::Script, KEEP_ALIVE) },
+    Scenario { ratio_limit: Some(0.85), ..row("script", Listener::Script, KEEP_ALIVE) },
     plaintext("many", Listener::Direct, requests(1_000)),
     measured("learned", Listener::ByHeader, KEEP_ALIVE, Cost::Request),
     measured("learned-source", Listener::BySource, KEEP_ALIVE, Cost::Request),

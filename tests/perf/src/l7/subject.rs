@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ballast_model::NodeRole;
+use ballast_client::WriteOptions;
+use ballast_model::{NodeRole, PoolSpec};
 use ballast_test_support::{Cluster, Lab, NodeOptions, Process};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -17,7 +18,7 @@ use super::certificate::Certificate;
 use super::origin::Origin;
 use super::peers;
 use super::scenario::{HOST_RULE_COUNT, Listener, USER_FIELD, rule_host};
-use super::{PROXY_CPU, listening, script};
+use super::{PROXY_CPU, listening, script, whole_site};
 
 /// Longest time for a proxy to end that was asked to.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
@@ -50,6 +51,15 @@ impl Subject {
         matches!(self.running, Running::Cluster { .. })
     }
 
+    /// Applies a merge patch to the spec of a pool, and waits until it is live.
+    pub(super) async fn patch_pool(&self, name: &str, spec: &Value) -> Result<()> {
+        if let Running::Cluster { cluster } = &self.running {
+            let options = WriteOptions::new().wait_applied();
+            cluster.client().patch::<PoolSpec>(name, &json!({"spec": spec}), &options).await?;
+        }
+        Ok(())
+    }
+
     /// Stops it as a user does, and waits until it has ended; a peer is killed.
     pub(super) async fn stop(self) -> Result<()> {
         if let Running::Cluster { mut cluster } = self.running {
@@ -62,19 +72,18 @@ impl Subject {
     }
 }
 
-/// One node with so many workers on these CPUs, configured through its API. Without `has_recent`, the configuration also
-/// suits builds that have neither HTTP filters nor HTTP/3.
+/// One node with so many workers on these CPUs, configured through its API. It has only the `wanted` listeners.
 pub(super) async fn ballast(
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
     cpus: &'static [&'static str],
     workers: u16,
-    has_recent: bool,
+    wanted: &[Listener],
 ) -> Result<Subject> {
     let options =
         NodeOptions { wrapper: cpus.to_vec(), workers, ..NodeOptions::new(NodeRole::Traffic) };
-    node(options, lab, origin, certificate, has_recent).await
+    node(options, lab, origin, certificate, wanted).await
 }
 
 /// That build of `ballastd`, or this one, with one worker.
@@ -83,14 +92,14 @@ pub(super) async fn build(
     origin: &Origin,
     certificate: &Certificate,
     program: Option<&Path>,
-    has_recent: bool,
+    wanted: &[Listener],
 ) -> Result<Subject> {
     let options = NodeOptions {
         wrapper: PROXY_CPU.to_vec(),
         program: program.map(Path::to_owned),
         ..NodeOptions::new(NodeRole::Traffic)
     };
-    node(options, lab, origin, certificate, has_recent).await
+    node(options, lab, origin, certificate, wanted).await
 }
 
 async fn node(
@@ -98,16 +107,16 @@ async fn node(
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
-    has_recent: bool,
+    wanted: &[Listener],
 ) -> Result<Subject> {
     let name = "ballast";
     let access_log = lab.dir().join(format!("{name}-access.log")).display().to_string();
-    let allowed_directory = has_recent.then(|| origin.root.clone());
+    let allowed_directory = wanted.contains(&Listener::Static).then(|| origin.root.clone());
     let options = NodeOptions { access_log, allowed_directory, ..options };
     let cluster = Cluster::form(lab, &[(name, options)], |_| ()).await?;
     let node = &cluster.nodes[0];
     let mut listeners = peers::listeners(node.host())?;
-    listeners.retain(|listener, _| has_recent || !listener.is_recent());
+    listeners.retain(|listener, _| wanted.contains(listener));
     cluster.apply(&declaration(&listeners, origin, certificate)).await?;
     for address in peers::streams(&listeners) {
         listening(address).await?;
@@ -119,6 +128,9 @@ async fn node(
     };
     if let Some(address) = listeners.get(&Listener::Script) {
         script::check(*address, origin.load[0]).await?;
+    }
+    if let Some(address) = listeners.get(&Listener::Site) {
+        whole_site::check(lab, *address, certificate).await?;
     }
     let cluster_version = cluster.client().node_status().await?.version;
     let running = Running::Cluster { cluster: Box::new(cluster) };
@@ -162,7 +174,7 @@ fn declaration(
             if protocol.starts_with("http") {
                 // The peers name requests to nobody.
                 spec["http"] = json!({
-                    "access_log": *listener == Listener::Logged,
+                    "access_log": *listener == Listener::Logged || listener.has_sites(),
                     "request_id": {"enabled": false},
                 });
             }
@@ -194,7 +206,7 @@ fn declaration(
                     spec["http"]["filters"] = json!({"lua": {"scripts": ["route"]}});
                 }
                 // The peers send no `Alt-Svc`.
-                Listener::Http3 | Listener::Http3Bulk => {
+                _ if listener.is_http3() => {
                     spec["http"]["http3"] = true.into();
                     spec["http"]["quic"] = json!({"alt_svc_max_age_s": 0});
                 }
@@ -214,11 +226,17 @@ fn declaration(
             {"name": "sticky", "spec": pool(&members)},
             {"name": "datagrams", "spec": {"members": [member("echo", origin.datagrams.address)]}},
         ],
-        "policies": [{"name": "hosts", "spec": {"rules": rules}}],
         "virtual_servers": servers,
     });
     if listeners.contains_key(&Listener::Script) {
         declaration["scripts"] = json!([{"name": "route", "spec": {"source": script::BALLAST}}]);
+    }
+    if listeners.contains_key(&Listener::HostRules) {
+        declaration["policies"] = json!([{"name": "hosts", "spec": {"rules": rules}}]);
+    }
+    let hosts: Vec<_> = listeners.keys().filter(|it| it.has_sites()).map(|it| it.name()).collect();
+    if !hosts.is_empty() {
+        declaration["sites"] = whole_site::ballast(&hosts);
     }
     declaration
 }
@@ -241,6 +259,7 @@ async fn given_cookie(address: SocketAddr, members: &[SocketAddr]) -> Result<Str
     stream.write_all(request.as_bytes()).await?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await?;
+    answering.shutdown().await;
     let line = answer.lines().find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("set-cookie").then_some(value)
@@ -256,7 +275,7 @@ pub(super) async fn all(
     certificate: &Certificate,
 ) -> Result<Vec<Subject>> {
     Ok(vec![
-        ballast(lab, origin, certificate, PROXY_CPU, 1, true).await?,
+        ballast(lab, origin, certificate, PROXY_CPU, 1, &Listener::ALL).await?,
         peers::haproxy(lab, origin, certificate, "").await?,
         peers::nginx(lab, origin, certificate).await?,
     ])

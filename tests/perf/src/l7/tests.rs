@@ -46,7 +46,7 @@ async fn a_response_that_is_not_a_hit_or_not_compressed_counts_as_failed() -> Re
     let origin = Origin::start(&lab).await?;
     let page = content::LARGE_PAGE;
     let url = format!("http://{}/{}", origin.address, page.name);
-    for listener in [scenario::Listener::Cache, scenario::Listener::Gzip] {
+    for listener in [Listener::Cache, Listener::Gzip] {
         let outcome = wrk::checked(&lab, &url, None, &page.check(listener), 2).await?;
         assert!(outcome.requests > 0 && outcome.failures >= outcome.requests, "{outcome:?}");
     }

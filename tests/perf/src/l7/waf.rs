@@ -18,7 +18,7 @@ use crate::report::{Bar, Report};
 
 const ADDED: &str = "added_cpu_us";
 const FORM: &str = "application/x-www-form-urlencoded";
-const PEER_LIMIT: f64 = 0.1;
+const PEER_LIMIT: f64 = 0.05;
 const GROWTH_LIMIT: f64 = 12.0;
 /// So many different bodies are sent in turn, so that the automata do not just replay one input.
 const VARIANT_COUNT: usize = 32;

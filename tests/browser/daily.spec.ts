@@ -248,7 +248,11 @@ test("10% of clients go to a canary in at most 5 clicks, and its route can be tu
   await button("Add route…").click();
   await dialog().getByPlaceholder("/api").fill("/v2");
   await dialog().getByLabel("Pool", { exact: true }).fill("shop-next");
+  // axe reports whichever button is scrolled halfway behind the dialog's footer. Show the whole dialog instead.
+  const viewport = page.viewportSize()!;
+  await page.setViewportSize({ ...viewport, height: 2 * viewport.height });
   await look("site-route");
+  await page.setViewportSize(viewport);
   await button("Save").click();
   await expect(page.getByRole("region", { name: "Routes" }).getByRole("rowheader")).toHaveText([/^route/, /^canary/]);
   expect((await send("/v2")).body).toBe("next");

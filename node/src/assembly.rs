@@ -101,6 +101,7 @@ pub(crate) fn block_on_node(
     let ended = runtime.block_on(async {
         let mut signals = Signals::listen()?;
         let mut node = Node::start(options).await?;
+        ballastd_process::startup_pages::release();
         manager::ready("serving");
         on_ready();
         let ended = node.until_stopped(&mut signals).await;

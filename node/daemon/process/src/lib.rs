@@ -1,8 +1,9 @@
 //! What the node and the sidecar both need as processes: logging, signals and resource limits.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod access_log;
 pub mod logging;
 pub mod machine;
 pub mod signals;
+pub mod startup_pages;

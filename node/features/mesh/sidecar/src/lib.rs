@@ -76,6 +76,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         traffic: Mutex::default(),
     };
     let proxy = Proxy::start(&sidecar)?;
+    ballastd_process::startup_pages::release();
     let phase = watch::Sender::new(Phase::Serving);
     // Cancel-safe: the data plane is shut down below, whichever ends first.
     let result = tokio::select! {

@@ -22,6 +22,9 @@ use crate::worker::Shared;
 /// Most connections of a node that exceed a source limit and wait for their 429 response.
 const EXCESS_MAX_COUNT: usize = 256;
 
+/// How many other workers are considered for a new connection. Reading each one's count is usually a cache miss.
+const CANDIDATE_COUNT: usize = 3;
+
 /// An admitted connection that has not reached its handler yet; it may still change workers.
 pub(crate) struct Arrival {
     /// No reactor knows it yet.
@@ -119,14 +122,16 @@ impl Loads {
 
     /// The worker that a connection accepted by `own` goes to. The kernel spreads connections over
     /// listeners by a hash: of eight, one of two workers gets six or more every third time. Where
-    /// another worker has clearly fewer, it gets it.
-    pub(crate) fn choose(&self, own: usize) -> usize {
+    /// another worker has clearly fewer, it gets it. `turn` counts the calls of `own`, so that the candidates rotate.
+    pub(crate) fn choose(&self, own: usize, turn: u16) -> usize {
         if self.0.len() < 2 {
             return own;
         }
         let count =
             |worker: usize| self.0.get(worker).map_or(u32::MAX, |load| load.0.load(Relaxed));
-        let others = (0..self.0.len()).filter(|worker| *worker != own);
+        let (other_count, first) = (self.0.len() - 1, usize::from(turn) * CANDIDATE_COUNT);
+        let others = (first..first + CANDIDATE_COUNT.min(other_count))
+            .map(|place| (own + 1 + place % other_count) % self.0.len());
         let Some(least) = others.min_by_key(|worker| count(*worker)) else { return own };
         let is_clear = count(own) > count(least).saturating_add(count(least) / 8);
         if is_clear { least } else { own }

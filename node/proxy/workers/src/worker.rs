@@ -236,6 +236,8 @@ struct Worker {
     peers: Vec<mpsc::WeakSender<Command>>,
     /// Clients that are being told that they are turned away.
     refusal_count: Rc<Cell<u32>>,
+    /// The connections that this worker has accepted. It wraps around.
+    accept_count: Cell<u16>,
     /// Stops the accept loops of each address, one for each socket; gone once the loop has ended.
     listeners: RefCell<HashMap<Listener, Vec<Rc<AcceptStop>>>>,
     /// Listeners that are closed, and go once no session or handshake is left.
@@ -252,6 +254,7 @@ impl Worker {
             shared: options.shared,
             peers,
             refusal_count: Rc::default(),
+            accept_count: Cell::new(0),
             listeners: RefCell::default(),
             closing: RefCell::default(),
         }
@@ -373,7 +376,8 @@ impl Worker {
         let current = slot.current().load();
         let Some(server) = &*current else { return };
         let own = self.context.index;
-        let worker = self.shared.loads.choose(own);
+        self.accept_count.update(|count| count.wrapping_add(1));
+        let worker = self.shared.loads.choose(own, self.accept_count.get());
         match self.shared.admit(&Accepted { slot, server, peer }, worker) {
             Ok((admission, open)) => {
                 let server = Arc::clone(server);

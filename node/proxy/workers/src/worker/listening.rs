@@ -173,16 +173,19 @@ impl Worker {
         binding: &Binding,
         stop: &AcceptStop,
     ) {
-        loop {
-            // Cancel-safe: a connection is either returned or still in the queue.
-            let accepted = tokio::select! {
-                biased;
-                () = stop.wake.notified() => break,
-                accepted = listener.async_io(Interest::READABLE, listener::accept) => accepted,
-            };
-            if !self.accepted(address, accepted, binding) {
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+        let accepting = async {
+            loop {
+                let accepted = listener.async_io(Interest::READABLE, listener::accept).await;
+                if !self.accepted(address, accepted, binding) {
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
             }
+        };
+        // Cancel-safe: a connection is either served or still in the queue.
+        tokio::select! {
+            biased;
+            () = stop.wake.notified() => {}
+            () = accepting => {}
         }
         if !stop.is_handed_over.get() {
             self.empty_queue(address, listener.get_ref(), binding);

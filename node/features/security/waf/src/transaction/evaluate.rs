@@ -1,7 +1,7 @@
 //! Runs the rules of a phase: selects each rule's values, transforms them and tests them.
 
 use super::{State, Stored};
-use crate::alphabet::Traits;
+use crate::alphabet::{Traits, UPPERCASE};
 use crate::operator::Operator;
 use crate::pattern::Caches;
 use crate::rule::{Link, Rule};
@@ -101,8 +101,10 @@ impl<'a> Evaluator<'a> {
         let (lengths, mut count) = (link.operator.lengths(), 0);
         let is_all = matches!(target.selector, Selector::All);
         let can_skip = !link.is_negated && !target.is_count;
+        // Converting to lowercase changes neither the alphabet nor the length.
+        let triggers = link.triggers & !UPPERCASE;
         let may_match = |(traits, length): (Traits, usize)| {
-            !can_skip || traits & link.triggers != 0 || lengths.admits(traits, length)
+            !can_skip || traits & triggers != 0 || lengths.admits(traits, length)
         };
         for &source in sources {
             if !self.state.values.list_summary(source, is_name).is_some_and(may_match) {

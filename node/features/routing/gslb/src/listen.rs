@@ -25,7 +25,7 @@ use crate::rate_limit::{RateLimiter, Verdict};
 use crate::respond::Query;
 use crate::select::mix;
 
-const BATCH_COUNT: usize = 32;
+const BATCH_COUNT: usize = 64;
 /// Longer queries are malformed for our purposes.
 const QUERY_MAX_BYTES: usize = 1_500;
 const RECEIVE_BUFFER_BYTES: usize = 4 * 1024 * 1024;

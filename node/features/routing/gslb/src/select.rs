@@ -132,8 +132,9 @@ impl<'a> Selection<'a> {
     /// The healthy targets, best first, with their shares.
     fn candidates(&self) -> Candidates {
         let usable = self.health.iter().enumerate().filter(|(_, health)| health.state.is_healthy());
-        let mut candidates: Candidates =
-            usable.map(|(at, health)| self.candidate(at, health)).collect();
+        // `collect` would copy the whole inline array.
+        let mut candidates = Candidates::new();
+        usable.for_each(|(at, health)| candidates.push(self.candidate(at, health)));
         // Overload is no reason to use a drained site, or one with weight 0.
         if candidates.iter().any(|it| it.rank.0 != Tier::Drained) {
             candidates.retain(|it| it.rank.0 != Tier::Drained);

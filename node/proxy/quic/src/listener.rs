@@ -17,7 +17,8 @@ use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::VirtualServer;
 use ballast_workers::{Admitted, ConnectionTask, DatagramListener, Refused};
 use quinn_proto::{
-    ConnectionError, ConnectionId, Incoming, ServerConfig, Transmit, TransportConfig, VarInt,
+    ConnectionError, ConnectionId, Incoming, MtuDiscoveryConfig, ServerConfig, Transmit,
+    TransportConfig, VarInt,
 };
 
 use crate::connection::{Connection, SEND_WINDOW_MIN_BYTES};
@@ -189,7 +190,7 @@ impl Listener {
             records_fingerprint: server.guard.is_watching(),
         };
         let mut config = ServerConfig::new(Arc::new(crypto), Arc::new(endpoint.ids.clone()));
-        config.transport_config(Arc::new(transport(&server.http)));
+        config.transport_config(Arc::new(transport(&server.http, local.is_ipv4())));
         let (now, config) = (Instant::now(), Some(Arc::new(config)));
         let accepted = endpoint.quinn.borrow_mut().accept(incoming, now, buffer, config);
         let (connection, response) = match accepted {
@@ -238,11 +239,15 @@ fn needs_retry(server: &VirtualServer, unvalidated_count: u32) -> bool {
             >= UNVALIDATED_MAX_COUNT.min(server.connection_limit / UNVALIDATED_SHARE)
 }
 
-fn transport(http: &HttpSettings) -> TransportConfig {
+fn transport(http: &HttpSettings, is_ipv4: bool) -> TransportConfig {
     let idle_ms =
         http.keep_alive_timeout_ms.clamp(*IDLE_MS.start(), *IDLE_MS.end()) + IDLE_MARGIN_MS;
+    // The largest UDP payload in an Ethernet frame. Smaller paths are found by probing.
+    let mut discovery = MtuDiscoveryConfig::default();
+    discovery.upper_bound(if is_ipv4 { 1_472 } else { 1_452 });
     let mut config = TransportConfig::default();
     config
+        .mtu_discovery_config(Some(discovery))
         .max_concurrent_bidi_streams(http.http2_limits.stream_max_count.into())
         .max_concurrent_uni_streams(UNIDIRECTIONAL_MAX_COUNT.into())
         .max_idle_timeout(Some(VarInt::from_u32(idle_ms as u32).into()))

@@ -3,7 +3,7 @@
 //! Invariant: Lua code runs only through [`Vm::resume`], within a budget.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
@@ -46,7 +46,7 @@ type Loaded = (Weak<Script>, Rc<Vm>);
 
 thread_local! {
     /// By the script's address, which the weak reference keeps from being reused.
-    static LOADED: RefCell<HashMap<*const Script, Loaded>> = RefCell::default();
+    static LOADED: RefCell<BTreeMap<*const Script, Loaded>> = RefCell::default();
 }
 
 pub(crate) struct Vm {

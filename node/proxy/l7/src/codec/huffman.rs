@@ -82,14 +82,25 @@ pub(crate) fn decode(mut bytes: &[u8], mut see: impl FnMut(u8)) -> Result<(), Un
     let (mut window, mut window_bits) = (0_u64, 0_u32);
     loop {
         if window_bits < 32 && !bytes.is_empty() {
-            let (next, rest) = bytes.split_at(bytes.len().min(4));
-            let word = match next.try_into() {
-                Ok(word) => u32::from_be_bytes(word),
-                Err(_) => next.iter().fold(0, |word, byte| word << 8 | u32::from(*byte)),
-            };
-            window_bits += 8 * next.len() as u32;
-            window |= u64::from(word) << (64 - window_bits);
-            bytes = rest;
+            let count = bytes.len().min((63 - window_bits as usize) / 8);
+            let word = bytes
+                .first_chunk()
+                .copied()
+                .unwrap_or_else(|| std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0)));
+            // Bits beyond `count` bytes are set again, to the same values, by the next refill.
+            window |= u64::from_be_bytes(word) >> window_bits;
+            window_bits += 8 * count as u32;
+            bytes = &bytes[count..];
+        }
+        while window_bits >= SHORT_BITS
+            && let (symbol, bits @ 1..) = CODE.short[(window >> (64 - SHORT_BITS)) as usize]
+        {
+            see(symbol);
+            window <<= bits;
+            window_bits -= u32::from(bits);
+        }
+        if window_bits < 32 && !bytes.is_empty() {
+            continue;
         }
         let (symbol, bits) = CODE.short[(window >> (64 - SHORT_BITS)) as usize];
         let (symbol, bits) = match bits {

@@ -106,13 +106,14 @@ pub(crate) fn build_request(
         |field: &Field| !(request.connection.nominates && is_nominated(received, field));
     let drops = |name: &[u8]| forwarding.drops(name);
     let (marks, mut has_marks) = (passage.field(drops), false);
+    let may_drop = routing.is_some_and(|it| it.request.is_any() || it.seen.is_some());
     out.extend_from(received, |field| match field.name {
         FieldName::Via | FieldName::CdnLoop => {
             has_marks = true;
             // The values of the field that Ballast adds to are merged into it.
             marks != Some(field.name) && !drops(field.name_of(raw))
         }
-        _ if routing.is_some() && drops(field.name_of(raw)) => false,
+        _ if may_drop && drops(field.name_of(raw)) => false,
         FieldName::Other => {
             let name = field.name_of(raw);
             if is_client_identity(name) {

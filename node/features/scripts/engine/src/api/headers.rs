@@ -81,7 +81,8 @@ pub(super) fn describe(name: &LuaString, value: &LuaString) -> String {
 }
 
 fn values<'a>(headers: &'a Headers, name: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-    headers.iter().filter(move |(other, _)| other.eq_ignore_ascii_case(name)).map(|it| it.1)
+    // No header has an empty name, or one that is not ASCII.
+    headers.get_all(str::from_utf8(name).unwrap_or_default())
 }
 
 /// The values of the headers called `name` as one string (RFC 9110 §5.3).

@@ -115,7 +115,10 @@ pub(super) fn of_response_name(name: &[u8]) -> Range<usize> {
         22..=27 => &[61..62, 85..86, 56..59, 35..36],
         _ => &[],
     };
-    let is_it =
-        |range: &&Range<usize>| name.eq_ignore_ascii_case(ENTRIES[range.start].0.as_bytes());
+    // Setting this bit lowers a letter, and turns no other character of a token into a letter or a hyphen.
+    let is_it = |range: &&Range<usize>| {
+        let known = ENTRIES[range.start].0.as_bytes();
+        known.len() == name.len() && known.iter().zip(name).all(|(a, b)| *a == b | 0x20)
+    };
     candidates.iter().find(is_it).cloned().unwrap_or_default()
 }

@@ -101,7 +101,8 @@ pub(crate) fn block_on_node(
     let ended = runtime.block_on(async {
         let mut signals = Signals::listen()?;
         let mut node = Node::start(options).await?;
-        ballastd_process::startup_pages::release();
+        let mut upkeep = tokio::task::JoinSet::new();
+        upkeep.spawn(ballastd_process::memory::release_unused());
         manager::ready("serving");
         on_ready();
         let ended = node.until_stopped(&mut signals).await;

@@ -18,11 +18,12 @@ mod view;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ballastd_process::memory::Allocator;
 use clap::{CommandFactory, Parser, Subcommand};
 
 /// Connections and requests come and go by the ten thousand a second on each worker.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 /// Run and manage a Ballast node.
 #[derive(Debug, Parser)]

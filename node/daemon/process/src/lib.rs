@@ -5,5 +5,5 @@
 pub mod access_log;
 pub mod logging;
 pub mod machine;
+pub mod memory;
 pub mod signals;
-pub mod startup_pages;

@@ -76,7 +76,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         traffic: Mutex::default(),
     };
     let proxy = Proxy::start(&sidecar)?;
-    ballastd_process::startup_pages::release();
+    let mut upkeep = tokio::task::JoinSet::new();
+    upkeep.spawn(ballastd_process::memory::release_unused());
     let phase = watch::Sender::new(Phase::Serving);
     // Cancel-safe: the data plane is shut down below, whichever ends first.
     let result = tokio::select! {

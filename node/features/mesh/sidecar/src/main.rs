@@ -5,10 +5,11 @@
 use std::process::ExitCode;
 
 use ballast_sidecar::command::{self, Arguments, DrainArguments};
+use ballastd_process::memory::Allocator;
 use clap::{Parser, Subcommand};
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 /// Connect an application to a Ballast service mesh.
 #[derive(Debug, Parser)]

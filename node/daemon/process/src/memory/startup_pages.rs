@@ -4,7 +4,6 @@
 //! the page cache, and locked again.
 //!
 //! Invariant: only pages that are identical to the file are released.
-#![expect(unsafe_code, reason = "madvise has no safe wrapper")]
 
 use std::ops::Range;
 use std::{env, fs, io, ptr};
@@ -12,7 +11,7 @@ use std::{env, fs, io, ptr};
 use rustix::mm::{Advice, madvise};
 
 /// Call this once, when startup is complete.
-pub fn release() {
+pub(super) fn release() {
     // Before Linux 5.18, locked pages cannot be released.
     if let Err(error) = try_release() {
         tracing::debug!(%error, "cannot release the memory that startup used");
@@ -54,6 +53,7 @@ mod tests {
     use std::hint::black_box;
 
     use super::*;
+    use crate::memory::tests::resident_kib;
 
     #[test]
     fn changed_writable_and_foreign_mappings_stay() {
@@ -70,11 +70,6 @@ mod tests {
     fn released_pages_are_not_resident_and_keep_their_contents() {
         static TABLE: [u8; 16 << 20] = [7; 16 << 20];
         let is_intact = || black_box(&TABLE).iter().step_by(4096).all(|byte| *byte == 7);
-        let resident_kib = || {
-            let text = fs::read_to_string("/proc/self/smaps_rollup").unwrap();
-            let mut words = text.split_whitespace().skip_while(|it| *it != "Rss:");
-            words.nth(1).unwrap().parse::<usize>().unwrap()
-        };
         assert!(is_intact());
         let before = resident_kib();
         try_release().unwrap();

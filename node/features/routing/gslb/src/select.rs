@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use ballast_geoip::Geoip;
 use ballast_model::gslb::{ChoiceReason, DnsExplanation, ExplainedTarget, TargetState};
-use ballast_model::limits::{DNS_ADDRESS_MAX_COUNT, GLOBAL_TARGET_MAX_COUNT};
+use ballast_model::limits::DNS_ADDRESS_MAX_COUNT;
 use ballast_model::{GlobalMethod, Location};
 use smallvec::SmallVec;
 
@@ -46,7 +46,8 @@ enum Tier {
     Drained,
 }
 
-type Candidates = SmallVec<[Candidate; GLOBAL_TARGET_MAX_COUNT]>;
+/// Most names have few targets, and a larger inline array would be copied for every query.
+type Candidates = SmallVec<[Candidate; 4]>;
 
 /// The selection for one client.
 struct Selection<'a> {
@@ -132,9 +133,8 @@ impl<'a> Selection<'a> {
     /// The healthy targets, best first, with their shares.
     fn candidates(&self) -> Candidates {
         let usable = self.health.iter().enumerate().filter(|(_, health)| health.state.is_healthy());
-        // `collect` would copy the whole inline array.
-        let mut candidates = Candidates::new();
-        usable.for_each(|(at, health)| candidates.push(self.candidate(at, health)));
+        let mut candidates: Candidates =
+            usable.map(|(at, health)| self.candidate(at, health)).collect();
         // Overload is no reason to use a drained site, or one with weight 0.
         if candidates.iter().any(|it| it.rank.0 != Tier::Drained) {
             candidates.retain(|it| it.rank.0 != Tier::Drained);

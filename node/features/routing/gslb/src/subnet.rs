@@ -14,13 +14,14 @@ static UNROUTABLE: LazyLock<Vec<Cidr>> = LazyLock::new(|| {
         192.168.0.0/16 198.18.0.0/15 224.0.0.0/3 ::/3 fc00::/6";
     list.split(' ').filter_map(|it| it.parse().ok()).collect()
 });
+static UNROUTABLE_REGION: LazyLock<CompiledRegion> =
+    LazyLock::new(|| CompiledRegion::new(&RegionSpec::new(UNROUTABLE.clone()), 0));
 
 impl GlobalName {
     /// Whether the resolver's own address takes the place of this client subnet.
     pub(crate) fn ignores_subnet(&self, address: IpAddr) -> bool {
         let mut regions = self.targets.iter().flat_map(|it| &it.regions);
-        UNROUTABLE.iter().any(|it| it.contains(address))
-            && !regions.any(|it| it.unroutable.contains(address))
+        UNROUTABLE_REGION.contains(address) && !regions.any(|it| it.unroutable.contains(address))
     }
 }
 

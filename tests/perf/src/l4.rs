@@ -87,11 +87,13 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
             report.add_row(compare_with_peers(&testbed, name, closes, rounds).await.context(name)?);
         }
     }
-    if wants("flood") {
-        report.add_row(flood(&testbed, rounds).await.context("flood")?);
-    }
     if wants("bans") {
         report.add_row(bans(&testbed, rounds).await.context("bans")?);
+    }
+    if wants("flood") {
+        // The other rows leave the client's ports in TIME-WAIT on the member, which delays new connections from them.
+        drop(testbed);
+        report.add_row(flood(&Testbed::start().await?, rounds).await.context("flood")?);
     }
     ensure!(!report.rows.is_empty(), "no row has such a name");
     if let Some(path) = &options.document {

@@ -94,10 +94,10 @@ async fn connect_through(address: SocketAddr) -> Result<TcpStream> {
     Ok(client)
 }
 
-/// The resident set size of a process.
+/// The resident memory of a process, without pages of its executable, which it releases after startup.
 fn resident_kib(pid: u32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
     let number = line.and_then(|line| line.split_whitespace().next());
     Ok(number.context("the process has memory")?.parse()?)
 }

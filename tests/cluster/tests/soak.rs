@@ -144,7 +144,7 @@ impl Usage {
             Ok(text.context("the kernel tells it")?.parse()?)
         };
         let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64;
-        Ok(Self { rss_kib: number("VmRSS")?, descriptors, threads: number("Threads")? })
+        Ok(Self { rss_kib: number("RssAnon")?, descriptors, threads: number("Threads")? })
     }
 
     /// The median of each.

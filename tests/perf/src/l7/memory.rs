@@ -32,12 +32,12 @@ pub(super) async fn row(station: &Station) -> Result<Report> {
             let mut opened = Vec::new();
             let mut growth_bytes = 0;
             for _ in 0..STEP_COUNT {
-                let before = Usage::of(subject.pid)?.rss_bytes;
+                let before = Usage::of(subject.pid)?.anonymous_bytes;
                 let idle =
                     drive::idle(&station.load.lab, address, certificate, CONNECTION_COUNT).await?;
                 ensure!(idle.count == CONNECTION_COUNT as u64, "only {} were opened", idle.count);
                 opened.push(idle);
-                let after = Usage::of(subject.pid)?.rss_bytes;
+                let after = Usage::of(subject.pid)?.anonymous_bytes;
                 growth_bytes = growth_bytes.max(after.saturating_sub(before));
             }
             ensure!(growth_bytes > 0, "connections can't cost {} nothing", subject.name);

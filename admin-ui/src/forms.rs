@@ -193,7 +193,16 @@ impl Field {
 
     /// Whether the input must be masked.
     pub(crate) fn is_secret(&self) -> bool {
-        matches!(self.name.as_str(), "hmac_key" | "password" | "routing_key" | "secret" | "secrets")
+        matches!(
+            self.name.as_str(),
+            "hmac_key"
+                | "passphrase"
+                | "password"
+                | "routing_key"
+                | "secret"
+                | "secret_access_key"
+                | "secrets"
+        )
     }
 }
 

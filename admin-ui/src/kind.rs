@@ -125,6 +125,12 @@ fn describe(kind: Kind) -> (&'static str, &'static str, &'static str, Symbol) {
             ),
             Symbol::Mesh,
         ),
+        Kind::BackupSchedule => (
+            "backup schedule",
+            tr!("Backup schedules"),
+            tr!("A backup schedule stores encrypted backups in a directory or an S3 bucket."),
+            Symbol::Path("M2 3h12v3H2ZM3 6v7h10V6M6.5 9h3"),
+        ),
         Kind::Notifier => (
             "notifier",
             tr!("Notifiers"),

@@ -34,6 +34,7 @@ mod measured;
 mod mesh;
 mod navigation;
 mod packets;
+mod pair;
 mod palette;
 mod past;
 mod pasted;

@@ -104,6 +104,7 @@ pub(crate) fn sections(may: impl Fn(Role) -> bool) -> Vec<Vec<Destination>> {
         ],
         vec![
             D::new("/settings", tr!("Settings"), Symbol::Settings, "backup").needs(Role::Admin),
+            D::of(Kind::BackupSchedule, "backup#scheduled-backups").needs(Role::Admin).optional(),
             D::of(Kind::User, "users").needs(Role::Admin),
             D::of(Kind::Token, "users").needs(Role::Admin),
             D::of(Kind::Team, "sites#teams").needs(Role::Admin).optional(),
@@ -121,6 +122,7 @@ pub(crate) fn manual_for(path: &str) -> &'static str {
     match path {
         "/account" => "users",
         "/import" => "migration",
+        "/ha/pair" => "high-availability#set-up-a-pair",
         "/new-site" => "tutorial",
         _ => pages.find(|page| page.contains(path)).map_or("console", |page| page.manual),
     }

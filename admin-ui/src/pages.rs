@@ -50,7 +50,7 @@ pub(crate) use accounts::{Tokens, User, Users};
 pub(crate) use audit::Audit;
 pub(crate) use changes::{Change, Changes, PendingNotices};
 pub(crate) use global::GlobalDns;
-pub(crate) use ha::{GroupLines, HighAvailability, grave_concern};
+pub(crate) use ha::{GroupLines, HighAvailability, Pair, grave_concern, pair_invitation};
 pub(crate) use import::{Import, ImportLink};
 pub(crate) use map::Map;
 pub(crate) use mesh::Mesh;

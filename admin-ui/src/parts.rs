@@ -15,8 +15,8 @@ use crate::i18n::{self, tr};
 use crate::live::Live;
 use crate::pages::{
     Account, Audit, Change, Changes, Enrol, GlobalDns, HighAvailability, Import, Map, Mesh,
-    Metrics, NewSite, Nodes, Object, Objects, OfflineDomains, PaletteSearch, PaletteState, Pool,
-    Pools, Requests, Security, Servers, Settings, Sites, Tokens, User, Users, VirtualServer,
+    Metrics, NewSite, Nodes, Object, Objects, OfflineDomains, Pair, PaletteSearch, PaletteState,
+    Pool, Pools, Requests, Security, Servers, Settings, Sites, Tokens, User, Users, VirtualServer,
     VirtualServers,
 };
 
@@ -44,6 +44,7 @@ pub(crate) enum ClusterPage {
     Map,
     Nodes,
     Metrics,
+    Pair,
     Security,
     Settings,
     Tokens,
@@ -90,6 +91,7 @@ fn cluster(page: ClusterPage) -> ChunkView {
         ClusterPage::Map => view! { <Map /> }.into_any(),
         ClusterPage::Nodes => view! { <Nodes /> }.into_any(),
         ClusterPage::Metrics => view! { <Metrics /> }.into_any(),
+        ClusterPage::Pair => view! { <Pair /> }.into_any(),
         ClusterPage::Security => view! { <Security /> }.into_any(),
         ClusterPage::Settings => view! { <Settings /> }.into_any(),
         ClusterPage::Tokens => view! { <Tokens /> }.into_any(),

@@ -84,6 +84,7 @@ fn page_at(path: &str) -> AnyView {
         ["changes", _] => LazyView::Cluster(ClusterPage::Change),
         ["global-dns"] => LazyView::Cluster(ClusterPage::GlobalDns),
         ["ha"] => LazyView::Cluster(ClusterPage::HighAvailability),
+        ["ha", "pair"] => LazyView::Cluster(ClusterPage::Pair),
         ["import"] => LazyView::Import,
         ["map"] => LazyView::Cluster(ClusterPage::Map),
         ["measurements"] => LazyView::Cluster(ClusterPage::Metrics),

@@ -5,6 +5,7 @@ action_groups:
   all:
     - acme_account
     - backup
+    - backup_schedule
     - ban
     - bgp_peer
     - cache_purge

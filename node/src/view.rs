@@ -234,6 +234,7 @@ impl NodeView for View {
             bgp: None,
             defenses: Vec::new(),
             gslb: None,
+            backup_schedules: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

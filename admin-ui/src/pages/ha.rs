@@ -6,6 +6,7 @@ mod bgp;
 mod groups;
 mod move_group;
 mod nodes;
+mod pair;
 mod preview;
 mod timeline;
 mod what_if;
@@ -29,6 +30,7 @@ use timeline::TimelineCard;
 use what_if::WhatIfCard;
 
 pub(crate) use groups::GroupLines;
+pub(crate) use pair::{Pair, pair_invitation};
 pub(super) use preview::{Answer, PreviewPane};
 
 /// Whether a group has no owner, or more than one.
@@ -157,6 +159,7 @@ fn Loaded(desk: Desk) -> impl IntoView {
         .into_any()
     };
     view! {
+        {pair_invitation(true)}
         {groups}
         <Show when=move || has_bgp.get()>
             <bgp::BgpCard />

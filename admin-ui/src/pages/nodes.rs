@@ -121,6 +121,19 @@ pub(crate) fn Nodes() -> impl IntoView {
     }
 }
 
+/// The dialog for adding a node on another page, with a button for it while `is_offered`.
+pub(super) fn add_node(is_offered: Signal<bool>) -> AnyView {
+    let desk = Desk::new();
+    let press = move || desk.joining.set(Some(JoinKind::New));
+    view! {
+        <Show when=move || is_offered.get()>
+            <div><Button look=Look::Primary symbol=Symbol::Add text=tr!("Add node") press /></div>
+        </Show>
+        <JoinDialog desk />
+    }
+    .into_any()
+}
+
 /// What has begun and not ended.
 #[component]
 fn Steps(desk: Desk) -> impl IntoView {

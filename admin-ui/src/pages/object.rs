@@ -1,5 +1,6 @@
 //! The generic page of a resource: its settings, its references in both directions, and snippets for other tools.
 
+mod backup_schedule;
 mod controlled;
 mod entries;
 mod notifier;
@@ -92,6 +93,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         _ => view! { <Loading /> }.into_any(),
     };
     let entries = match kind {
+        Kind::BackupSchedule => Some(backup_schedule::card(&name)),
         Kind::CredentialSet => Some(entries::credentials(document_in(read))),
         Kind::Mesh => Some(mesh_link("")),
         Kind::MeshService => Some(mesh_link(&name)),
@@ -106,7 +108,8 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     let own = (kind == Kind::Certificate).then(|| certificate_of(&name, read));
     let problems = matches!(
         kind,
-        Kind::BgpPeer
+        Kind::BackupSchedule
+            | Kind::BgpPeer
             | Kind::DnsZone
             | Kind::GlobalName
             | Kind::GlobalSite

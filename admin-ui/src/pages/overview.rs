@@ -53,6 +53,7 @@ fn Loaded() -> impl IntoView {
     view! {
         {verdict::draw(past)}
         {super::incident::list(None)}
+        {super::pair_invitation(false)}
         {tiles::draw(past)}
         {last_hour(frame)}
         <GroupLines />

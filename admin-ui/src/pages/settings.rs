@@ -25,20 +25,24 @@ use restore::RestoreCard;
 
 /// The state of a download of a file that a node generates. Cheap to copy.
 #[derive(Clone, Copy)]
-struct Download {
+pub(super) struct Download {
     session: Session,
     busy: RwSignal<bool>,
     problem: RwSignal<Option<Problem>>,
 }
 
 impl Download {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let (busy, problem) = (RwSignal::new(false), RwSignal::new(None));
         Self { session: Session::here(), busy, problem }
     }
 
     /// Saves the response of `call` as the file `name`. Does nothing if a download is already in progress.
-    fn run(self, name: String, call: impl Future<Output = Result<Vec<u8>, ClientError>> + 'static) {
+    pub(super) fn run(
+        self,
+        name: String,
+        call: impl Future<Output = Result<Vec<u8>, ClientError>> + 'static,
+    ) {
         if self.busy.get_untracked() {
             return;
         }
@@ -57,7 +61,7 @@ impl Download {
         });
     }
 
-    fn failure(self) -> impl Fn() -> Option<AnyView> + Copy + Send + 'static {
+    pub(super) fn failure(self) -> impl Fn() -> Option<AnyView> + Copy + Send + 'static {
         move || {
             let (title, problem) = (tr!("Download failed"), self.problem.get()?);
             Some(view! { <Failure title problem /> }.into_any())

@@ -30,6 +30,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             pool_outages: Vec::new(),
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
+            backup_schedules: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

@@ -62,6 +62,7 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             pool_outages: Vec::new(),
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
+            backup_schedules: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

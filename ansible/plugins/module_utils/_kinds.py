@@ -31,6 +31,7 @@ from ._options import (
 # What the API's paths call them.
 PLURALS = {
     "acme_account": "acme-accounts",
+    "backup_schedule": "backup-schedules",
     "bgp_peer": "bgp-peers",
     "certificate": "certificates",
     "credential_set": "credential-sets",

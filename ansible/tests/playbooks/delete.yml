@@ -60,6 +60,8 @@
         name: "{{ item }}"
         state: absent
       loop: [alive, health, dns]
+    - name: Delete a backup schedule
+      ballast.lb.backup_schedule: {name: daily, state: absent}
     - name: Delete an identity provider
       ballast.lb.identity_provider: {name: directory, state: absent}
     - name: Delete a user

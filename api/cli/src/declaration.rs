@@ -568,8 +568,7 @@ fn documents(source: &Source) -> Result<Vec<Document>, json::JsonError> {
     }
 }
 
-/// Parses YAML text into its documents, for tests of the YAML writer.
-#[cfg(test)]
+/// Parses YAML text into its documents.
 pub(crate) fn yaml_documents(text: &str) -> Result<Vec<Value>, json::JsonError> {
     Ok(yaml::parse(text)?.into_iter().map(|document| document.value).collect())
 }

@@ -80,6 +80,7 @@ impl NodeView for View {
             pool_outages: Vec::new(),
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
+            backup_schedules: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

@@ -1,8 +1,9 @@
 //! Backup and restore.
 
-use ballast_model::ResourceRef;
 use ballast_model::api::ApplyReport;
 use ballast_model::backup::{Backup, BackupFile, BackupLock, BackupReport};
+use ballast_model::backup_schedule::ScheduledBackups;
+use ballast_model::{Kind, ResourceRef};
 use http::Method;
 use serde::Serialize;
 
@@ -36,6 +37,40 @@ impl Client {
     pub async fn back_up(&self, lock: &BackupLock) -> Result<Vec<u8>, ClientError> {
         let request = Request::api(Method::POST, ["backup"]).json(lock)?;
         Ok(self.send(&request).await?.body)
+    }
+
+    /// Lists the backups of a schedule.
+    ///
+    /// # Errors
+    /// Fails if the schedule does not exist, or its destination cannot be read.
+    pub async fn scheduled_backups(&self, schedule: &str) -> Result<ScheduledBackups, ClientError> {
+        let path = [Kind::BackupSchedule.plural(), schedule, "backups"];
+        self.send(&Request::api(Method::GET, path)).await?.json()
+    }
+
+    /// Creates a backup of a schedule now. It is the first in the returned list.
+    ///
+    /// # Errors
+    /// Fails if the schedule does not exist, or its destination cannot be written.
+    pub async fn run_backup_schedule(
+        &self,
+        schedule: &str,
+    ) -> Result<ScheduledBackups, ClientError> {
+        let path = [Kind::BackupSchedule.plural(), schedule, "backups"];
+        self.send(&Request::api(Method::POST, path)).await?.json()
+    }
+
+    /// Downloads a backup of a schedule.
+    ///
+    /// # Errors
+    /// Fails if the schedule or the file does not exist, or its destination cannot be read.
+    pub async fn scheduled_backup(
+        &self,
+        schedule: &str,
+        file: &str,
+    ) -> Result<Vec<u8>, ClientError> {
+        let path = [Kind::BackupSchedule.plural(), schedule, "backups", file];
+        Ok(self.send(&Request::api(Method::GET, path)).await?.body)
     }
 
     /// Atomically restores a decrypted backup. A dry run only reports what would change.

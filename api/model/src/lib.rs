@@ -37,7 +37,9 @@ pub use encoding::{diff, hex, pem, yaml};
 pub use log::{command, key_change};
 pub use report::autopilot::{adaptive, simulation};
 pub use report::routing::{bgp, gslb};
-pub use report::{cache, explain, ha, measurements, notifier, packets, script, security, status};
+pub use report::{
+    backup_schedule, cache, explain, ha, measurements, notifier, packets, script, security, status,
+};
 pub use spec::incident;
 pub use state::format;
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod acme;
 pub(crate) mod autopilot;
+pub mod backup_schedule;
 pub mod cache;
 pub mod explain;
 pub mod ha;

@@ -4,6 +4,7 @@ use crate::base::kind::Kind;
 use crate::base::settings::{Settings, Shape};
 
 pub mod acme_account;
+pub mod backup_schedule;
 pub mod bgp_peer;
 pub mod certificate;
 pub mod credential_set;

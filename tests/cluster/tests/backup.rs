@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_client::observe_fingerprints;
+use ballast_model::status::ClusterStatus;
 use ballast_test_support::{Cluster, Lab, TestCa, process, wait_for};
 use serde_json::{Value, json};
 
@@ -103,4 +104,66 @@ async fn scheduled_and_pre_upgrade_backups_can_be_decrypted_with_the_key() -> Re
     let document: Value = serde_json::from_slice(&opened.stdout)?;
     ensure!(document["cluster_name"] == "demo", "{}", document["cluster_name"]);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_reports_its_failure_recovers_keeps_its_count_and_is_restored() -> Result<()> {
+    const PASSPHRASE: &str = "correct horse battery";
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    cluster.use_node(0).await?;
+    cluster.apply(&json!({ "pools": [{ "name": "web", "spec": { "members": [] } }] })).await?;
+    let (ctl, home) = (cluster.ctl(), cluster.operator().dir()?);
+    let [mount, spec, key, copy] =
+        ["mount", "spec", "key", "copy"].map(|it| home.join(it).display().to_string());
+    let save = async |more: &str| {
+        std::fs::write(&spec, format!("directory: {mount}\n{more}"))?;
+        ctl.run(["backup", "schedule", "daily", "-f", &spec]).await
+    };
+    for invalid in ["", "passphrase: short", "recipients: [nobody]"] {
+        ensure!(save(invalid).await.is_err(), "accepted {invalid:?}");
+    }
+    save(&format!("passphrase: {PASSPHRASE}")).await?;
+    let has_failed =
+        |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "backup_failed");
+    cluster.wait_for_status("the missing directory", LIMIT, has_failed).await?;
+    let shown = ctl.run(["get", "backup-schedule", "daily"]).await?;
+    ensure!(shown.contains("ReadWritePaths") && !shown.contains(PASSPHRASE), "{shown}");
+
+    // An update keeps the passphrase, and makes a backup due.
+    std::fs::create_dir(&mount)?;
+    std::fs::write(format!("{mount}/mine.age"), "")?;
+    save("kept_count: 1").await?;
+    let status = cluster.wait_for_status("the first backup", LIMIT, |it| {
+        it.nodes
+            .iter()
+            .flat_map(|it| &it.status)
+            .flat_map(|it| &it.backup_schedules)
+            .any(|it| it.count == 1)
+    });
+    ensure!(!has_failed(&status.await?), "the problem remains");
+    let first = cluster.client().scheduled_backups("daily").await?.items.remove(0);
+    // A file from a node with a wrong clock must not displace the new backup.
+    let (series, _) = first.file.rsplit_once('-').context("the name has a time")?;
+    std::fs::write(format!("{mount}/{series}-29990101T000000.000Z.age"), "")?;
+    let kept = cluster.client().run_backup_schedule("daily").await?.items;
+    ensure!(kept.len() == 1 && kept[0] != first, "{kept:?}");
+    ensure!(
+        std::fs::read_dir(&mount)?.count() == 3,
+        "other files were deleted, or the old one kept"
+    );
+    for other in ["mine.age", "../spec"] {
+        ensure!(cluster.client().scheduled_backup("daily", other).await.is_err(), "read {other}");
+    }
+
+    ctl.run(["backup", "download", "daily", &copy, "--backup", &kept[0].file]).await?;
+    ctl.run(["delete", "pool", "web"]).await?;
+    ctl.run(["delete", "backup-schedule", "daily"]).await?;
+    std::fs::write(&key, PASSPHRASE)?;
+    let restore = ["restore", &copy, "--yes", "--passphrase-file", &key];
+    ctl.run(restore).await?;
+    ctl.run(["get", "pool", "web"]).await?;
+    ensure!(ctl.run(["backup", "list", "daily"]).await.is_err(), "restored without the accounts");
+    ctl.run(restore.into_iter().chain(["--with-accounts"])).await?;
+    ctl.run(["backup", "run", "daily"]).await.map(drop)
 }

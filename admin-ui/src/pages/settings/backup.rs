@@ -1,13 +1,15 @@
 //! Backups: the status of each node's scheduled backups, and an on-demand download.
 
+use ballast_model::Kind;
 use ballast_model::backup::{BackupLock, BackupReport, NodeBackups};
 use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
+use leptos_router::components::A;
 
 use super::{Download, card};
 use crate::components::{
-    Badge, Button, Copyable, Foreign, Icon, Look, Symbol, TextField, Tone, focus_first_fault,
+    Badge, Button, Foreign, Icon, Look, Symbol, TextField, Tone, focus_first_fault,
 };
 use crate::format;
 use crate::i18n::{say, tr};
@@ -18,8 +20,6 @@ use crate::session::Session;
 const PASSPHRASE_MIN_CHARS: usize = 12;
 /// The age above which a backup is stale, in ms. Nodes create one backup per day.
 const OLD_MS: u64 = 2 * 24 * 60 * 60 * 1_000;
-/// The `node.toml` snippet that enables scheduled backups.
-const SCHEDULE: &str = "[backup]\nrecipients = [\"age1…\"]\n";
 
 /// The Backup card.
 #[component]
@@ -48,6 +48,7 @@ pub(super) fn BackupCard() -> impl IntoView {
     };
     let content = view! {
         <Schedule />
+        <p><A href=crate::kind::list_path(Kind::BackupSchedule)>{tr!("Manage backup schedules")}</A></p>
         <form class="stack" novalidate=true on:submit=submit>
             <p class="quiet">{tr!("A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. Store the passphrase separately: you cannot restore the backup without it.")}</p>
             <div class="grid narrow">
@@ -81,7 +82,7 @@ pub(super) fn BackupCard() -> impl IntoView {
     card("backup-head", tr!("Backup" @ "file"), content.into_any())
 }
 
-/// The time of each node's last backup, or setup instructions if no node has scheduled backups.
+/// The time of each node's last backup, or a warning if no node has scheduled backups.
 #[component]
 fn Schedule() -> impl IntoView {
     let (live, client) = (Live::here(), Session::here().client());
@@ -92,20 +93,27 @@ fn Schedule() -> impl IntoView {
             report.try_set(Some(told));
         }
     });
+    let is_scheduled = Memo::new(move |_| {
+        live.status.with(|status| {
+            let mut nodes = status.iter().flat_map(|it| &it.nodes).flat_map(|it| &it.status);
+            nodes.any(|it| !it.backup_schedules.is_empty())
+        })
+    });
     move || {
         let BackupReport { nodes } = report.get()?;
         if nodes.iter().all(|node| node.kept.is_none() && node.error.is_none()) {
-            let text = Signal::derive(|| SCHEDULE.to_owned());
+            if is_scheduled.get() {
+                return None;
+            }
             return Some(
                 view! {
                     <div class="notice warning">
                         <Icon symbol=Symbol::Warning />
                         <div>
                             <strong>{tr!("No node has scheduled backups")}</strong>
-                            <p>{tr!("For daily backups, add this to a node's node.toml. Generate the key with age-keygen on your own machine.")}</p>
+                            <p>{tr!("A backup schedule stores encrypted backups in a directory or an S3 bucket.")}</p>
                         </div>
                     </div>
-                    <Copyable text />
                 }
                 .into_any(),
             );

@@ -60,6 +60,9 @@
 - name: Manage global names
   ansible.builtin.import_tasks: ../../../tools/examples/global_name.yml
 
+- name: Manage backup schedules
+  ansible.builtin.import_tasks: ../../../tools/examples/backup_schedule.yml
+
 - name: Manage identity providers
   ansible.builtin.import_tasks: ../../../tools/examples/identity_provider.yml
 

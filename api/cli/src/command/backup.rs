@@ -1,5 +1,7 @@
 //! `backup`: the whole cluster in one encrypted file.
 
+pub(super) mod schedule;
+
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -25,6 +27,8 @@ pub(crate) enum Backup {
     Create(Create),
     /// List the contents of a backup without contacting a node
     Show(Show),
+    #[command(flatten)]
+    Scheduled(schedule::Scheduled),
 }
 
 #[derive(Debug, Args)]
@@ -62,6 +66,7 @@ impl Backup {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             Self::Create(command) => command.run(context).await,
+            Self::Scheduled(command) => command.run(context).await,
             Self::Show(command) => command.run(context),
         }
     }

@@ -83,6 +83,7 @@ impl Get {
             let request = match self.kind {
                 // Members are shown as each node sees them, certificates with what they say of themselves.
                 Kind::Certificate
+                | Kind::BackupSchedule
                 | Kind::Notifier
                 | Kind::Policy
                 | Kind::Pool
@@ -145,6 +146,10 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
     if kind == Kind::Script {
         text += &super::script::render_status(&value["status"], colours);
     }
+    if kind == Kind::BackupSchedule {
+        text += "\n\n";
+        text += &super::backup::schedule::status_table(&value["status"]).render(colours);
+    }
     if kind == Kind::Notifier {
         text += &super::notifier::render_status(&value["status"]);
     }
@@ -191,6 +196,9 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
             rows(values, &["TYPE", "INTERVAL", "TIMEOUT", "RISE/FALL", "CHECK"], monitor)
         }
         Kind::Node => rows(values, &["ID", "ROLE", "CLUSTER ADDRESS", "API"], node),
+        Kind::BackupSchedule => {
+            rows(values, super::backup::schedule::HEADINGS, super::backup::schedule::row)
+        }
         Kind::Notifier => rows(values, super::notifier::HEADINGS, super::notifier::row),
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),

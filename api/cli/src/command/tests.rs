@@ -369,6 +369,7 @@ fn cluster_status() -> ClusterStatus {
         pool_outages: vec![],
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        backup_schedules: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -379,6 +379,15 @@ impl Backup {
             let name = self.name_of(&document)?;
             let existing = config.resource(name.kind, &name.name);
             if is_account(name.kind) {
+                if !choice.with_accounts && name.kind == Kind::BackupSchedule {
+                    restored.notes.push(message!(
+                        "backup.schedule_skipped",
+                        "{schedule} is skipped, because its backups give access to all secrets; set \
+                         with_accounts to restore it",
+                        schedule = Message::from(&name)
+                    ));
+                    continue;
+                }
                 if !choice.with_accounts {
                     account_count += 1;
                     continue;

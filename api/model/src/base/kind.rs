@@ -70,7 +70,7 @@ impl Kind {
             .find(|kind| [kind.plural(), kind.singular(), kind.field()].contains(&noun))
     }
 
-    /// Whether a declaration can contain it. Users, tokens, identity providers and nodes belong to one cluster, and must
+    /// Whether a declaration can contain it. Accounts, backup schedules and nodes belong to one cluster, and must
     /// not be copied when its declaration is applied to another.
     pub fn is_declarable(self) -> bool {
         Self::DECLARED.contains(&self)

@@ -352,6 +352,13 @@ limits! {
         pub const INCIDENT_ACTION_MAX_S: u64 = 315_360_000;
     }
 
+    "Backups" {
+        /// Maximum backup schedules.
+        pub const BACKUP_SCHEDULE_MAX_COUNT: usize = 8;
+        /// Maximum length of a backup schedule's directory, endpoint, passphrase or access key, in bytes.
+        pub const BACKUP_TEXT_MAX_BYTES: usize = 1_024;
+    }
+
     "Notifications" {
         /// Maximum notifiers.
         pub const NOTIFIER_MAX_COUNT: usize = 64;

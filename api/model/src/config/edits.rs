@@ -191,6 +191,15 @@ impl Config {
                     }
                     AnyDraft::Site(draft) if is_proposed => self.check_site_acme(draft, errors),
                     AnyDraft::Notifier(draft) if is_proposed => self.check_notifier(draft, errors),
+                    AnyDraft::BackupSchedule(_) => {
+                        let max = crate::base::limits::BACKUP_SCHEDULE_MAX_COUNT;
+                        super::routing::check_count(
+                            edit.kind,
+                            self.backup_schedules.len(),
+                            max,
+                            errors,
+                        );
+                    }
                     AnyDraft::Team(draft) => self.check_team(draft, errors),
                     AnyDraft::BgpPeer(draft) => self.check_bgp_peer(draft, errors),
                     AnyDraft::DnsZone(draft) => self.check_dns_zone(draft, errors),

@@ -2,10 +2,11 @@
 
 use super::phrase::Phrase;
 use super::{
-    AdaptiveProblem, AuditProblem, CacheProblem, CertificateFault, CertificateProblem,
-    CheckFailure, ClusterProblem, Code, Declared, Diagnostic, HaFault, HaProblem, Hindrance,
-    IdentityProblem, IssuanceProblem, MemberProblem, MeshProblem, NotifierProblem, PacketProblem,
-    RoutingProblem, ServingProblem, Shortage, SiteProblem, TransitionReason,
+    AdaptiveProblem, AuditProblem, BackupProblem, CacheProblem, CertificateFault,
+    CertificateProblem, CheckFailure, ClusterProblem, Code, Declared, Diagnostic, HaFault,
+    HaProblem, Hindrance, IdentityProblem, IssuanceProblem, MemberProblem, MeshProblem,
+    NotifierProblem, PacketProblem, RoutingProblem, ServingProblem, Shortage, SiteProblem,
+    TransitionReason,
 };
 
 /// Codes that are about the same.
@@ -53,6 +54,7 @@ const CERTIFICATES: Codes = Codes {
 pub const AREAS: &[Area] = &[
     Area { title: "Cluster and nodes", codes: &[Codes::of::<ClusterProblem>()] },
     Area { title: "Audit trail", codes: &[Codes::of::<AuditProblem>()] },
+    Area { title: "Backups", codes: &[Codes::of::<BackupProblem>()] },
     Area { title: "Notifications", codes: &[Codes::of::<NotifierProblem>()] },
     Area {
         title: "Virtual servers and pools",

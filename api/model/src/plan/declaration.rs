@@ -13,6 +13,7 @@ macro_rules! declaration {
     // The fields are in the order of the list, except that exports have always had `bgp_peers` in fourth place.
     (
         #[$_a:meta] AcmeAccount $a:tt $acme:tt
+        #[$_s:meta] BackupSchedule $_schedule:tt $_undeclared:tt
         #[$_b:meta] BgpPeer $b:tt $bgp:tt
         #[$_c:meta] Certificate $c:tt $certificate:tt
         #[$_d:meta] CredentialSet $d:tt $credentials:tt

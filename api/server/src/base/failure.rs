@@ -90,7 +90,8 @@ impl Failure {
         ))
     }
 
-    pub(crate) fn not_found(detail: Message) -> Self {
+    /// A 404 response for something other than a resource.
+    pub fn not_found(detail: Message) -> Self {
         Self::new(404, "not_found", "Not found", detail)
     }
 

@@ -413,6 +413,7 @@ fn holds_plain_secret(edit: &Edit) -> bool {
         AnyDraft::JwtProvider(draft) => {
             draft.spec.hmac.as_ref().is_some_and(|hmac| hmac.secret.is_some())
         }
+        AnyDraft::BackupSchedule(draft) => draft.spec.has_plaintext(),
         AnyDraft::Notifier(draft) => draft.spec.has_plaintext(),
         AnyDraft::Policy(draft) => !draft.spec.secrets.is_empty(),
         AnyDraft::Region(draft) => draft.spec.sources.iter().any(RegionSource::has_plain_query),

@@ -23,7 +23,8 @@ const PURGE: &str = "purge_cache";
 const BAN: &str = "ban";
 const UNBAN: &str = "unban";
 const WRITE_SHARED: &str = "write_shared";
-pub(crate) const BACKUP: &str = "download_backup";
+/// The action of a backup's download.
+pub const BACKUP: &str = "download_backup";
 pub(crate) const SUPPORT_BUNDLE: &str = "download_support_bundle";
 
 /// The budget of log entries that are written at once: this many in a burst, then one for each interval.
@@ -55,8 +56,8 @@ pub(crate) async fn signed_in(call: &Call, user: &str, role: Role) {
     record(call, SIGN_IN, "", Origin { actor: user.to_owned(), ..call.origin() }, role).await;
 }
 
-/// Records that the caller gets a [`BACKUP`] or a [`SUPPORT_BUNDLE`].
-pub(crate) async fn downloaded(call: &Call, action: &str) {
+/// Records that the caller gets a [`BACKUP`] or a support bundle.
+pub async fn downloaded(call: &Call, action: &str) {
     let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
     record(call, action, "", call.origin(), role).await;
 }

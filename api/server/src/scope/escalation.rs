@@ -62,6 +62,12 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
             // The provider's operator controls group membership, so treat this as granting admin access.
             is_wider.then(|| TokenSpec { role: Role::Admin, ..TokenSpec::default() })
         }
+        Kind::BackupSchedule => {
+            let (was, is) = (before.backup_schedules.get(name), after.backup_schedules.get(name)?);
+            // Its backups would keep delivering all secrets after the token has expired.
+            let is_wider = is.spec.enabled && was.is_none_or(|was| was.spec != is.spec);
+            is_wider.then(|| TokenSpec { role: Role::Admin, ..TokenSpec::default() })
+        }
         // Only accounts can grant access to the API.
         _ => None,
     }

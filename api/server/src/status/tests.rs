@@ -45,6 +45,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         pool_outages: Vec::new(),
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        backup_schedules: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -40,6 +40,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             Some(Role::Viewer)
         }
         ("support-bundle", _) => Some(Role::Admin),
+        (path, "backup-schedules") if path.contains("/backups") => Some(Role::Admin),
         ("mesh-services/{name}/explain", _) => Some(Role::Viewer),
         (path, "mesh-services") if path.ends_with("/drain") || path.ends_with("/enable") => {
             Some(Role::Operator)
@@ -88,8 +89,12 @@ async fn each_role_may_do_what_it_should_on_every_route_and_nothing_more() {
     // What ignores parameters that it does not know can't be probed with one; it is for everybody.
     for route in routes(&without_node()).into_iter().filter(|route| !route.ignores_others) {
         let needed = needed(&route.method, &route.path);
-        let path =
-            route.path.replace("{name}", "x").replace("{member}", "y").replace("{index}", "1");
+        let path = route
+            .path
+            .replace("{name}", "x")
+            .replace("{member}", "y")
+            .replace("{file}", "z")
+            .replace("{index}", "1");
         // A parameter that no route knows: whoever may call gets no further than its refusal.
         let probe = format!("{path}?no_such_parameter=1");
         let called = async |who: &As| {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ballast_api::Features;
 use ballastd_acme::{Acme, Deliveries};
 use ballastd_autopilot::Autopilot;
+use ballastd_backups::Backups;
 use ballastd_cache::Cache;
 use ballastd_config::NodeConfig;
 use ballastd_controllers::Controllers;
@@ -56,6 +57,7 @@ pub fn features(
             applied: traffic.map(|it| it.plane.applied()),
             deliveries,
         }),
+        Box::new(Backups::new(config.map(|it| &*it.state_dir))),
         Box::new(Notify::new(config.map(|it| &*it.state_dir))),
     ])
 }

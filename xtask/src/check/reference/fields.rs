@@ -30,6 +30,7 @@ const KINDS: &[(&str, &str)] = &[
     ("Mesh", "Mesh"),
     ("MeshService", "Mesh service"),
     ("Notifier", "Notifier"),
+    ("BackupSchedule", "Backup schedule"),
     ("Node", "Node"),
     ("User", "User"),
     ("Token", "Token"),

@@ -22,6 +22,11 @@ macro_rules! for_each_kind {
                 since: ACME,
                 declared: [110, "ACME accounts. Omitted when empty, for compatibility with older clients."],
             }
+            /// Encrypted backups at an interval, to a directory or an S3-compatible bucket.
+            BackupSchedule(backup_schedule::BackupScheduleSpec) {
+                names: [backup_schedules, "backup-schedule", "backup-schedules"],
+                since: BACKUP_SCHEDULES,
+            }
             /// A router that the nodes announce addresses to.
             BgpPeer(bgp_peer::BgpPeerSpec) {
                 names: [bgp_peers, "bgp-peer", "bgp-peers"],

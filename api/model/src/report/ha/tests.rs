@@ -99,6 +99,7 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         pool_outages: Vec::new(),
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        backup_schedules: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

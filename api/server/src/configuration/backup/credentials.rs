@@ -46,6 +46,16 @@ pub(super) fn reconcile(
                 Some(_) => Vec::new(),
             }
         }
+        AnyDraft::BackupSchedule(draft) => {
+            let is_changed =
+                config.backup_schedules.get(&name).is_none_or(|it| it.spec != draft.spec);
+            Vec::from_iter(is_changed.then(|| {
+                message!(
+                    "restore.schedule_changed",
+                    "new backups use the destination and keys from the backup"
+                )
+            }))
+        }
         _ => return revived_for_clients(draft, config),
     };
     let resource = Message::resource(kind, &name);

@@ -64,6 +64,7 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         pool_outages: Vec::new(),
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
+        backup_schedules: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -225,6 +225,13 @@ families! {
         PROCESS_START_TIME = Gauge "process_start_time_seconds" [];
     }
 
+    "Backups" {
+        /// Creation time of the latest backup that this node has found for a schedule, as a Unix timestamp, or 0.
+        BACKUP_NEWEST = Gauge "ballast_backup_newest_timestamp_seconds" ["schedule"];
+        /// 1 if this node's last attempt to list, write or delete a schedule's backups failed, otherwise 0.
+        BACKUP_FAILING = Gauge "ballast_backup_failing" ["schedule"];
+    }
+
     "Notifications" {
         /// Attempts by this node to deliver a notification, including tests, by result: `sent` or `failed`.
         NOTIFICATIONS = Counter "ballast_notifications_total" ["notifier", "result"];

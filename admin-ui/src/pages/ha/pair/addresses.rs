@@ -1,0 +1,61 @@
+//! Creates a traffic group for each node of a pair, in one change.
+
+use std::net::IpAddr;
+
+use ballast_model::Problem;
+use leptos::ev::SubmitEvent;
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+
+use crate::components::{Button, Failure, Look, TextField, focus_first_fault};
+use crate::i18n::{say, tr};
+use crate::pair::declaration;
+use crate::writing::Writer;
+
+pub(super) fn form(nodes: [String; 2]) -> AnyView {
+    let (writer, texts) = (Writer::here(), [(); 2].map(|()| RwSignal::new(String::new())));
+    let (is_tried, busy, problem) =
+        (RwSignal::new(false), RwSignal::new(false), RwSignal::new(None::<Problem>));
+    let address = move |at: usize| texts[at].with(|it| it.trim().parse::<IpAddr>().ok());
+    let fault = move |at: usize| match address(at) {
+        None => Some(tr!("must be an IP address, without a prefix length")),
+        same if at == 1 && same == address(0) => Some(tr!("must differ from the first address")),
+        Some(_) => None,
+    };
+    let fields = [0, 1].map(|at| {
+        let error = Signal::derive(move || fault(at).filter(|_| is_tried.get()).map(str::to_owned));
+        let label = say!("Floating address of {node}", node = &nodes[at]);
+        let hint = tr!("An unused address in the nodes' subnet, outside its DHCP range.");
+        view! { <TextField label value=texts[at] required=true hint error /> }
+    });
+    let submit = move |event: SubmitEvent| {
+        event.prevent_default();
+        is_tried.set(true);
+        let (Some(first), Some(second), None) = (address(0), address(1), fault(1)) else {
+            return focus_first_fault();
+        };
+        if busy.get_untracked() {
+            return;
+        }
+        busy.set(true);
+        let declaration = declaration(&nodes, [first, second]);
+        spawn_local(async move {
+            let created =
+                writer.create_all(&declaration, tr!("Floating addresses created").to_owned()).await;
+            busy.try_set(false);
+            problem.try_set(created.err());
+        });
+    };
+    let failure = move || {
+        let (title, problem) = (tr!("Could not create the addresses"), problem.get()?);
+        Some(view! { <Failure title problem /> })
+    };
+    view! {
+        <form class="stack" novalidate=true on:submit=submit>
+            <div class="grid">{fields}</div>
+            {failure}
+            <div><Button look=Look::Primary submit=true busy text=tr!("Create addresses") /></div>
+        </form>
+    }
+    .into_any()
+}

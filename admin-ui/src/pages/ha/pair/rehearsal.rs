@@ -1,0 +1,90 @@
+//! The failover test: moves each traffic group to its standby, and back.
+
+use ballast_client::{Client, ClientError};
+use ballast_model::ha::FailoverReport;
+use ballast_model::{Kind, Problem, Role};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use leptos_router::components::A;
+
+use crate::components::{Button, Failure, Look, Symbol};
+use crate::ha::Ownership;
+use crate::i18n::tr;
+use crate::kind;
+use crate::pages::ha::Desk;
+use crate::pages::ha::actions::Moves;
+use crate::session::explain;
+
+pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool>) -> AnyView {
+    let (busy, problem) = (RwSignal::new(false), RwSignal::new(None::<Problem>));
+    let report = RwSignal::new(FailoverReport { moves: Vec::new() });
+    let press = move || {
+        busy.set(true);
+        has_passed.set(false);
+        problem.set(None);
+        report.update(|it| it.moves.clear());
+        let (client, plan) = (desk.session.client(), plan(desk));
+        spawn_local(async move {
+            let result = run(&client, &plan, report).await;
+            busy.try_set(false);
+            has_passed.try_set(matches!(result, Ok(true)));
+            problem.try_set(result.as_ref().err().map(explain));
+            desk.live.refresh();
+        });
+    };
+    let disabled = Signal::derive(move || !is_ready.get() || !desk.session.may(Role::Operator));
+    let moves = move || {
+        Some(report.get())
+            .filter(|it| !it.moves.is_empty())
+            .map(|report| view! { <Moves report /> })
+    };
+    let failure = move || {
+        problem.get().map(|problem| view! { <Failure title=tr!("Could not fail over") problem /> })
+    };
+    view! {
+        <p class="quiet">{tr!("The test moves each address to the other node and back, which closes long-lived connections. To test your network too, ping both addresses from a client meanwhile.")}</p>
+        <div><Button look=Look::Primary symbol=Symbol::Move busy disabled press text=tr!("Run the failover test") /></div>
+        {moves}
+        {failure}
+        <Show when=move || has_passed.get()>
+            <p>{tr!("Both nodes can take over. Put both addresses in your site's DNS record. To change the configuration while one node is down, also add a witness.")}</p>
+            <div class="button-row start">
+                <A href="/new-site" attr:class="button primary">{kind::new_text(Kind::Site)}</A>
+                <A href=kind::list_path(Kind::BackupSchedule) attr:class="button">{tr!("Manage backup schedules")}</A>
+            </div>
+        </Show>
+    }
+    .into_any()
+}
+
+/// Each move, as the group and its target. Without a target, the cluster chooses the standby.
+fn plan(desk: Desk) -> Vec<(String, Option<String>)> {
+    let (mut away, mut back) = (Vec::new(), Vec::new());
+    for group in desk.groups.get_untracked() {
+        let Ownership::One(owner) = group.ownership else { continue };
+        away.push((group.name.clone(), None));
+        // A manual failover suspends failback, so a group that was on its standby is left on its preferred node.
+        if group.next.as_ref() != group.spec.nodes.first() || !group.spec.failback.enabled {
+            back.push((group.name, Some(owner)));
+        }
+    }
+    away.extend(back);
+    away
+}
+
+/// Stops at the first move that fails. Returns whether all succeeded.
+async fn run(
+    client: &Client,
+    plan: &[(String, Option<String>)],
+    report: RwSignal<FailoverReport>,
+) -> Result<bool, ClientError> {
+    for (group, to) in plan {
+        let moves = client.fail_over(group, to.as_deref()).await?.moves;
+        let has_moved = moves.first().is_some_and(|it| it.error.is_none());
+        report.try_update(|it| it.moves.extend(moves));
+        if !has_moved {
+            return Ok(false);
+        }
+    }
+    Ok(!plan.is_empty())
+}

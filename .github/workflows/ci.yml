@@ -72,6 +72,7 @@ jobs:
           init-shell: none
       - run: git clone --depth 1 --branch v1.6.1 https://github.com/kubernetes-sigs/gateway-api /tmp/gateway-api
       - run: cargo xtask conformance /tmp/gateway-api
+      - run: cargo xtask s3
 
   sweep:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

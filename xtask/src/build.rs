@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::console;
 use crate::layout;
+use crate::portable::Toolchain;
 use crate::process::{self, Step};
 use crate::workspace;
 
@@ -92,10 +93,26 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
         cargo.args(["--config", KEEP_FUNCTION_NAMES]);
     }
     if profile == Profile::Dist {
-        cargo.env("CARGO_ENCODED_RUSTFLAGS", flags(&[]));
+        for_packages(&mut cargo)?;
     }
     process::run(&mut cargo)?;
     step.done();
+    Ok(())
+}
+
+/// Whether the packaged programs can be made portable on this machine.
+pub(crate) fn is_portable() -> bool {
+    process::find("micromamba").is_some()
+}
+
+/// Gives `cargo` the compiler and the flags of the packaged programs.
+pub(crate) fn for_packages(cargo: &mut Command) -> Result<()> {
+    let more =
+        if is_portable() { Toolchain::install()?.select(cargo).to_vec() } else { Vec::new() };
+    cargo.env(
+        "CARGO_ENCODED_RUSTFLAGS",
+        flags(&more.iter().map(String::as_str).collect::<Vec<_>>()),
+    );
     Ok(())
 }
 

@@ -5,11 +5,11 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use crate::build::{self, Profile};
-use crate::process::{self, Step};
-use crate::setup::{self, Purpose, debian};
+use crate::process;
+use crate::setup::{self, Purpose, conda, debian};
 use crate::workspace;
 
 pub(crate) mod containers;
@@ -18,7 +18,7 @@ pub(crate) mod containers;
 const PROGRAMS: [(&str, &str); 3] =
     [("etcd", "etcd=3.4.16"), ("kube-apiserver", SERVER), ("kube-controller-manager", SERVER)];
 const SERVER: &str = "kubernetes-server=1.34.3";
-const HELM: (&str, &str) = ("helm", "kubernetes-helm=4");
+pub(crate) const HELM: (&str, &str) = ("helm", "kubernetes-helm=4");
 const LAB: &str = "tests/kubernetes";
 /// The one that sees Debian's modules.
 const PYTHON: &str = "/usr/bin/python3";
@@ -69,23 +69,8 @@ fn set_up(extra: &[(&str, &str)]) -> Result<OsString> {
         debian::install_packages(&["python3-cryptography", "python3-h2", "python3-yaml"])?;
     }
     let mut folders: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
-    for (program, package) in
-        PROGRAMS.iter().chain(extra).filter(|it| process::find(it.0).is_none())
-    {
-        let root = workspace::tools_dir()?.join(package.replace('=', "-"));
-        if !root.join("bin").join(program).is_file() {
-            let micromamba = process::find("micromamba").with_context(|| {
-                format!("put {program} on PATH, or install micromamba to have it downloaded")
-            })?;
-            let step = Step::start(format!("installing {package}"));
-            process::run(
-                Command::new(micromamba)
-                    .args(["create", "-qy", "-c", "conda-forge", package, "-p"])
-                    .arg(&root),
-            )?;
-            step.done();
-        }
-        folders.push(root.join("bin"));
+    for tool in PROGRAMS.iter().chain(extra) {
+        folders.push(conda::find_or_install(*tool)?.with_file_name(""));
     }
     Ok(env::join_paths(folders)?)
 }

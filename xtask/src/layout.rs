@@ -81,7 +81,7 @@ fn link() -> Result<PathBuf> {
     console::build()?;
     let step = Step::start("building ballastd (dist)");
     let mut cargo = build::cargo("rustc");
-    cargo.env("CARGO_ENCODED_RUSTFLAGS", build::flags(&[]));
+    build::for_packages(&mut cargo)?;
     process::run(cargo.args([
         "--profile",
         Profile::Dist.name(),

@@ -22,6 +22,7 @@ mod kubernetes;
 mod layout;
 mod manual_site;
 mod package;
+mod portable;
 mod process;
 mod reproduce;
 mod setup;
@@ -72,18 +73,25 @@ enum Task {
         #[arg(long)]
         changed: bool,
     },
-    /// Pack what users install: a Debian package, and an archive for other distributions.
+    /// Pack what users install: a Debian package, an RPM, and an archive for other distributions.
     Dist {
         /// Cargo profile: what is shipped is dist.
         #[arg(long, default_value = "dist")]
         profile: Profile,
-        /// Install the package in a bare Debian, and serve with it; as root.
+        /// Install the package in a bare Debian and the RPM with glibc 2.28, and serve with them; as root.
         #[arg(long = "try")]
         try_out: bool,
         /// Also build an OCI image with ballastd, ballastctl and the Kubernetes controller.
         #[arg(long)]
         image: bool,
+        /// Also build the VM image, as qcow2 and OVA; as root.
+        #[arg(long)]
+        appliance: bool,
     },
+    /// Build everything that users download, with checksums, an SBOM and third-party licenses; as root.
+    Release(package::release::Options),
+    /// Restore a scheduled backup from a real S3-compatible server; as root.
+    S3,
     /// Pack programs that are built already, for suites that install them.
     #[command(hide = true)]
     Pack {
@@ -127,9 +135,15 @@ enum Task {
     },
     /// Test the image with Compose, and the Helm chart on real kubelets; as root.
     Containers(kubernetes::containers::Options),
-    /// Try layer 4 under the distribution's own kernel, in QEMU: real drivers, VLANs, bonds and tunnels.
+    /// Tests in QEMU: layer 4 on real drivers, VLANs, bonds and tunnels, and the appliance; as root.
     Vm {
-        /// Another kernel's package, such as linux-image-6.12.122+deb12-amd64.
+        /// Run only these tests.
+        #[arg(long, value_parser = ["devices", "appliance"])]
+        only: Option<String>,
+        /// Test the appliance of this Debian package, instead of making a release build.
+        #[arg(long)]
+        package: Option<PathBuf>,
+        /// Another kernel's package, such as linux-image-6.12.122+deb12-amd64; implies `--only devices`.
         #[arg(long)]
         kernel: Option<String>,
     },
@@ -226,14 +240,11 @@ fn perform(task: Task) -> Result<()> {
         Task::Manual => manual_site::commit(),
         Task::Xdp => xdp::build(),
         Task::Reproduce { changed } => reproduce::run(changed),
-        Task::Dist { profile, try_out, image } => {
-            setup::run(if profile == Profile::Dist { Purpose::Bench } else { Purpose::Build })?;
-            let package = package::run(profile)?;
-            if image {
-                package::image(profile, &package)?;
-            }
-            if try_out { package::try_out(&package) } else { Ok(()) }
+        Task::Dist { profile, try_out, image, appliance } => {
+            dist(profile, [try_out, image, appliance])
         }
+        Task::Release(options) => package::release::run(&options),
+        Task::S3 => package::appliance::test_bucket(),
         Task::Pack { programs, folder } => {
             package::pack(&package::programs_in(&programs), &folder, package::Packing::Quick)
                 .map(drop)
@@ -245,7 +256,13 @@ fn perform(task: Task) -> Result<()> {
         Task::Compare { product, configurations } => compare::run(&product, &configurations),
         Task::Conformance { gateway_api, cases } => kubernetes::conformance(&gateway_api, &cases),
         Task::Containers(options) => kubernetes::containers::run(options),
-        Task::Vm { kernel } => vm::run(kernel.as_deref()),
+        Task::Vm { only, package, kernel } => match only.as_deref() {
+            Some("appliance") => package::appliance::test(package),
+            None if kernel.is_none() => {
+                vm::run(None).and_then(|()| package::appliance::test(package))
+            }
+            _ => vm::run(kernel.as_deref()),
+        },
         Task::Check => check::run(),
         Task::Fix { generated: true } => check::generate(),
         Task::Fix { generated: false } => check::fix(),
@@ -265,4 +282,20 @@ fn perform(task: Task) -> Result<()> {
             LabAction::Status => "status",
         }),
     }
+}
+
+fn dist(profile: Profile, [try_out, image, appliance]: [bool; 3]) -> Result<()> {
+    anyhow::ensure!(!appliance || setup::debian::is_root(), "building the appliance needs root");
+    setup::run(if profile == Profile::Dist { Purpose::Bench } else { Purpose::Build })?;
+    let package = package::run(profile)?;
+    if image {
+        package::image(profile, &package)?;
+    }
+    if appliance {
+        package::appliance::build(&package)?;
+    }
+    if try_out && profile == Profile::Dist && build::is_portable() {
+        package::rpm::try_out(&package)?;
+    }
+    if try_out { package::try_out(&package) } else { Ok(()) }
 }

@@ -1,6 +1,6 @@
-//! `dist`: what users install, as a Debian package and as an archive for other distributions.
+//! `dist`: what users install, as a Debian package, an RPM, and an archive for other distributions.
 //!
-//! Both hold the same tree: programs, systemd units, man pages, completions, the manual, an example `node.toml`,
+//! All hold the same tree: programs, systemd units, man pages, completions, the manual, an example `node.toml`,
 //! alerts and a dashboard.
 
 use std::fs;
@@ -14,7 +14,11 @@ use crate::layout;
 use crate::process::{self, Step};
 use crate::workspace;
 
+pub(crate) mod appliance;
 mod image;
+mod notices;
+pub(crate) mod release;
+pub(crate) mod rpm;
 mod trial;
 
 pub(crate) use image::build as image;
@@ -27,7 +31,7 @@ const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 /// What is made, and how much time its compression may take.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Packing {
-    /// Package and archive, as they are shipped.
+    /// Both packages and the archive, with third-party licenses, as they are shipped.
     Small,
     /// Package and archive, to be tried.
     Quick,
@@ -42,8 +46,16 @@ pub(crate) fn run(profile: Profile) -> Result<PathBuf> {
         build::packages(profile, &["ballastd", "ballast-cli"])?;
         return pack(&programs_in(&profile.folder()), &folder, Packing::Quick);
     }
+    if !build::is_portable() {
+        eprintln!(
+            "! micromamba is not on PATH, so the programs will need this system's C library or a newer one"
+        );
+    }
     build::packages(profile, &["ballast-cli"])?;
     let programs = [layout::ballastd()?, profile.folder().join("ballastctl")];
+    if build::is_portable() {
+        programs.iter().try_for_each(|it| crate::portable::check(it))?;
+    }
     pack(&programs, &folder, Packing::Small)
 }
 
@@ -90,6 +102,7 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, packing: Packing) -> 
         (example.clone(), document.join("node.example.toml")),
         // Installing needs it, and slim systems leave documents out (Debian Policy §12.3).
         (example, "usr/share/ballast/node.example.toml".into()),
+        (packaging.join("sysctl.conf"), "usr/share/ballast/sysctl.conf".into()),
         (packaging.join("monitoring/alerts.yaml"), "usr/share/ballast/alerts.yaml".into()),
         (packaging.join("monitoring/dashboard.json"), "usr/share/ballast/dashboard.json".into()),
     ] {
@@ -101,12 +114,18 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, packing: Packing) -> 
     for file in manual.iter().chain([&root.join("README.md")]) {
         copy(file, &tree.join(document).join(file.strip_prefix(&root)?), 0o644)?;
     }
+    if packing == Packing::Small {
+        notices::write(&tree.join(document))?;
+    }
     open_to_all(&archive)?;
     let (package_level, archive_level) = if packing == Packing::Small { (9, 9) } else { (0, 1) };
     let package = debian(&tree, folder, version, package_level)?;
     let mut files = vec![package.clone()];
     if packing != Packing::QuickPackage {
         files.push(tarball(folder, &name, archive_level)?);
+    }
+    if packing == Packing::Small {
+        files.push(rpm::build(&package, 1)?);
     }
     step.done();
     for file in files {
@@ -210,11 +229,15 @@ fn debian(tree: &Path, folder: &Path, version: &str, level: u8) -> Result<PathBu
 /// The library packages that the programs in `tree` need, with the oldest versions that have their symbols.
 fn libraries(tree: &Path) -> Result<String> {
     crate::setup::debian::install_programs(&["dpkg-dev"])?;
+    let programs = programs_in(&fs::canonicalize(tree)?.join("usr/bin"));
+    // dpkg-shlibdeps would ask for glibc 2.34, where the symbols of libpthread have moved to libc.
+    if programs.iter().all(|it| crate::portable::check(it).is_ok()) {
+        return Ok("libc6 (>= 2.28), libgcc-s1".to_owned());
+    }
     // dpkg-shlibdeps runs only in a source package, which it recognises by this file.
     let source = tree.with_file_name("shlibdeps");
     fs::create_dir_all(source.join("debian"))?;
     fs::write(source.join("debian/control"), "")?;
-    let programs = programs_in(&fs::canonicalize(tree)?.join("usr/bin"));
     let found = process::output(
         Command::new("dpkg-shlibdeps").arg("-O").args(programs).current_dir(&source),
     );

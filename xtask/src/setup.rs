@@ -11,6 +11,7 @@ use crate::process::{self, Step};
 use crate::wasm;
 use crate::workspace;
 
+pub(crate) mod conda;
 pub(crate) mod debian;
 pub(crate) mod peers;
 pub(crate) mod python;

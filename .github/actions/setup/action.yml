@@ -22,5 +22,5 @@ runs:
           /usr/local/cargo/registry/cache
           /usr/local/cargo/bin/cargo-deny
           /usr/local/cargo/bin/cargo-nextest
-        key: tools-${{ github.job }}-${{ hashFiles('Cargo.lock', 'xtask/src/**', 'api/server/console/SOURCE', 'node/xdp/loader/program/SOURCE') }}
-        restore-keys: tools-${{ github.job }}-
+        key: tools-${{ github.job }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'xtask/src/**', 'api/server/console/SOURCE', 'node/xdp/loader/program/SOURCE') }}
+        restore-keys: tools-${{ github.job }}-${{ runner.arch }}-

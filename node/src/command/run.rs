@@ -36,6 +36,9 @@ fn run_with(path: &Path, predecessor: Option<OwnedFd>, given: Vec<OwnedFd>) -> R
     let mut config = NodeConfig::read(path)?;
     account::adopt_owner(&config.state_dir)?;
     let _log = logging::start(&config.log_level, config.log_format)?;
+    if let Some(features) = ballastd_check_network::kernel_version::unavailable_features() {
+        tracing::info!("{features}");
+    }
     let identity = identity::load(&config.state_dir)?;
     if identity.leaving() == Some(Leaving::Left) {
         bail!(

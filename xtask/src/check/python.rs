@@ -7,7 +7,13 @@ use anyhow::Result;
 use crate::setup::python::MYPY;
 use crate::{process, workspace};
 
-const DIRECTORIES: [&str; 3] = ["tests/compare", "tests/kubernetes", "tests/perf/src/autopilot"];
+const DIRECTORIES: [&str; 5] = [
+    "packaging/appliance/setup",
+    "tests/appliance",
+    "tests/compare",
+    "tests/kubernetes",
+    "tests/perf/src/autopilot",
+];
 
 pub(super) fn check() -> Result<()> {
     MYPY.install()?;

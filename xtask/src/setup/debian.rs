@@ -226,6 +226,16 @@ pub(crate) fn first_known(packages: &[String]) -> Option<&str> {
     packages.iter().find(is_known).map(String::as_str)
 }
 
+/// Installs those of the packages that are not installed yet.
+pub(crate) fn require(names: &[&str]) -> Result<()> {
+    let is_missing = |name: &&str| {
+        let status =
+            process::output(Command::new("dpkg-query").args(["-Wf${db:Status-Status}", name]));
+        !status.is_ok_and(|it| it == "installed")
+    };
+    install_packages(&names.iter().copied().filter(is_missing).collect::<Vec<_>>())
+}
+
 /// Installs packages by name, or says how to do it by hand.
 pub(crate) fn install_packages(names: &[&str]) -> Result<()> {
     if names.is_empty() {

@@ -93,7 +93,7 @@ fn download(root: &Path, suites: &[&str], packages: &[&str]) -> Result<()> {
 }
 
 /// The Debian mirror in this machine's apt sources.
-fn mirror() -> Result<String> {
+pub(crate) fn mirror() -> Result<String> {
     let find = || {
         let mut targets = Command::new("apt-get");
         // The security archive has another label.

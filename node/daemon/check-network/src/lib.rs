@@ -19,6 +19,7 @@ use serde::Serialize;
 mod devices;
 mod http3;
 mod kernel;
+pub mod kernel_version;
 pub mod known;
 mod peers;
 mod process;

@@ -33,7 +33,8 @@ const WANTED: [(u32, &str, Verdict, &str); 4] = [
 const REALTIME_PRIORITY: i32 = 10;
 
 pub(super) fn check() -> Vec<Check> {
-    let mut checks = capabilities();
+    let mut checks = vec![super::kernel_version::check()];
+    checks.extend(capabilities());
     // On a thread of its own: this one goes on as it is.
     let granted = std::thread::spawn(|| kernel::realtime(REALTIME_PRIORITY)).join();
     checks.push(match granted {

@@ -1,0 +1,75 @@
+"""Forms a pair with the first-boot dialog, over the serial consoles. Argument: IMAGE."""
+
+import sys
+from pathlib import Path
+
+from lab import HOST, PASSWORD, create_network, run, say, wait_for
+from machine import Machine
+
+
+def answer_network_and_account(machine: Machine) -> None:
+    """The first two steps, with common mistakes."""
+    machine.power_on()
+    machine.answer(("Press Enter to begin", ""))
+    say(f"{machine.name} offers the dialog, {machine.uptime()}")
+    machine.answer(
+        ("Node name.*: ", "two words"),
+        ("Error: use up to 63.*\nNode name.*: ", machine.name),
+        ("or dhcp: ", machine.address),
+        ("Error: add the prefix length.*\n.*or dhcp: ", f"{machine.address}/24"),
+        ("Gateway.*: ", "10.80.0.1"),
+        ("Error: the gateway must be.*\nGateway.*: ", HOST),
+        ("DNS servers.*: ", HOST),
+        ("Time server.*: ", HOST),
+        ("New password: ", "short"),
+        ("at least 12.*\nNew password: ", PASSWORD),
+        ("Repeat the password: ", PASSWORD),
+        ("Allow SSH.*: ", ""),
+    )
+
+
+def main() -> None:
+    """Runs the test."""
+    create_network()
+    image = Path(sys.argv[1])
+    # The first VM has the OVA's disk and network adapter.
+    run("tar", "-xf", image.with_suffix(".ova"))
+    run("sha256sum", "--check", "ballast.mf")
+    first, second = Machine(1, Path("ballast.vmdk"), "vmxnet3"), Machine(2, image)
+
+    answer_network_and_account(first)
+    first.answer(("or join one.*: ", ""), ("Cluster name.*: ", "prod"))
+    first.expect(rf"Console +https://{first.address}:7443/")
+    fingerprint, code = first.expect(r"CA +(\w{64})")[1], first.expect(r"Setup code +(\S+)\s")[1]
+    first.api.call("POST", "setup", {"code": code, "username": "ada", "password": PASSWORD})
+    assert "Setup code" not in first.expect(r"(?s)State +running.*?login:")[0]
+    say("the setup code from the screen works, and is no longer shown")
+
+    answer_network_and_account(second)
+    for password in ("a wrong password", PASSWORD):
+        second.answer(
+            ("or join one.*: ", "join"),
+            ("Address of a node.*: ", f"https://{first.address}:7443/"),
+            ("or a join token.*: ", ""),
+            ("Role.*: ", ""),
+            (rf"(?s){fingerprint}.*\[y/N\] ", "y"),
+            ("Username: ", "ada"),
+            ("Password for ada: ", password),
+        )
+        if password != PASSWORD:
+            second.answer(("Error: cannot sign in.*\nNode name.*: ", ""))
+    second.expect(rf"CA +{fingerprint}\s+State +running")
+    wait_for("both nodes", lambda: first.api.running() == {"lb1", "lb2"})
+    say("lb2 has joined")
+
+    first.power_off()
+    first.power_on()
+    assert "Press Enter" not in first.expect(r"(?s).*?State +running")[0]
+    say(f"lb1 runs again, {first.uptime()}")
+    first.answer(("lb1 login: ", "admin"), ("Password: ", PASSWORD), (r"admin@lb1.*\$ ", "sudo sshd -T | grep ^passw"))
+    first.answer(("password for admin: ", PASSWORD))
+    first.expect("passwordauthentication no")
+    assert PASSWORD not in first.log.read_text(errors="replace") + second.log.read_text(errors="replace")
+
+
+main()

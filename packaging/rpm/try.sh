@@ -31,12 +31,13 @@ printf 'passwd: files\ngroup: files\n' >"$root/etc/nsswitch.conf"
 ip link set lo up
 inside getent --version | grep ' 2\.28$' >/dev/null || fail "this is not glibc 2.28"
 
-# useradd is this machine's, with private libraries. systemctl is a stand-in that sends the signals of the unit.
-ldd /usr/sbin/useradd | grep -o '/[^ ]*' | xargs cp --target-directory "$root/host" /usr/sbin/useradd
-cat >"$root/usr/sbin/useradd" <<'EOF'
-#!/bin/sh
-exec /host/ld-linux* --library-path /host /host/useradd "$@"
-EOF
+# BusyBox lacks these two, so they are this machine's, with private libraries.
+for program in /usr/sbin/useradd /usr/bin/install; do
+    ldd "$program" | grep -o '/[^ ]*' | xargs cp --target-directory "$root/host" "$program"
+    printf '#!/bin/sh\nexec /host/ld-linux* --library-path /host /host/%s "$@"\n' "${program##*/}" >"$root$program"
+    chmod +x "$root$program"
+done
+# A stand-in that sends the signals of the unit.
 cat >"$root/usr/bin/systemctl" <<'EOF'
 #!/bin/sh
 case "$*" in
@@ -45,7 +46,7 @@ reload*) killall -USR2 ballastd ;;
 *--now*) killall ballastd ;;
 esac
 EOF
-chmod +x "$root/usr/sbin/useradd" "$root/usr/bin/systemctl"
+chmod +x "$root/usr/bin/systemctl"
 
 package --install "$1"
 [ "$(inside stat -c '%U %a' /var/lib/ballast)" = "ballast 700" ] || fail "the state directory has another owner or mode"

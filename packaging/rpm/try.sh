@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Installs, upgrades and removes the RPM in a root file system that has glibc 2.28, libgcc and BusyBox.
+# It installs with the scripts of the Ansible role.
 # usage, as root in namespaces of its own (cargo xtask dist --try): try.sh RPM NEWER_RPM SYSROOT LIBGCC
 set -euo pipefail
 
@@ -10,13 +11,13 @@ fail() {
     exit 1
 }
 inside() { chroot "$root" env HOME=/tmp PATH=/usr/bin:/usr/sbin:/bin "$@"; }
-# The files of this root are not in an RPM database, so dependencies cannot be checked.
-package() { rpm --root "$root" --dbpath /var/lib/rpm --nodeps "$@"; }
+role() { PATH=$root/tools:$PATH sh "$(dirname "$0")/../../ansible/roles/node/files/$1.sh" "${@:2}"; }
+versions() { role look "$root/var/lib/ballast" "$1" '' true; }
 ask() { curl --silent --fail --insecure --noproxy '*' "$@"; }
 
 mkdir -p "$root"
 mount -t tmpfs -o mode=0755 root "$root"
-mkdir -p "$root"/{bin,dev,etc,proc,run/systemd/system,tmp/site,usr/bin,usr/sbin,var/lib,var/log,host}
+mkdir -p "$root"/{bin,dev,etc,proc,run/systemd/system,tmp/site,usr/bin,usr/sbin,var/lib,var/log,host,tools}
 mount -t proc proc "$root/proc"
 cp -a /dev/{null,random,urandom} "$root/dev"
 cp -a "$3/lib64" "$root/lib64"
@@ -46,9 +47,17 @@ reload*) killall -USR2 ballastd ;;
 *--now*) killall ballastd ;;
 esac
 EOF
-chmod +x "$root/usr/bin/systemctl"
+# The files of this root are not in an RPM database, so dependencies cannot be checked.
+cat >"$root/tools/rpm" <<EOF
+#!/bin/sh
+[ "\$1" = --query ] || set -- --nodeps "\$@"
+exec /usr/bin/rpm --root '$root' --dbpath /var/lib/rpm "\$@"
+EOF
+chmod +x "$root/usr/bin/systemctl" "$root/tools/rpm"
 
-package --install "$1"
+[[ $(versions "$1") = *'"installed": "", "offered": "'*'-1"'* ]] || fail "Ansible would not install the package"
+role install "$1"
+[[ $(versions "$2") = *'-1", "offered": "'*'-2"'* ]] || fail "Ansible would not upgrade the package"
 [ "$(inside stat -c '%U %a' /var/lib/ballast)" = "ballast 700" ] || fail "the state directory has another owner or mode"
 echo "a long passphrase" >"$root/tmp/password"
 ca=$(inside BALLAST_ADMIN_PASSWORD_FILE=/tmp/password ballastd init --cluster-name trial | sed -n 's/.*(SHA-256): //p')
@@ -68,7 +77,7 @@ EOF
 [ "$(ask http://127.0.0.1/)" = served ] || fail "port 80 does not serve"
 
 echo "# edited" >>"$root/etc/ballast/node.toml"
-package --upgrade "$2"
+role install "$2"
 SECONDS=0
 while kill -0 "$first" 2>/dev/null; do
     [ "$(ask http://127.0.0.1/)" = served ] || fail "a request failed during the upgrade"
@@ -76,7 +85,7 @@ while kill -0 "$first" 2>/dev/null; do
 done
 [ "$(ask http://127.0.0.1/)" = served ] || fail "the new process does not serve"
 
-package --erase ballast
+"$root/tools/rpm" --erase ballast
 while ask --output /dev/null http://127.0.0.1/; do
     [ "$SECONDS" -lt 240 ] || fail "the node still runs after its removal"
 done

@@ -1,4 +1,4 @@
-# Installs Ballast from a Debian package or an archive. A node running under systemd hands over to the new binary.
+# Installs Ballast from a Debian package, an RPM or an archive. A node running under systemd hands over to the new binary.
 # usage: sh -s PACKAGE
 set -e
 case $1 in
@@ -10,6 +10,9 @@ case $1 in
         apt-get --quiet --yes install ca-certificates </dev/null
     fi
     dpkg --install "$1" </dev/null
+    ;;
+*.rpm)
+    rpm --upgrade --oldpackage "$1" </dev/null
     ;;
 *)
     folder=$(mktemp -d)

@@ -21,6 +21,10 @@ if [ -f "$package" ]; then
         *) installed="" ;;
         esac
         ;;
+    *.rpm)
+        offered=$(rpm --query --queryformat '%{VERSION}-%{RELEASE}' --package "$package") || exit 1
+        installed=$(rpm --query --queryformat '%{VERSION}-%{RELEASE}' ballast) || installed=""
+        ;;
     *)
         # The archive's only top-level directory is named ballast-VERSION-MACHINE-linux.
         offered=$(tar -tzf "$package" | head -n 1 | sed -n 's/^ballast-\(.*\)-[^-]*-linux.*/\1/p')

@@ -5,7 +5,7 @@ argument_specs:
     options:
       ballast_package:
         description:
-          - The Debian package or archive, as a path on the control node or a URL.
+          - The Debian package, RPM or archive, as a path on the control node or a URL.
           - If unset, Ballast must already be installed.
         type: str
         default: ""

@@ -1,6 +1,6 @@
 ---
 # Path of the package on the node. Each new package overwrites it.
-ballast_node_package: "/var/cache/ballast-package{{ '.deb' if ballast_package is search('\\.deb$') else '.tar.gz' }}"
+ballast_node_package: "/var/cache/ballast-package{{ ballast_package | regex_search('[.](deb|rpm)$') or '.tar.gz' }}"
 
 ballast_node_host: "{{ '[' ~ ballast_address ~ ']' if ':' in ballast_address else ballast_address }}"
 ballast_node_defaults:

@@ -104,7 +104,9 @@ pub(crate) fn sections(may: impl Fn(Role) -> bool) -> Vec<Vec<Destination>> {
         ],
         vec![
             D::new("/settings", tr!("Settings"), Symbol::Settings, "backup").needs(Role::Admin),
-            D::of(Kind::BackupSchedule, "backup#scheduled-backups").needs(Role::Admin).optional(),
+            D { title: tr!("Backups"), ..D::of(Kind::BackupSchedule, "backup#scheduled-backups") }
+                .needs(Role::Admin)
+                .optional(),
             D::of(Kind::User, "users").needs(Role::Admin),
             D::of(Kind::Token, "users").needs(Role::Admin),
             D::of(Kind::Team, "sites#teams").needs(Role::Admin).optional(),

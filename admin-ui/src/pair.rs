@@ -4,6 +4,8 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
+pub(crate) const GROUPS: [&str; 2] = ["floating-1", "floating-2"];
+
 /// Each group returns to its own node after a failure. Its VRID is the last byte of its address, so that two pairs on
 /// one network are unlikely to have the same.
 pub(crate) fn declaration(nodes: &[String; 2], addresses: [IpAddr; 2]) -> Value {
@@ -15,7 +17,7 @@ pub(crate) fn declaration(nodes: &[String; 2], addresses: [IpAddr; 2]) -> Value 
         ids[1] = ids[0] % u8::MAX + 1;
     }
     let groups = [0, 1].map(|at| {
-        json!({ "name": format!("floating-{}", at + 1), "spec": {
+        json!({ "name": GROUPS[at], "spec": {
             "virtual_router_id": ids[at],
             "addresses": [{ "address": addresses[at].to_string() }],
             "nodes": [nodes[at], nodes[1 - at]],

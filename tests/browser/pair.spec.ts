@@ -55,11 +55,11 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
   for (const [address, error] of [
     ["10.78.0.81/24", "without a prefix length"],
     [FLOATING[0], "must differ from the first address"],
-    ["10.78.0.12", "Could not create the addresses"],
+    ["10.78.0.12", "10.78.0.12 belongs to"],
   ]) {
     await page.getByLabel("Floating address of lb2").fill(address);
     await create.click();
-    await expect(step(2)).toContainText(error);
+    await expect(page.getByLabel("Floating address of lb2")).toHaveAccessibleDescription(new RegExp(error));
   }
   await expectAccessible(page);
   await shot(page, "pair-addresses");

@@ -8,8 +8,8 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{Button, Failure, Look, TextField, focus_first_fault};
-use crate::i18n::{say, tr};
-use crate::pair::declaration;
+use crate::i18n::{self, say, tr};
+use crate::pair::{GROUPS, declaration};
 use crate::writing::Writer;
 
 pub(super) fn form(nodes: [String; 2]) -> AnyView {
@@ -22,8 +22,19 @@ pub(super) fn form(nodes: [String; 2]) -> AnyView {
         same if at == 1 && same == address(0) => Some(tr!("must differ from the first address")),
         Some(_) => None,
     };
+    let rejection = move |at: usize| {
+        let mut errors = problem.get()?.errors.into_iter();
+        errors
+            .find(|it| {
+                it.pointer.contains("/addresses/")
+                    && it.resource.as_ref().is_some_and(|it| it.name == GROUPS[at])
+            })
+            .map(|it| i18n::fault(&it))
+    };
     let fields = [0, 1].map(|at| {
-        let error = Signal::derive(move || fault(at).filter(|_| is_tried.get()).map(str::to_owned));
+        let error = Signal::derive(move || {
+            fault(at).filter(|_| is_tried.get()).map(str::to_owned).or_else(|| rejection(at))
+        });
         let label = say!("Floating address of {node}", node = &nodes[at]);
         let hint = tr!("An unused address in the nodes' subnet, outside its DHCP range.");
         view! { <TextField label value=texts[at] required=true hint error /> }
@@ -48,7 +59,7 @@ pub(super) fn form(nodes: [String; 2]) -> AnyView {
     };
     let failure = move || {
         let (title, problem) = (tr!("Could not create the addresses"), problem.get()?);
-        Some(view! { <Failure title problem /> })
+        rejection(0).or(rejection(1)).is_none().then(|| view! { <Failure title problem /> })
     };
     view! {
         <form class="stack" novalidate=true on:submit=submit>

@@ -27,8 +27,7 @@ fn release() -> String {
 }
 
 fn unavailable_on(release: &str) -> Option<String> {
-    let mut numbers = release.split(|it: char| !it.is_ascii_digit()).map(|it| it.parse().ok());
-    let version: (u32, u32) = (numbers.next()??, numbers.next()??);
+    let version = ballast_l4_kernel::kernel_version(release)?;
     let missing = FEATURES.iter().filter(|(since, _)| version < *since);
     let missing: Vec<_> =
         missing.map(|((major, minor), name)| format!("{name}: {major}.{minor}")).collect();

@@ -63,7 +63,7 @@ pub(crate) fn cargo_deny() -> Result<()> {
 }
 
 /// Builds the manual's site.
-const MDBOOK_VERSION: &str = "0.5.2";
+pub(crate) const MDBOOK_VERSION: &str = "0.5.2";
 
 /// Installs mdBook unless that version is on the `PATH`, and returns its path.
 pub(crate) fn mdbook() -> Result<PathBuf> {

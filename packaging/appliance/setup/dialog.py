@@ -100,7 +100,8 @@ def parse_host(text: str) -> str:
 def set_up() -> None:
     """The three steps. Each takes effect at once, and can be repeated."""
     print("Press Enter to accept the value in brackets, or Ctrl-C to start again.\n\n1/3 Network")
-    name = ask("Node name", parse_name, "lb1" if socket.gethostname() == "ballast" else socket.gethostname())
+    print("Each node needs its own name, such as lb1 and lb2.")
+    name = ask("Node name", parse_name, "" if socket.gethostname() == "ballast" else socket.gethostname())
     address = ask_network()
     print("\n2/3 System account\nThe Linux user admin can log in here and use sudo. The keyboard layout is US.")
     ask_account()

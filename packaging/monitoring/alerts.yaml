@@ -385,16 +385,18 @@ groups:
           summary: "A component of node {{ $labels.instance }} is failing: {{ $labels.plane }}"
           description: "The rest of the node is working. `ballastctl status` shows what is failing and why."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastplanefailed"
-      # The node retries every minute.
+      # This allows time for retries. A bucket needs only one node that can write to it.
       - alert: BallastBackupFailed
         expr: |-
           ballast_plane_error{plane="backup"} == 1
+            or ballast_backup_failing{destination="directory"} == 1
+            or ballast_backup_failing == 1 unless on (job, cluster, schedule) ballast_backup_failing == 0
         for: 1h
         labels:
           severity: warning
         annotations:
           summary: "A scheduled backup is failing on node {{ $labels.instance }}"
-          description: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not writable by the service."
+          description: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not writable by the service, or the bucket's access key has expired."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastbackupfailed"
       # This allows time for a receiver restart or a leader change.
       - alert: BallastAuditExportBehind

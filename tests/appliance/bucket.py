@@ -3,8 +3,12 @@
 import json
 import os
 import re
+import select
+import socket
 import subprocess
 import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -61,6 +65,48 @@ def failures(api: Api) -> str:
     return " ".join(it["message"] for it in problems if it["code"] == "backup_failed")
 
 
+class Void(BaseHTTPRequestHandler):
+    """A bucket that accepts every upload, and stores nothing."""
+
+    def do_PUT(self) -> None:
+        """Reports success."""
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.respond(200, b"")
+
+    def do_GET(self) -> None:
+        """Lists and finds nothing."""
+        self.respond(200 if "list-type" in self.path else 404, b"<R><IsTruncated>false</IsTruncated></R>")
+
+    def respond(self, status: int, body: bytes) -> None:
+        """Sends a response, without logging it."""
+        self.send_response_only(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
+def check_silent_faults(api: Api) -> None:
+    """A destination that hangs delays no other, and one that loses files is reported."""
+
+    def create(name: str, port: int) -> None:
+        bucket = {"endpoint": f"http://{HOST}:{port}", "bucket": "b", "access_key_id": "a", "secret_access_key": "s"}
+        api.call("PUT", f"backup-schedules/{name}", {"spec": {"passphrase": PASSWORD, "s3": bucket}})
+
+    with socket.create_server((HOST, 0)) as hung:
+        hung.settimeout(120)
+        create("hung", hung.getsockname()[1])
+        with hung.accept()[0] as connection:
+            while b"\r\n\r\n" not in connection.recv(65536):
+                pass
+            api.call("POST", f"{SCHEDULE}/backups")
+            assert not select.select([connection], [], [], 0)[0], "the backup waited for the hung request to time out"
+    void = ThreadingHTTPServer((HOST, 0), Void)
+    threading.Thread(target=void.serve_forever, daemon=True).start()
+    create("void", void.server_port)
+    wait_for("the lost file", lambda: "cannot read the backup" in failures(api), 120)
+    say("a hung bucket delays no other, and a bucket that loses files is reported")
+
+
 def main() -> None:
     """Runs the test."""
     create_network()
@@ -109,9 +155,12 @@ def main() -> None:
     run(BALLASTCTL, "restore", "scheduled.age", "--passphrase-file=password", "--with-accounts", "--yes")
     assert rebuilt.call("GET", "pools/web")["spec"]["members"][0]["port"] == 8001
     wait_for("a backup of the new cluster, beside those of the old one", lambda: set(keys()) > set(before), 120)
+    series = (set(keys()) - set(before)).pop().rsplit("-", 1)[0]
+    s3(f"/{series}-20990101T000000.000Z.age", "--upload-file", "password")
     run(BALLASTCTL, "backup", "download", "daily", "new.age")
     assert "node lb3" in run(BALLASTCTL, "backup", "show", "new.age", "--passphrase-file=password")
     say("a new cluster is restored from the bucket, and continues the schedule")
+    check_silent_faults(rebuilt)
 
 
 main()

@@ -3,7 +3,6 @@
 //! Invariant: a backup is written atomically, and is deleted only after a newer one of its kind has been created.
 
 use std::fs::{self, DirBuilder};
-use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -153,12 +152,10 @@ fn due(kept: &[BackupFile], interval: Duration) -> Option<BackupKind> {
 fn write(directory: &Path, bytes: &[u8], made_at_ms: u64, kind: BackupKind) -> Result<PathBuf> {
     let what = || format!("cannot write to {}", directory.display());
     DirBuilder::new().recursive(true).mode(0o700).create(directory).with_context(what)?;
-    let mut file = tempfile::NamedTempFile::new_in(directory).with_context(what)?;
-    file.write_all(bytes).and_then(|()| file.as_file().sync_all()).with_context(what)?;
     let suffix = if kind == BackupKind::Upgrade { UPGRADE_SUFFIX } else { "" };
-    let path = directory.join(format!("ballast-{made_at_ms}-{VERSION}{suffix}.age"));
-    file.persist(&path).with_context(what)?;
-    Ok(path)
+    let name = format!("ballast-{made_at_ms}-{VERSION}{suffix}.age");
+    ballastd_backups::write_durably(directory, &name, bytes).with_context(what)?;
+    Ok(directory.join(name))
 }
 
 fn remove_old(directory: &Path, kept_count: usize, kind: BackupKind) -> Result<()> {

@@ -1,12 +1,14 @@
 //! The backups of one schedule, in a directory or a bucket.
 
-mod directory;
+pub(crate) mod directory;
 mod s3;
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ballast_api::context::app::App;
+use ballast_clock::now_ms;
 use ballast_model::backup_schedule::ScheduledBackup;
 use ballast_model::{Message, message};
 use ballastd_outbound::HttpError;
@@ -18,6 +20,14 @@ use crate::{Backups, Schedule, secrets};
 const DOWNLOAD_MAX_BYTES: usize = 256 << 20;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
+/// Shorter than the timeout of `ballastctl`, which can then show that the directory hangs.
+const FILE_TIMEOUT: Duration = Duration::from_secs(45);
+const CLOCK_SKEW_MAX_MS: u64 = 5 * 60_000;
+
+/// Whether a node with a wrong clock has dated it. Such a backup must not pass for the latest one.
+pub(crate) fn is_from_the_future(backup: &ScheduledBackup) -> bool {
+    backup.created_at_ms > now_ms() + CLOCK_SKEW_MAX_MS
+}
 
 pub(crate) struct Destination {
     series: Series,
@@ -39,14 +49,14 @@ impl Destination {
             let default = || app.features.get::<Backups>().default_directory.clone();
             let path = spec.directory.as_ref().map(PathBuf::from).or_else(default);
             Storage::Directory(directory::Directory {
-                path: path.ok_or_else(|| Message::io(&std::io::ErrorKind::NotFound.into()))?,
+                path: path.ok_or_else(|| Message::io(&ErrorKind::NotFound.into()))?,
                 is_default: spec.directory.is_none(),
             })
         };
         Ok(Self { series: Series::new(&schedule.name, &app.snapshot().state.cluster.uid), storage })
     }
 
-    /// Newest first.
+    /// Newest first, and those from the future last.
     pub(crate) async fn list(&self) -> Result<Vec<ScheduledBackup>, Message> {
         let names = match &self.storage {
             Storage::Directory(it) => within(REQUEST_TIMEOUT, it.list(&self.series.prefix)).await,
@@ -55,27 +65,38 @@ impl Destination {
         let names = names.map_err(|error| {
             message!("backup_schedule.list_failed", "cannot list the backups: {error}", error)
         })?;
-        Ok(self.series.select(&names))
+        let mut backups = self.series.select(&names);
+        backups.sort_by_key(is_from_the_future);
+        Ok(backups)
     }
 
+    /// Reads the file back, because older backups are deleted once it is stored.
     pub(crate) async fn write(
         &self,
         at_ms: u64,
         bytes: Vec<u8>,
     ) -> Result<ScheduledBackup, Message> {
         let backup = self.series.at(at_ms);
+        let (file, copy) = (&backup.file, bytes.clone());
         let written = match &self.storage {
-            Storage::Directory(it) => within(TRANSFER_TIMEOUT, it.write(&backup.file, bytes)).await,
-            Storage::Bucket(it) => within(TRANSFER_TIMEOUT, it.write(&backup.file, bytes)).await,
+            Storage::Directory(it) => within(FILE_TIMEOUT, it.write(file, copy)).await,
+            Storage::Bucket(it) => within(TRANSFER_TIMEOUT, it.write(file, copy)).await,
         };
-        written.map(|()| backup).map_err(|error| {
-            message!("backup_schedule.write_failed", "cannot store the backup: {error}", error)
-        })
+        let error = match written {
+            Ok(()) if self.read(&backup).await? == bytes => return Ok(backup),
+            Ok(()) => {
+                // The next check would otherwise count it as a backup.
+                self.delete(&backup).await?;
+                Message::io(&ErrorKind::InvalidData.into())
+            }
+            Err(error) => error,
+        };
+        Err(message!("backup_schedule.write_failed", "cannot store the backup: {error}", error))
     }
 
     pub(crate) async fn read(&self, backup: &ScheduledBackup) -> Result<Vec<u8>, Message> {
         let read = match &self.storage {
-            Storage::Directory(it) => within(TRANSFER_TIMEOUT, it.read(&backup.file)).await,
+            Storage::Directory(it) => within(FILE_TIMEOUT, it.read(&backup.file)).await,
             Storage::Bucket(it) => within(TRANSFER_TIMEOUT, it.read(&backup.file)).await,
         };
         read.map_err(|error| {

@@ -11,6 +11,7 @@ mod problems;
 mod secrets;
 mod series;
 mod task;
+mod turns;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use futures_util::future::BoxFuture;
 use serde_json::json;
 use utoipa::OpenApi;
 
+pub use crate::destination::directory::write_durably;
 use crate::task::Scheduler;
 
 type Schedule = Resource<BackupScheduleSpec>;
@@ -117,7 +119,7 @@ impl Feature for Backups {
         })
     }
 
-    fn write_metrics(&self, metrics: &mut Metrics, _state: &State, _status: &NodeStatus) {
+    fn write_metrics(&self, metrics: &mut Metrics, state: &State, _status: &NodeStatus) {
         let statuses = self.scheduler.statuses();
         let mut family = metrics.family(families::BACKUP_NEWEST);
         for it in &statuses {
@@ -125,7 +127,12 @@ impl Feature for Backups {
         }
         let mut family = metrics.family(families::BACKUP_FAILING);
         for it in &statuses {
-            family.sample(&[("schedule", &it.name)], u64::from(it.error.is_some()));
+            let Some(schedule) = state.config.backup_schedules.get(&it.name) else { continue };
+            let destination = if schedule.spec.s3.is_some() { "s3" } else { "directory" };
+            family.sample(
+                &[("schedule", &it.name), ("destination", destination)],
+                u64::from(it.error.is_some()),
+            );
         }
     }
 }

@@ -11,26 +11,30 @@ use ballast_api::context::app::App;
 use ballast_clock::now_ms;
 use ballast_model::Message;
 use ballast_model::backup_schedule::{BackupScheduleStatus, ScheduledBackup};
-use tokio::time::{Instant, timeout_at};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep_until};
 
-use crate::destination::Destination;
+use crate::destination::{Destination, is_from_the_future};
+use crate::turns::Turns;
 use crate::{Schedule, secrets};
 
 const MINUTE_MS: u64 = 60_000;
 /// The destination is listed at least this often, which finds deleted files, revoked keys and a changed clock.
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 const RETRY_MS: u64 = 5 * MINUTE_MS;
-/// A file from further in the future neither postpones backups nor displaces them.
-const CLOCK_SKEW_MAX_MS: u64 = 5 * MINUTE_MS;
 /// A node without a quorum goes last, because its configuration may be out of date.
 const WITHOUT_QUORUM_MS: u64 = 15 * MINUTE_MS;
+
+/// One backup is encrypted at a time, because deriving a key from a passphrase takes 64 MiB.
+static ENCRYPTION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[derive(Default)]
 pub(crate) struct Scheduler {
     /// The enabled schedules, each with the time of its next check.
     entries: Mutex<BTreeMap<String, (BackupScheduleStatus, Instant)>>,
-    /// One check runs at a time, because deriving a key from a passphrase takes 64 MiB.
-    turn: tokio::sync::Mutex<()>,
+    /// Each schedule is checked on its own, so that a destination that hangs delays no other.
+    turns: Turns<String>,
 }
 
 /// What starts a check.
@@ -47,23 +51,26 @@ impl Scheduler {
     }
 
     pub(crate) async fn run(&self, app: &App) {
-        let mut snapshots = app.store.watch();
+        let (mut snapshots, mut checks) = (app.store.watch(), FuturesUnordered::new());
         loop {
             snapshots.mark_unchanged();
-            let changed = match self.next(app) {
-                Some((at, schedule)) if at <= Instant::now() => {
-                    let _in_status = self.check(app, &schedule, Trigger::Timer).await;
-                    continue;
+            let (now, next) = (Instant::now(), self.next(app));
+            // A manual backup that fails brings the next check forward.
+            let latest = now + Duration::from_millis(RETRY_MS);
+            let wake_at = next.as_ref().map(|(at, _)| latest.min(*at));
+            if let Some((_, schedule)) = next.filter(|(at, _)| *at <= now) {
+                // The check sets the real time when it ends.
+                if let Some((_, at)) = self.entries().get_mut(&schedule.name) {
+                    *at = now + Duration::from_millis(HOUR_MS);
                 }
-                // A manual backup that fails brings the next check forward.
-                Some((at, _)) => {
-                    let at = at.min(Instant::now() + Duration::from_millis(RETRY_MS));
-                    timeout_at(at, snapshots.changed()).await.unwrap_or(Ok(()))
-                }
-                None => snapshots.changed().await,
-            };
-            if changed.is_err() {
-                return;
+                checks.push(async move { self.check(app, &schedule, Trigger::Timer).await });
+                continue;
+            }
+            // Checks stay in `checks` when another branch wins. Their outcome is in the status.
+            tokio::select! {
+                changed = snapshots.changed() => if changed.is_err() { return },
+                Some(_) = checks.next() => {}
+                () = sleep_until(wake_at.unwrap_or(latest)), if wake_at.is_some() => {}
             }
         }
     }
@@ -75,7 +82,7 @@ impl Scheduler {
         schedule: &Schedule,
         trigger: Trigger,
     ) -> Result<Vec<ScheduledBackup>, Message> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.turns.take(schedule.name.clone()).await;
         // This also waits for the latest changes. After a start, they may replace the keys, destination or retention.
         let has_quorum = app.store.read_barrier().await.is_ok();
         let revision =
@@ -140,11 +147,12 @@ async fn update(
 ) -> Result<(), Message> {
     let (spec, destination) = (&schedule.spec, Destination::of(app, schedule)?);
     let backups = found.insert(destination.list().await?);
-    backups.retain(|it| it.created_at_ms <= now_ms() + CLOCK_SKEW_MAX_MS);
+    backups.retain(|it| !is_from_the_future(it));
     if trigger == Trigger::Manual || status_of(schedule, backups).due_at_ms + delay_ms <= now_ms() {
         let lock = secrets::lock(spec, &secrets::open(app.store.keys(), spec)?);
-        let (store, at_ms) = (app.store.clone(), now_ms());
+        let (turn, store, at_ms) = (ENCRYPTION.lock().await, app.store.clone(), now_ms());
         let bytes = off_runtime(move || ballast_api::back_up(&store, &lock)).await;
+        drop(turn);
         let backup = destination.write(at_ms, bytes.map_err(|it| it.to_message())?).await?;
         tracing::info!(schedule = schedule.name, file = backup.file, "created a backup");
         backups.insert(0, backup);

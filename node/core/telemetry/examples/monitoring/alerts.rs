@@ -488,13 +488,17 @@ pub(crate) const ALERTS: &[Alert] = &[
     Alert {
         name: "BallastBackupFailed",
         severity: Warning,
-        query: &[r#"ballast_plane_error{plane="backup"} == 1"#],
+        query: &[
+            r#"ballast_plane_error{plane="backup"} == 1"#,
+            r#"  or ballast_backup_failing{destination="directory"} == 1"#,
+            "  or ballast_backup_failing == 1 unless on (job, cluster, schedule) ballast_backup_failing == 0",
+        ],
         hold: "1h",
-        reason: "The node retries every minute.",
+        reason: "This allows time for retries. A bucket needs only one node that can write to it.",
         summary: "A scheduled backup is failing on node {{ $labels.instance }}",
         advice: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not \
-                 writable by the service.",
-        page: "backup.md#automatic-backups",
+                 writable by the service, or the bucket's access key has expired.",
+        page: "backup.md#scheduled-backups",
     },
     Alert {
         name: "BallastAuditExportBehind",

@@ -227,6 +227,11 @@ tests:
       - { series: 'ballast_certificate_expiring{job="lb", instance="lb1", certificate="good"}', values: "0x90" }
       - { series: 'ballast_plane_error{job="lb", instance="lb1", plane="backup"}', values: "1x90" }
       - { series: 'ballast_plane_error{job="lb", instance="lb2", plane="backup"}', values: "1x30 stale" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb1", schedule="local", destination="directory"}', values: "1x90" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb2", schedule="local", destination="directory"}', values: "0x90" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb1", schedule="reachable", destination="s3"}', values: "1x90" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb2", schedule="reachable", destination="s3"}', values: "0x90" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb1", schedule="denied", destination="s3"}', values: "1x90" }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 55m, exp_samples: [] }
       - expr: 'ALERTS{alertname="BallastNoStandby", alertstate="firing"}'
@@ -241,6 +246,8 @@ tests:
         eval_time: 65m
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", plane="backup"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", schedule="local", destination="directory"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", schedule="denied", destination="s3"}', value: 1 }
 
   - name: certificates that end
     interval: 1m

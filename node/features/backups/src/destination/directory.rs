@@ -1,19 +1,18 @@
 //! Files in a directory of this node, which may be on a network file system.
 
-use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_api::base::blocking::off_runtime;
 use ballast_model::{Message, message};
 
 use super::DOWNLOAD_MAX_BYTES;
+use crate::turns::Turns;
 
 /// One operation runs per directory, so that a hung mount blocks one thread and not another one for each retry.
-static TURNS: Mutex<BTreeMap<PathBuf, Arc<tokio::sync::Mutex<()>>>> = Mutex::new(BTreeMap::new());
+static TURNS: Turns<PathBuf> = Turns::new();
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,
@@ -43,17 +42,9 @@ impl Directory {
         .await
     }
 
-    /// The file is durable before it gets its name, and the name before older backups are deleted.
     pub(super) async fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), Message> {
-        let target = self.path.join(name);
-        self.run(move |path| {
-            let mut file = tempfile::NamedTempFile::new_in(path).map_err(|it| it.kind())?;
-            file.as_file_mut().write_all(&bytes)?;
-            file.as_file().sync_all()?;
-            file.persist(target)?;
-            File::open(path)?.sync_all()
-        })
-        .await
+        let name = name.to_owned();
+        self.run(move |path| write_durably(path, &name, &bytes)).await
     }
 
     pub(super) async fn read(&self, name: &str) -> Result<Vec<u8>, Message> {
@@ -81,12 +72,7 @@ impl Directory {
         &self,
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Message> {
-        let turn = {
-            let mut turns = TURNS.lock().unwrap_or_else(PoisonError::into_inner);
-            turns.retain(|_, it| Arc::strong_count(it) > 1);
-            Arc::clone(turns.entry(self.path.clone()).or_default())
-        };
-        let (turn, path) = (turn.lock_owned().await, self.path.clone());
+        let (turn, path) = (TURNS.take(self.path.clone()).await, self.path.clone());
         let result = off_runtime(move || {
             let _turn = turn;
             work(&path)
@@ -112,4 +98,16 @@ impl Directory {
             }
         })
     }
+}
+
+/// Writes a backup file. The content is durable before the file gets its name, and the name before this returns.
+///
+/// # Errors
+/// Fails if the directory is missing, full or not writable.
+pub fn write_durably(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let mut file = tempfile::NamedTempFile::new_in(directory).map_err(|it| it.kind())?;
+    file.as_file_mut().write_all(bytes)?;
+    file.as_file().sync_all()?;
+    file.persist(directory.join(name))?;
+    File::open(directory)?.sync_all()
 }

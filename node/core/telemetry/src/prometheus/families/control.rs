@@ -228,8 +228,8 @@ families! {
     "Backups" {
         /// Creation time of the latest backup that this node has found for a schedule, as a Unix timestamp, or 0.
         BACKUP_NEWEST = Gauge "ballast_backup_newest_timestamp_seconds" ["schedule"];
-        /// 1 if this node's last attempt to list, write or delete a schedule's backups failed, otherwise 0.
-        BACKUP_FAILING = Gauge "ballast_backup_failing" ["schedule"];
+        /// 1 if this node's last attempt to list, write or delete a schedule's backups failed, otherwise 0. `destination` is `directory` or `s3`.
+        BACKUP_FAILING = Gauge "ballast_backup_failing" ["schedule", "destination"];
     }
 
     "Notifications" {

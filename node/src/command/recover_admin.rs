@@ -39,7 +39,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         "The code is single-use, valid for 15 minutes, and works only on this node, which must \
          be running when you use it. Open {} and enter the code with a username and a new \
          password. If that user already exists, it becomes an administrator and gets the new \
-         password.",
+         password. The cluster needs a quorum for this: if the other node of a pair cannot be \
+         restarted, first run `ballastd recover --sole-survivor`.",
         url.as_deref().unwrap_or("this node's console")
     );
     Ok(())

@@ -1,7 +1,7 @@
 //! Whether the other nodes can be reached where they say that they are.
 
 use std::io;
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use ballastd_config::NodeConfig;
@@ -29,6 +29,18 @@ pub(super) fn check(config: &NodeConfig, known: &Known) -> Vec<Check> {
 fn advertised(address: &str) -> Check {
     let what = "cluster.advertise";
     match address.to_socket_addrs().map(|mut found| found.next()) {
+        // Debian maps the host name to 127.0.1.1. Test clusters on one machine use addresses or localhost.
+        Ok(Some(found))
+            if found.ip().is_loopback()
+                && address.parse::<SocketAddr>().is_err()
+                && !address.starts_with("localhost:") =>
+        {
+            Check::warning(
+                what,
+                format!("{address} resolves to the loopback address {}", found.ip()),
+                "use this node's IP address, unless the other nodes can resolve the name to it",
+            )
+        }
         Ok(Some(found)) => Check::ok(what, format!("{address} resolves to {}", found.ip())),
         Ok(None) => Check::failed(
             what,
@@ -84,4 +96,17 @@ pub(super) fn reach(node: &str, address: &str) -> Check {
         format!("cannot reach {address}: {last}"),
         "allow TCP to that port between the nodes; check cables, routes and firewalls",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_name_for_a_loopback_address_gets_a_warning() {
+        // The resolver accepts "127.1", which is not an IP address to Rust, so no entry in /etc/hosts is needed.
+        let verdicts =
+            ["127.1:7400", "127.0.0.1:7400", "localhost:7400"].map(|it| advertised(it).verdict);
+        assert_eq!(verdicts, [Verdict::Warning, Verdict::Ok, Verdict::Ok]);
+    }
 }

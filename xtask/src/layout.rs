@@ -41,8 +41,9 @@ pub(crate) fn ballastd() -> Result<PathBuf> {
     // Another run waits: both would write the same files.
     let lock = File::create(folder.join("lock"))?;
     lock.lock().context("waiting for another build")?;
-    let linked = link()?;
-    let Some(bolt) = bolt()? else {
+    let bolt = bolt()?;
+    let linked = link(bolt.is_some())?;
+    let Some(bolt) = bolt else {
         eprintln!(
             "  ballastd stays as it was linked: no llvm-bolt-{} or newer on PATH or among the packages",
             VERSIONS.start()
@@ -76,22 +77,17 @@ pub(crate) fn ballastd() -> Result<PathBuf> {
     Ok(finished)
 }
 
-/// The program with its relocations, without which no code can be moved.
-fn link() -> Result<PathBuf> {
+/// BOLT needs the relocations to move code. Without BOLT, they would prevent the removal of the debug information.
+fn link(keeps_relocations: bool) -> Result<PathBuf> {
     console::build()?;
     let step = Step::start("building ballastd (dist)");
     let mut cargo = build::cargo("rustc");
     build::for_packages(&mut cargo)?;
-    process::run(cargo.args([
-        "--profile",
-        Profile::Dist.name(),
-        "--package",
-        "ballastd",
-        "--bin",
-        "ballastd",
-        "--",
-        "-Clink-arg=-Wl,--emit-relocs",
-    ]))?;
+    cargo.args(["--profile", Profile::Dist.name(), "--package", "ballastd", "--bin", "ballastd"]);
+    if keeps_relocations {
+        cargo.args(["--", "-Clink-arg=-Wl,--emit-relocs"]);
+    }
+    process::run(&mut cargo)?;
     step.done();
     Ok(Profile::Dist.folder().join("ballastd"))
 }
@@ -100,7 +96,8 @@ fn link() -> Result<PathBuf> {
 fn count(bolt: &Path, linked: &Path, counts: &Path) -> Result<()> {
     let beside = |name: &str| counts.with_file_name(name);
     let counting = beside("counting");
-    build::packages(Profile::Release, &["ballast-test-support", "ballast-perf"])?;
+    // The counts must show which code runs, not how fast. An optimized benchmark would only lengthen the build.
+    build::packages(Profile::Dev, &["ballast-test-support", "ballast-perf"])?;
     let step = Step::start("ballastd: a copy that counts what runs");
     process::run_logged(
         Command::new(bolt)
@@ -118,7 +115,7 @@ fn count(bolt: &Path, linked: &Path, counts: &Path) -> Result<()> {
         fs::remove_file(counts)?;
     }
     process::run_logged(
-        build::program(Profile::Release, "ballast-perf").env("BALLASTD", &counting).arg("train"),
+        build::program(Profile::Dev, "ballast-perf").env("BALLASTD", &counting).arg("train"),
         &beside("load.log"),
     )?;
     // Each ballastd that ends leaves its counts; the last one was the one with the load.

@@ -31,6 +31,8 @@ pub(crate) fn test(package: Option<PathBuf>) -> Result<()> {
     ensure!(ARCH == "x86_64", "the appliance is tested on x86-64 only");
     setup::run(Purpose::Lab)?;
     debian::require(&["dosfstools", "mtools", "openssh-client", "ovmf", "qemu-system-x86"])?;
+    // Installing QEMU removes a qemu-utils from backports.
+    debian::require(&["qemu-utils"])?;
     let package = package.map_or_else(|| super::run(Profile::Release), Ok)?.canonicalize()?;
     let image =
         package.with_file_name(format!("ballast-{}-{ARCH}.qcow2", env!("CARGO_PKG_VERSION")));

@@ -127,6 +127,8 @@ async fn a_schedule_reports_its_failure_recovers_keeps_its_count_and_is_restored
     let has_failed =
         |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "backup_failed");
     cluster.wait_for_status("the missing directory", LIMIT, has_failed).await?;
+    let failing = r#"ballast_backup_failing{schedule="daily",destination="directory"} 1"#;
+    ensure!(cluster.client().metrics().await?.contains(failing), "the alert would not fire");
     let shown = ctl.run(["get", "backup-schedule", "daily"]).await?;
     ensure!(shown.contains("ReadWritePaths") && !shown.contains(PASSPHRASE), "{shown}");
 

@@ -31,6 +31,10 @@ const UNHEARD_INTERVAL_MAX_MS: u32 = 1_000;
 /// takes less.
 const PAUSE_LIMIT: Duration = Duration::from_secs(5);
 
+/// After a handover, a busy previous owner may report itself as Active for this long, because its reports have no
+/// real-time priority.
+const LATE_REPORT_LIMIT: Duration = Duration::from_secs(10);
+
 /// The last report of every peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reports(BTreeMap<NodeId, Reported>);
@@ -69,7 +73,18 @@ impl GroupMachine {
             return;
         }
         let (other, since) = *self.twice_since.get_or_insert((node_id, self.now));
-        let is_long = self.now - since > active_down_interval(self.priority(), self.interval());
+        let was_heard = matches!(
+            self.reason,
+            Some(
+                Reason::Failback
+                    | Reason::TakenOver
+                    | Reason::PeerDegraded
+                    | Reason::PeerLeaving
+                    | Reason::Released
+            )
+        );
+        let is_long = self.now - since > active_down_interval(self.priority(), self.interval())
+            && !(was_heard && self.now - self.since <= LATE_REPORT_LIMIT);
         if other == node_id && is_long && is_time_to_note(&mut self.twice_noted_at, self.now) {
             effects.push(Effect::Note(Note::ActiveTwice { node_id }));
         }

@@ -292,6 +292,23 @@ fn two_actives_that_do_not_hear_each_other_are_told_of() {
 }
 
 #[test]
+fn late_reports_after_a_planned_move_are_a_split_brain_only_if_they_continue() {
+    let mut rig = backup_of_peer();
+    rig.give(Input::TakeOver);
+    assert_eq!(rig.state(), State::Active);
+    let mut is_noted_within = |duration_us| {
+        let mut effects = Vec::new();
+        for _ in 0..duration_us / INTERVAL_US {
+            effects.extend(rig.give(Input::Heartbeat(report(PEER, 180))));
+            rig.run(INTERVAL_US);
+        }
+        notes(&effects).contains(&&Note::ActiveTwice { node_id: PEER })
+    };
+    assert!(!is_noted_within(10_000_000));
+    assert!(is_noted_within(1_000_000));
+}
+
+#[test]
 fn a_move_is_no_second_active() {
     let mut rig = Rig::active(v4_only());
     rig.give(Input::Heartbeat(report(PEER, 180)));

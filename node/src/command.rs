@@ -13,9 +13,21 @@ pub(crate) mod replay;
 pub(crate) mod run;
 
 use std::io::Read;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use ballast_model::spec::user::PASSWORD_MAX_BYTES;
+
+/// The command that starts a new node. A node that runs outside its packaged service would not return after a reboot.
+fn start_command(config: &Path) -> String {
+    let is_packaged = config == Path::new("/etc/ballast/node.toml")
+        && Path::new("/usr/lib/systemd/system/ballast.service").exists();
+    if is_packaged {
+        "systemctl enable --now ballast".to_owned()
+    } else {
+        format!("ballastd run --config {}", config.display())
+    }
+}
 
 /// Names a file whose content becomes the password of a first user called `admin`.
 const ADMIN_PASSWORD_FILE: &str = "BALLAST_ADMIN_PASSWORD_FILE";

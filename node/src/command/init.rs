@@ -53,7 +53,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             options.cluster_name, report.node_id
         );
         println!("{}", access(&report));
-        println!("next: ballastd run --config {}", arguments.config.display());
+        println!("next: {}", super::start_command(&arguments.config));
     }
     Ok(())
 }

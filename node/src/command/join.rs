@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             arguments.config.display()
         );
     }
-    println!("next: ballastd run --config {}", arguments.config.display());
+    println!("next: {}", super::start_command(&arguments.config));
     Ok(())
 }
 

@@ -161,6 +161,8 @@ def main() -> None:
         assert ssh(machine, "cat /proc/sys/net/ipv4/tcp_tw_reuse; systemctl is-active systemd-timesyncd") == "1\nactive"
     configure(first, member.server_port)
     wait_for_owners(first, second)
+    screen = ssh(first, "sudo ballast-appliance status")
+    assert re.search(rf"Addresses +{first.address}\s+Floating +{FLOATING[0]}\s", screen), screen
     say(f"the idle VM uses {ssh(first, 'free --mebi').splitlines()[1].split()[2]} MiB")
 
     second.power_off()

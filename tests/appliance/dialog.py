@@ -63,6 +63,7 @@ def main() -> None:
     say("lb2 has joined")
 
     first.power_off()
+    second.expect(r"State +running without a quorum.*\s+Warning +the clock is not synchronized")
     first.power_on()
     assert "Press Enter" not in first.expect(r"(?s).*?State +running")[0]
     say(f"lb1 runs again, {first.uptime()}")

@@ -105,6 +105,12 @@ pub(crate) fn ready(call: &Call) -> Answer {
             "the node has not received the configuration yet"
         )));
     }
+    if call.flag("quorum")? && !call.app.store.status().has_quorum {
+        return Err(not_ready(message!(
+            "api.not_in_quorum",
+            "the node is not part of a quorum; it serves traffic, but cannot change the configuration"
+        )));
+    }
     let is_waiting = |applied_index: u64| applied_index == 0;
     match call.app.node.planes().iter().find(|plane| is_waiting(plane.applied_index)) {
         Some(plane) => Err(not_ready(message!(

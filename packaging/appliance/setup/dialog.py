@@ -117,9 +117,11 @@ def set_up() -> None:
             print(f"  Error: {error}")
             name = ask("Node name", parse_name)
     write(Path("/etc/cloud/cloud.cfg.d/60-ballast-hostname.cfg"), "preserve_hostname: true\n")
+    # The other consoles show the host name as soon as the setup has ended.
+    Path("/etc/hostname").write_text(f"{name}\n")
+    socket.sethostname(name)
     print("Starting Ballast...", flush=True)
     node.start()
-    run("hostnamectl", "hostname", name)
 
 
 def ask_network() -> str:
@@ -138,6 +140,7 @@ def ask_network() -> str:
     else:
         gateway = ask("Gateway", lambda text: network.parse_gateway(text, address), "none")
         name_servers = ask("DNS servers", network.parse_servers, "none")
+    print("By default, the time comes from the DHCP server's NTP server, or from the internet.")
     time_server = ask("Time server", parse_host, "default")
     write(TIME_SERVER, f"[Time]\nNTP={'' if time_server == 'default' else time_server}\n")
     TIME_SERVER.chmod(0o644)
@@ -174,7 +177,7 @@ def ask_join() -> None:
         node.join(host if port == "7443" else given, getpass.getpass("Join token: ").strip())
         return
     role = choose("Role", ["traffic", "witness"])
-    print("Compare the fingerprint with that node's screen, and sign in as in its web console.")
+    print("Sign in with the user name and password of that node's web console.")
     with tempfile.TemporaryDirectory(dir="/run") as home:
         login = ["ballastctl", "login", f"https://{host}:{7443 if port == '7400' else port}"]
         if subprocess.run(login, env=os.environ | {"HOME": home}, check=False).returncode != 0:

@@ -7,6 +7,8 @@ from pathlib import Path
 from system import SetupError, run, write
 
 NETPLAN = Path("/etc/netplan/60-ballast.yaml")
+# Ballast adds floating addresses with this lifetime, and keeps renewing them.
+FLOATING_LIFETIME_S = 4
 
 Address = IPv4Interface | IPv6Interface
 
@@ -17,10 +19,17 @@ def interfaces() -> dict[str, str]:
     return {it.name: (it / "address").read_text().strip() for it in adapters}
 
 
-def addresses(*selector: str) -> list[str]:
-    """The global IP addresses, including floating ones."""
+def addresses(*selector: str, floating: bool = False) -> list[str]:
+    """The node's own global IP addresses, or its floating ones."""
     links = json.loads(run("ip", "-json", "address", "show", "scope", "global", *selector))
-    return [it["local"] for link in links for it in link.get("addr_info", []) if "local" in it]
+    found = [it for link in links for it in link.get("addr_info", []) if "local" in it]
+    return [it["local"] for it in found if (it["valid_life_time"] <= FLOATING_LIFETIME_S) == floating]
+
+
+def without_link() -> list[str]:
+    """The adapters that are configured but not connected."""
+    links, adapters = json.loads(run("ip", "-json", "link", "show")), interfaces()
+    return [it["ifname"] for it in links if it["ifname"] in adapters and "NO-CARRIER" in it["flags"]]
 
 
 def own_address() -> str:

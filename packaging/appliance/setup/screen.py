@@ -15,6 +15,7 @@ import node
 from system import SetupError, run, write
 
 ISSUE = Path("/run/ballast-appliance/ballast.issue")
+SYNCHRONIZED = Path("/run/systemd/timesync/synchronized")
 INTERVAL_S = 3
 
 
@@ -44,6 +45,8 @@ def status() -> str:
             host, listen = (cluster.get("advertise") or cluster["listen"]).rpartition(":")[0], f"{loopback}:{port}"
         rows = {"Node": config["name"], "Console": f"https://{host}:{port}/"}
         rows["Addresses"] = " ".join(network.addresses()) or "none"
+        rows["Floating"] = " ".join(network.addresses(floating=True)) or "none on this node"
+        faults = host_faults()
     except FileNotFoundError:
         return "Ballast is not set up."
     except (OSError, ValueError, LookupError, SetupError):
@@ -52,7 +55,17 @@ def status() -> str:
         rows |= ask_node(listen)
     except (OSError, ValueError, LookupError, HTTPException):
         rows["State"] = "not responding; log in, and run: systemctl status ballast"
-    return "Ballast load balancer\n\n" + "\n".join(f"  {key:<13}{value}" for key, value in rows.items())
+    lines = [*rows.items(), *(("Warning", it) for it in faults)]
+    return "Ballast load balancer\n\n" + "\n".join(f"  {key:<13}{value}" for key, value in lines)
+
+
+def host_faults() -> list[str]:
+    """Faults of the VM that may keep the console from being opened."""
+    faults = [f"{it} has no link; connect the network adapter" for it in network.without_link()]
+    # The directory is missing if another NTP client has replaced systemd-timesyncd.
+    if SYNCHRONIZED.parent.exists() and not SYNCHRONIZED.exists():
+        faults.append("the clock is not synchronized; check the time server")
+    return faults
 
 
 def ask_node(address: str) -> dict[str, str]:
@@ -70,7 +83,12 @@ def ask_node(address: str) -> dict[str, str]:
         body = response.read()
         if response.status != 200:
             return rows | {"State": f"not ready: {json.loads(body)['detail']}"}
+        connection.request("GET", "/readyz?quorum=true")
+        response = connection.getresponse()
+        response.read()
         rows["State"] = "running; the console shows the health of the cluster"
+        if response.status != 200:
+            rows["State"] = "running without a quorum; check the other nodes and the network"
         if node.SETUP_CODE.exists():
             connection.request("GET", "/api/v1/setup")
             if json.load(connection.getresponse())["required"]:

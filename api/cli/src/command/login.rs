@@ -258,7 +258,7 @@ async fn ask_for_trust(url: &str) -> Result<StoredTrust, Failure> {
         output::note(&format!("  {whose:<6}  {fingerprint}"));
     }
     output::note(
-        "Compare the CA fingerprint with the one that `ballastd init` printed on the first node.",
+        "Compare the CA fingerprint with the one from `ballastd init`, or on the appliance's screen.",
     );
     if prompt::confirm("Do they match?")? {
         Ok(StoredTrust::CaFingerprint { sha256: authority.clone() })

@@ -345,6 +345,7 @@ fn query_parameter(name: &str) -> ParameterText {
             "Delete resources that are not in the submitted configuration. Affects only the kinds \
              it lists and, if label is set, only resources with that label",
         ),
+        "quorum" => (boolean(), "Also fail unless this node is part of a quorum"),
         "q" => (string(), "Filter by text in the name, description or labels"),
         "sort" => (
             json!({ "type": "string", "default": "name" }),

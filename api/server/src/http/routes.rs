@@ -86,6 +86,7 @@ fn observation() -> Vec<Route> {
                 "readyz",
                 "Checks whether this node has applied the configuration (readiness probe)",
             )
+            .with_parameters(&["quorum"])
             .answers_with("200", "The check passed", text("text/plain")),
         Route::new(Method::GET, "/metrics", VIEWER, async |call| Ok(status::metrics(&call)))
             .described("metrics", "Returns this node's Prometheus metrics")

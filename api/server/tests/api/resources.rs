@@ -494,6 +494,7 @@ async fn status_and_cluster_tell_what_is() {
     assert_eq!(pools["items"][0]["status"]["report"]["name"], "a");
     node.get(&As::Nobody, "/healthz").await.expect(200);
     node.get(&As::Nobody, "/readyz").await.expect(200);
+    node.get(&As::Nobody, "/readyz?quorum=true").await.expect(200);
     assert_eq!(node.get(&admin, "/metrics").await.expect(200).text, "ballast_up 1\n");
 }
 

@@ -333,6 +333,11 @@ impl Declared {
         }
         for key in lists.keys() {
             let message = match Kind::from_noun(key).filter(|kind| kind.field() == key) {
+                Some(Kind::BackupSchedule) => message!(
+                    "api.schedule_not_declarable",
+                    "is not allowed in a configuration file; save each schedule with `ballastctl \
+                     backup schedule`"
+                ),
                 Some(_) => message!(
                     "api.not_declarable",
                     "is not allowed in a configuration file; accounts and nodes are managed \

@@ -46,7 +46,8 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn list(call: &Call) -> Answer {
-    let destination = Destination::of(&call.app, &schedule(call).await?).map_err(failed)?;
+    let destination =
+        Destination::of(&call.app, &schedule(call).await?).map_err(|it| failed(call, &it))?;
     respond(call, destination.list().await)
 }
 
@@ -56,8 +57,10 @@ async fn create(call: &Call) -> Answer {
 }
 
 async fn download(call: &Call) -> Answer {
-    let destination = Destination::of(&call.app, &schedule(call).await?).map_err(failed)?;
-    let (backups, file) = (destination.list().await.map_err(failed)?, call.path_part("file"));
+    let destination =
+        Destination::of(&call.app, &schedule(call).await?).map_err(|it| failed(call, &it))?;
+    let (backups, file) =
+        (destination.list().await.map_err(|it| failed(call, &it))?, call.path_part("file"));
     let backup = backups.iter().find(|it| it.file == file).ok_or_else(|| {
         let node = call.app.store.node_name();
         Failure::not_found(message!(
@@ -67,7 +70,7 @@ async fn download(call: &Call) -> Answer {
             file
         ))
     })?;
-    let bytes = destination.read(backup).await.map_err(failed)?;
+    let bytes = destination.read(backup).await.map_err(|it| failed(call, &it))?;
     accesses::downloaded(call, accesses::BACKUP).await;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }
@@ -83,9 +86,14 @@ async fn schedule(call: &Call) -> Answer<Schedule> {
 
 fn respond(call: &Call, backups: Result<Vec<ScheduledBackup>, Message>) -> Answer {
     let node = call.app.store.node_name().to_owned();
-    failure::json(StatusCode::OK, &ScheduledBackups { node, items: backups.map_err(failed)? })
+    failure::json(
+        StatusCode::OK,
+        &ScheduledBackups { node, items: backups.map_err(|it| failed(call, &it))? },
+    )
 }
 
-fn failed(cause: Message) -> Failure {
+fn failed(call: &Call, error: &Message) -> Failure {
+    let node = call.app.store.node_name();
+    let cause = message!("backup_schedule.failed_on_node", "node {node}: {error}", node, error);
     Failure::new(409, "backup_destination_failed", "The backup destination cannot be used", cause)
 }

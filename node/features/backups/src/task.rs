@@ -1,6 +1,7 @@
 //! Creates the backups that are due, and deletes old ones.
 //!
-//! Invariant: a backup is deleted only while `kept_count` newer ones exist, of which the latest is current.
+//! Invariant: a backup is deleted only while `kept_count` newer ones exist, of which the latest is current and
+//! has just been read.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -43,6 +44,15 @@ pub(crate) enum Trigger {
     Timer,
     /// Creates a backup even if none is due.
     Manual,
+}
+
+#[derive(Clone, Copy)]
+struct Check {
+    trigger: Trigger,
+    /// How long this node leaves a backup to the others.
+    delay_ms: u64,
+    /// Whether the previous check failed.
+    has_failed: bool,
 }
 
 impl Scheduler {
@@ -92,7 +102,9 @@ impl Scheduler {
         }
         let delay_ms = if schedule.spec.s3.is_some() { turn_ms(app, has_quorum) } else { 0 };
         let mut found = None;
-        let result = update(app, schedule, (trigger, delay_ms), &mut found).await;
+        let has_failed = self.entries().get(&schedule.name).is_some_and(|it| it.0.error.is_some());
+        let check = Check { trigger, delay_ms, has_failed };
+        let result = update(app, schedule, check, &mut found).await;
         if let Err(error) = &result {
             tracing::error!(
                 schedule = schedule.name,
@@ -106,8 +118,10 @@ impl Scheduler {
             if let Some(backups) = &found {
                 *status = status_of(schedule, backups);
             }
+            // While the backup is left to the others, this finds it soon after one of them has stored it.
+            let limit_ms = (status.due_at_ms.saturating_sub(now_ms()) + MINUTE_MS).min(HOUR_MS);
             let mut wait_ms =
-                (status.due_at_ms + delay_ms).saturating_sub(now_ms()).clamp(1_000, HOUR_MS);
+                (status.due_at_ms + delay_ms).saturating_sub(now_ms()).clamp(1_000, limit_ms);
             if let Err(error) = result.clone() {
                 (status.error, status.error_key, wait_ms) = (Some(error.text), error.key, RETRY_MS);
             }
@@ -142,7 +156,7 @@ impl Scheduler {
 async fn update(
     app: &App,
     schedule: &Schedule,
-    (trigger, delay_ms): (Trigger, u64),
+    Check { trigger, delay_ms, has_failed }: Check,
     found: &mut Option<Vec<ScheduledBackup>>,
 ) -> Result<(), Message> {
     let (spec, destination) = (&schedule.spec, Destination::of(app, schedule)?);
@@ -156,6 +170,11 @@ async fn update(
         let backup = destination.write(at_ms, bytes.map_err(|it| it.to_message())?).await?;
         tracing::info!(schedule = schedule.name, file = backup.file, "created a backup");
         backups.insert(0, backup);
+    } else if let Some(latest) = backups.first()
+        && (has_failed || backups.len() > spec.kept_count as usize)
+    {
+        // A file that is listed but cannot be read must neither end a failure nor replace an older backup.
+        destination.read(latest).await?;
     }
     // A node that is cut off from the cluster may not know that a bucket's retention was raised.
     if delay_ms < WITHOUT_QUORUM_MS && now_ms() < status_of(schedule, backups).due_at_ms {

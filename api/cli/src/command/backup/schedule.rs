@@ -41,7 +41,7 @@ pub(crate) enum Scheduled {
     Download {
         /// Backup schedule name
         schedule: String,
-        /// Output file
+        /// Output file; an existing file is replaced only after the new one is complete
         file: PathBuf,
         /// A name from `backup list`; the default is the latest backup
         #[arg(long, value_name = "NAME")]

@@ -12,7 +12,6 @@ use ballast_api::{
 };
 use ballast_clock::now_ms;
 use ballast_ha::Ha;
-use ballast_model::NodeRole;
 use ballast_model::backup::KeptBackups;
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
@@ -20,9 +19,11 @@ use ballast_model::ha::{HaTransition, MoveReport};
 use ballast_model::monitor_test::MemberCheck;
 use ballast_model::packets::connections::{Connection, ConnectionFilter};
 use ballast_model::packets::{FiveTuple, PacketSample, PacketVerdict};
+use ballast_model::plan::Warning;
 use ballast_model::server_test::ServerTestReport;
 use ballast_model::status::{NodeStatus, PlaneStatus, RaftStatus, UnavailableRoot};
 use ballast_model::tail::TailFilter;
+use ballast_model::{Config, Kind, NodeRole};
 use ballast_raft_store::{Identity, Store};
 use ballast_telemetry::process::write_process;
 use ballast_telemetry::{FoundRequest, Metrics, RecentQuery, TailReader};
@@ -270,6 +271,11 @@ impl NodeView for View {
         let is_missing =
             |error: std::io::Error| error.kind() == std::io::ErrorKind::AddrNotAvailable;
         self.traffic.is_some() && std::net::UdpSocket::bind((address, 0)).is_err_and(is_missing)
+    }
+
+    fn warnings(&self, config: &Config, is_edited: &dyn Fn(Kind, &str) -> bool) -> Vec<Warning> {
+        let Some(_) = &self.traffic else { return Vec::new() };
+        ballastd_check_network::warnings::all(config, &self.name, is_edited)
     }
 
     fn wait_applied(&self, index: u64, timeout: Duration) -> BoxFuture<'static, Applied> {

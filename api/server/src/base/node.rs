@@ -88,6 +88,15 @@ pub trait NodeView: Send + Sync + 'static {
         false
     }
 
+    /// Plan warnings about the edited resources in `config` that do not fit this machine's network or kernel.
+    fn warnings(
+        &self,
+        _config: &ballast_model::Config,
+        _is_edited: &dyn Fn(ballast_model::Kind, &str) -> bool,
+    ) -> Vec<ballast_model::plan::Warning> {
+        Vec::new()
+    }
+
     /// Those of `roots` that this node cannot serve static files from. Waits only briefly for the disk.
     fn check_roots(
         &self,

@@ -54,6 +54,7 @@ pub(crate) fn warnings(app: &App, config: &Config, plan: &Plan) -> Vec<Warning> 
         .collect();
     let is_edited = |kind, name: &str| edited.contains(&(kind, name));
     warnings.extend(tls::of_client_certificates(config, &is_edited));
+    warnings.extend(node.warnings(config, &is_edited));
     warnings.extend(locations::own_fingerprint(app, config, &is_edited));
     warnings.extend(locations::shared_cookies(config, &is_edited));
     warnings.extend(app.features.iter().flat_map(|it| it.warnings(config, &is_edited)));
@@ -120,6 +121,7 @@ pub(crate) fn of_write(
     plan.warn(plan::site_warnings(before, after, &is_written));
     plan.warn(sites::without_certificates([before, after], &is_written));
     plan.warn(tls::of_client_certificates(after, &is_written));
+    plan.warn(node.warnings(after, &is_written));
     plan.warn(locations::own_fingerprint(app, after, &is_written));
     plan.warn(locations::shared_cookies(after, &is_written));
     plan.warn(app.features.iter().flat_map(|it| it.warnings(after, &is_written)));

@@ -23,6 +23,7 @@ pub mod kernel_version;
 pub mod known;
 mod peers;
 mod process;
+pub mod warnings;
 
 use known::Known;
 

@@ -7,7 +7,8 @@ use std::net::IpAddr;
 
 use ballast_model::Config;
 
-use crate::kernel::Device;
+use crate::kernel::{Device, Netlink};
+use crate::serving::routes::FAR_AWAY;
 use crate::wanted::{Hints, by_subnet, floating, has_subnet_of, wanted};
 
 /// One interface of a traffic group that a node has a part in.
@@ -72,4 +73,10 @@ pub fn planned_groups(config: &Config, node: &str, devices: &[Device]) -> Vec<Pl
 /// The device that a floating address would go on, if it names no network.
 pub fn device_for(address: IpAddr, devices: &[Device]) -> Option<&Device> {
     by_subnet(address, devices, &BTreeSet::from([address]), None)
+}
+
+/// The gateways of this machine's default routes.
+pub fn default_gateways(netlink: &mut Netlink) -> Vec<IpAddr> {
+    let routes = netlink.routes_to(&FAR_AWAY).unwrap_or_default();
+    routes.into_iter().filter_map(|route| route.ok()?.gateway).collect()
 }

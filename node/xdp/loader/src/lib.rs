@@ -61,7 +61,7 @@ pub use gate::{ActiveBans, Defenses};
 use inbox::{Inbox, Request};
 pub use maps::flows::Flows;
 pub use options::{Driver, Interfaces, KernelOptions};
-pub use requirements::version as kernel_version;
+pub use requirements::{missing as missing_requirement, version as kernel_version};
 pub use store::FlowStore;
 
 /// Timeout for a reply from the control thread, which may be busy filling the maps.

@@ -8,7 +8,7 @@ use rustix::thread::{CapabilitySet, capabilities};
 const OLDEST: (u32, u32) = (6, 1);
 
 /// A message that names the unmet requirement and how to fix it, if there is one.
-pub(crate) fn missing() -> Option<Message> {
+pub fn missing() -> Option<Message> {
     let release = uname().release().to_string_lossy().into_owned();
     if version(&release).is_some_and(|version| version < OLDEST) {
         let (major, minor) = OLDEST;

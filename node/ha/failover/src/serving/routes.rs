@@ -21,7 +21,7 @@ use memory::Memory;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Addresses that only a default route leads to (RFC 7600, RFC 9637). They are looked up, and nothing is sent to them.
-const FAR_AWAY: [IpAddr; 2] = [
+pub(crate) const FAR_AWAY: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 0, 8)),
     IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1)),
 ];

@@ -36,7 +36,7 @@ pub(crate) use list::{BulkAction, Column, List, RowActions, state_badge};
 pub(crate) use object::{Copyable, ObjectLink, Snippets, UsedBy, Uses};
 pub(crate) use recall::recalled;
 pub(crate) use state::{
-    Concerns, Empty, EnglishDetail, Failure, Foreign, Loading, Said, Table, Why,
+    Concerns, Empty, EnglishDetail, Failure, Foreign, Loading, PageFailure, Said, Table, Why,
 };
 pub(crate) use switch::Switch;
 pub(crate) use toast::{Toaster, Toasts, Undo};

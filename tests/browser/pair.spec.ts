@@ -56,6 +56,8 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
     ["10.78.0.81/24", "without a prefix length"],
     [FLOATING[0], "must differ from the first address"],
     ["10.78.0.12", "10.78.0.12 belongs to"],
+    ["10.78.0.255", "broadcast address"],
+    ["10.87.0.81", "in none of the node's subnets"],
   ]) {
     await page.getByLabel("Floating address of lb2").fill(address);
     await create.click();
@@ -88,6 +90,8 @@ test("a backup schedule is created, run and downloaded", async ({ page }) => {
   const passphrase = dialog.getByLabel("Passphrase", { exact: true });
   await expect(passphrase).toHaveAttribute("type", "password");
   await passphrase.fill(PASSWORD);
+  await dialog.getByRole("button", { name: "Show or hide" }).click();
+  await expect(passphrase).toHaveAttribute("type", "text");
   await shot(page, "backup-schedule-form");
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(dialog).toBeHidden();
@@ -101,4 +105,8 @@ test("a backup schedule is created, run and downloaded", async ({ page }) => {
   expect(download.suggestedFilename()).toMatch(/^backup-daily-.*\.age$/);
   await expectAccessible(page);
   await shot(page, "backup-schedule");
+
+  await page.goto(`${URL}/backup-schedules`);
+  await expect(page.getByRole("row", { name: /daily/ })).toContainText(/State directory.*ago/, SLOW);
+  await shot(page, "backup-schedules");
 });

@@ -66,6 +66,16 @@ pub(crate) fn Failure(#[prop(into)] title: String, problem: Problem) -> impl Int
     }
 }
 
+/// Why a page has no content.
+#[component]
+pub(crate) fn PageFailure(problem: Problem) -> impl IntoView {
+    let title = match problem.status {
+        0 => tr!("Could not reach the cluster"),
+        _ => tr!("Could not load this page"),
+    };
+    view! { <Failure title problem /> }
+}
+
 /// What a problem says.
 #[component]
 pub(crate) fn Why(told: Told) -> impl IntoView {

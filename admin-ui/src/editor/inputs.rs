@@ -11,7 +11,7 @@ use web_sys::js_sys::{Date, Function, Reflect, Uint8Array};
 
 use super::fields::Place;
 use crate::certificate::joined;
-use crate::components::{Button, Fault, FileButton, Labelled, Symbol, fresh_id};
+use crate::components::{Button, Fault, FileButton, Labelled, Look, Symbol, fresh_id};
 use crate::drafts::Drafts;
 use crate::format::f64_of;
 use crate::forms::Word;
@@ -124,6 +124,11 @@ pub(super) fn text(place: Place, manner: InputFormat) -> AnyView {
             {names.map(|(_, list)| list)}
             {create_button(place)}
             {is_key.then(|| key_buttons(place, is_masked))}
+            // A typing error in it would make every backup useless.
+            {(state.kind == Kind::BackupSchedule && field.name == "passphrase").then(|| {
+                let press = move || is_masked.update(|it| *it = !*it);
+                view! { <div><Button look=Look::Quiet text=tr!("Show or hide") press /></div> }
+            })}
             {(state.kind == Kind::Notifier && field.name == "secret").then(|| secret_removal(place))}
             {(manner == InputFormat::Escaped).then(|| view! { <p class="hint">{tr!("Type \\r, \\n, \\t or \\x00 for a control character, and \\\\ for a backslash.")}</p> })}
         }

@@ -13,7 +13,7 @@ use leptos_router::components::A;
 use super::accounts::role_text;
 use super::name_page;
 use super::object::pair;
-use crate::components::{Button, Failure, Loading, Symbol, Toasts};
+use crate::components::{Button, Loading, PageFailure, Symbol, Toasts};
 use crate::i18n::tr;
 use crate::kind;
 use crate::session::{Session, explain};
@@ -57,9 +57,7 @@ pub(crate) fn Account() -> impl IntoView {
     let own = OwnAccount::new();
     let content = move || match own.read.get() {
         None => view! { <Loading /> }.into_any(),
-        Some(Err(problem)) => {
-            view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any()
-        }
+        Some(Err(problem)) => view! { <PageFailure problem /> }.into_any(),
         Some(Ok(info)) => view! { <Cards own info /> }.into_any(),
     };
     view! {

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::{NewButton, deletions, name_page};
 use crate::accounts::{SignInSecurity, expiration, last_use, role_of, scope_of};
 use crate::components::{
-    BulkAction, Column, Empty, Failure, List, Loading, Look, Symbol, symbol_of,
+    BulkAction, Column, Empty, List, Loading, Look, PageFailure, Symbol, symbol_of,
 };
 use crate::i18n::tr;
 use crate::kind;
@@ -157,9 +157,7 @@ fn Page(
     });
     let content = move || match state.get() {
         State::Loading => view! { <Loading /> }.into_any(),
-        State::Failed(problem) => {
-            view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any()
-        }
+        State::Failed(problem) => view! { <PageFailure problem /> }.into_any(),
         State::Empty => {
             let title = tr!("None yet");
             view! { <Empty symbol=symbol_of(kind) title hint=kind::purpose(kind) /> }.into_any()

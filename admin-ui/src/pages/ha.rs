@@ -16,7 +16,7 @@ use leptos::prelude::*;
 
 use super::object::problems_where;
 use super::{NewButton, name_page};
-use crate::components::{Empty, Failure, Icon, Loading, Symbol};
+use crate::components::{Empty, Icon, Loading, PageFailure, Symbol};
 use crate::ha::{self, Concern, GroupRow, NodeRow};
 use crate::i18n::{self, tr};
 use crate::live::Live;
@@ -117,7 +117,7 @@ pub(crate) fn HighAvailability() -> impl IntoView {
                 return view! { <Loaded desk /> }.into_any();
             }
             match live.problem.get() {
-                Some(problem) => view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any(),
+                Some(problem) => view! { <PageFailure problem /> }.into_any(),
                 None => view! { <Loading /> }.into_any(),
             }
         }}

@@ -1,6 +1,6 @@
 //! The generic page of a resource: its settings, its references in both directions, and snippets for other tools.
 
-mod backup_schedule;
+pub(super) mod backup_schedule;
 mod controlled;
 mod entries;
 mod notifier;
@@ -22,7 +22,8 @@ use super::certificate::CertificateCard;
 use super::objects::named;
 use super::{NotFound, name_page};
 use crate::components::{
-    Button, Empty, Failure, Help, Icon, Loading, Said, Snippets, Symbol, UsedBy, Uses, symbol_of,
+    Button, Empty, Help, Icon, Loading, PageFailure, Said, Snippets, Symbol, UsedBy, Uses,
+    symbol_of,
 };
 use crate::document::remove_incident_state;
 use crate::editor::{Editor, PolicyRules, forms};
@@ -79,9 +80,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     });
     let wanted = name.clone();
     let content = move || match (read.get(), known.get()) {
-        (Some(Read::Failed(problem)), _) => {
-            view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any()
-        }
+        (Some(Read::Failed(problem)), _) => view! { <PageFailure problem /> }.into_any(),
         (Some(Read::Gone), _) => {
             let title = kind::title(kind, &wanted);
             let title = crate::format::spaced(&say!("Could not find {title}", title));

@@ -10,9 +10,9 @@ use leptos_router::hooks::use_params_map;
 use serde_json::Value;
 
 use super::certificate::CertificateTable;
-use super::object::fact;
+use super::object::{backup_schedule, fact};
 use super::{NewButton, NotFound, deletions, name_page};
-use crate::components::{Column, Empty, Failure, List, Loading, symbol_of};
+use crate::components::{Column, Empty, List, Loading, PageFailure, symbol_of};
 use crate::editor::forms;
 use crate::facts;
 use crate::forms::{Field, Forms};
@@ -78,11 +78,7 @@ fn OfKind(kind: Kind) -> impl IntoView {
     let is_read = Memo::new(move |_| read.with(Option::is_some));
     let is_empty =
         Memo::new(move |_| read.with(|read| read.as_ref().is_some_and(|it| it.1.is_empty())));
-    let failure = move || {
-        problem
-            .get()
-            .map(|problem| view! { <Failure title=tr!("Could not reach the cluster") problem /> })
-    };
+    let failure = move || problem.get().map(|problem| view! { <PageFailure problem /> });
     // If a reload fails, keep the loaded list and its search.
     let content = move || {
         if !is_read.get() {
@@ -126,12 +122,24 @@ fn ObjectTable(kind: Kind, read: RwSignal<Option<Read>>) -> impl IntoView {
     let told: Arc<[&'static Field]> = told.into_iter().take(FACT_MAX_COUNT).collect();
     let column = |title: &'static str| Column { title, class: "" };
     let mut columns: Vec<Column> = told.iter().map(|field| column(field.label.chosen())).collect();
-    columns.push(column(tr!("Used by")));
+    // Nothing uses a schedule.
+    let is_schedule = kind == Kind::BackupSchedule;
+    if is_schedule {
+        columns.extend([tr!("Destination"), tr!("Latest backup")].map(column));
+    } else {
+        columns.push(column(tr!("Used by")));
+    }
     let rows = Memo::new(move |_| {
         let rows = live.index.with(|index| {
             read.with(|read| {
                 let (forms, all) = read.as_ref()?;
-                let row = |document: &Value| row(forms, kind, &told, index, document);
+                let row = |document: &Value| {
+                    let own = is_schedule.then(|| {
+                        let now_ms = live.now_ms.get_untracked();
+                        live.status.with(|it| backup_schedule::cells(document, it.as_ref(), now_ms))
+                    });
+                    row(forms, kind, &told, index, document, own)
+                };
                 Some(all.iter().map(row).collect::<Vec<_>>())
             })
         });
@@ -140,7 +148,15 @@ fn ObjectTable(kind: Kind, read: RwSignal<Option<Read>>) -> impl IntoView {
     view! { <List caption=kind::many(kind) columns rows actions=deletions(kind) /> }
 }
 
-fn row(forms: &Forms, kind: Kind, told: &[&Field], index: &Index, document: &Value) -> Row {
+/// `own` replaces the cell Used by.
+fn row(
+    forms: &Forms,
+    kind: Kind,
+    told: &[&Field],
+    index: &Index,
+    document: &Value,
+    own: Option<[Cell; 2]>,
+) -> Row {
     let text = |name: &str| document.get(name).and_then(Value::as_str).unwrap_or_default();
     let spec = document.get("spec").unwrap_or(&Value::Null);
     let mut cells: Vec<Cell> = told
@@ -156,7 +172,10 @@ fn row(forms: &Forms, kind: Kind, told: &[&Field], index: &Index, document: &Val
         .collect();
     let name = text("name");
     let users = index.used_by(kind, name);
-    cells.push(Cell::Text(facts::listed(users.iter().map(|user| user.name.clone()))));
+    match own {
+        Some(own) => cells.extend(own),
+        None => cells.push(Cell::Text(facts::listed(users.iter().map(|user| user.name.clone())))),
+    }
     let labels = document.get("labels").map(Value::to_string).unwrap_or_default();
     let users: Vec<&str> = users.iter().map(|user| user.name.as_str()).collect();
     Row::new(name, kind::path(kind, name), text("description"), cells)

@@ -10,7 +10,7 @@ use leptos_router::components::A;
 
 use super::{GroupLines, last_hour, name_page, role_text};
 use crate::components::{
-    Badge, Empty, Failure, Foreign, Frame, HealthBar, Loading, MetricsHistory, Symbol, Tone,
+    Badge, Empty, Foreign, Frame, HealthBar, Loading, MetricsHistory, PageFailure, Symbol, Tone,
 };
 use crate::format;
 use crate::i18n::{self, tr};
@@ -38,7 +38,7 @@ pub(crate) fn Overview() -> impl IntoView {
                 view! { <Loaded /> }.into_any()
             } else {
                 match live.problem.get() {
-                    Some(problem) => view! { <Failure title=tr!("Could not reach the cluster") problem /> }.into_any(),
+                    Some(problem) => view! { <PageFailure problem /> }.into_any(),
                     None => view! { <Loading /> }.into_any(),
                 }
             }

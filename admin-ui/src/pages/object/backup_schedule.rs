@@ -1,16 +1,51 @@
-//! A backup schedule's page: its files, and the button that creates one.
+//! A backup schedule's cells in the list, and its page: its files, and the button that creates one.
 
 use ballast_model::backup_schedule::{ScheduledBackup, ScheduledBackups};
-use ballast_model::{Problem, Role};
+use ballast_model::status::ClusterStatus;
+use ballast_model::{Kind, Problem, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
+use serde_json::Value;
 
 use crate::components::{Button, Failure, Look, Symbol};
 use crate::format;
-use crate::i18n::{say, tr};
+use crate::i18n::{self, say, tr};
+use crate::list::{Cell, State};
 use crate::live::Live;
 use crate::pages::settings::Download;
 use crate::session::{Session, explain};
+
+/// The destination, and the age of the latest backup or the reason for a failure.
+pub(in crate::pages) fn cells(
+    document: &Value,
+    status: Option<&ClusterStatus>,
+    now_ms: u64,
+) -> [Cell; 2] {
+    let (name, spec) = (&document["name"], &document["spec"]);
+    let destination = match spec["s3"]["bucket"].as_str() {
+        Some(bucket) => {
+            format!("s3://{bucket}/{}", spec["s3"]["prefix"].as_str().unwrap_or_default())
+        }
+        None => spec["directory"].as_str().unwrap_or(tr!("State directory")).to_owned(),
+    };
+    let problem = status.iter().flat_map(|it| &it.diagnostics).find(|it| {
+        it.resource
+            .as_ref()
+            .is_some_and(|it| it.kind == Kind::BackupSchedule.singular() && *name == it.name)
+    });
+    let nodes = status.iter().flat_map(|it| &it.nodes).flat_map(|it| &it.status);
+    let reports = nodes.flat_map(|it| &it.backup_schedules).filter(|it| *name == it.name);
+    let (rank, state, text) = match (problem, reports.filter_map(|it| it.newest_at_ms).max()) {
+        (Some(_), _) => (0, State::Bad, tr!("Failing").to_owned()),
+        (None, Some(at_ms)) => {
+            (2, State::Good, say!("{age} ago", age = format::span(now_ms.saturating_sub(at_ms))))
+        }
+        (None, None) if spec["enabled"] == false => (1, State::Off, tr!("Disabled").to_owned()),
+        (None, None) => (1, State::Waiting, tr!("None yet").to_owned()),
+    };
+    let reason = problem.map(i18n::sentence).unwrap_or_default();
+    [Cell::Text(destination), Cell::State { rank, state, text, reason }]
+}
 
 pub(super) fn card(name: &str) -> AnyView {
     let (session, live, download) = (Session::here(), Live::here(), Download::new());

@@ -48,7 +48,7 @@ const END_LIMIT: Duration = Duration::from_secs(2);
 /// Longest time for what is said after the groups are owned.
 const DONE_LIMIT: Duration = Duration::from_secs(5);
 
-/// What the service manager shows after an upgrade that failed.
+/// What the service manager shows after an upgrade that failed. The package's `postinst` looks for `upgrade failed`.
 const FAILED_STATUS: &str = "serving; the last upgrade failed";
 
 /// What became of an upgrade.

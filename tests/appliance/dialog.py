@@ -6,6 +6,8 @@ from pathlib import Path
 from lab import HOST, PASSWORD, create_network, run, say, wait_for
 from machine import Machine
 
+PROMPT = r"admin@lb1.*\$ "
+
 
 def answer_network_and_account(machine: Machine) -> None:
     """The first two steps, with common mistakes."""
@@ -26,6 +28,20 @@ def answer_network_and_account(machine: Machine) -> None:
         ("Repeat the password: ", PASSWORD),
         ("Allow SSH.*: ", ""),
     )
+
+
+def check_reload(machine: Machine) -> None:
+    """After a reload, systemd must still let the node stop in order. The package must report an upgrade that fails."""
+    configure = "sudo /var/lib/dpkg/info/ballast.postinst configure 0"
+    old_exits = 'while [ "$(pidof ballastd | wc -w)" != 1 ]; do sleep 1; done'
+    stop = "sudo systemctl stop ballast; systemctl show --property=Result ballast | cat"
+    machine.answer((PROMPT, f"{configure}; {old_exits}; {stop}"))
+    output = machine.expect(r"(?s).*?Result=(\w+)\s")
+    assert output[1] == "success" and "UPGRADE FAILED" not in output[0], output[0]
+    damage = "echo 'unknown = 1' | sudo tee -a /etc/ballast/node.toml"
+    machine.answer((PROMPT, f"sudo systemctl start ballast; {damage}; {configure}"))
+    machine.expect("THE UPGRADE FAILED")
+    say("the node stops in order after a reload, and a failed upgrade is reported")
 
 
 def main() -> None:
@@ -67,9 +83,10 @@ def main() -> None:
     first.power_on()
     assert "Press Enter" not in first.expect(r"(?s).*?State +running")[0]
     say(f"lb1 runs again, {first.uptime()}")
-    first.answer(("lb1 login: ", "admin"), ("Password: ", PASSWORD), (r"admin@lb1.*\$ ", "sudo sshd -T | grep ^passw"))
+    first.answer(("lb1 login: ", "admin"), ("Password: ", PASSWORD), (PROMPT, "sudo sshd -T | grep ^passw"))
     first.answer(("password for admin: ", PASSWORD))
     first.expect("passwordauthentication no")
+    check_reload(first)
     assert PASSWORD not in first.log.read_text(errors="replace") + second.log.read_text(errors="replace")
 
 

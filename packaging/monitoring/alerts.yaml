@@ -385,11 +385,12 @@ groups:
           summary: "A component of node {{ $labels.instance }} is failing: {{ $labels.plane }}"
           description: "The rest of the node is working. `ballastctl status` shows what is failing and why."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastplanefailed"
-      # This allows time for retries. A bucket needs only one node that can write to it.
+      # This allows time for retries. A node that has never reached a bucket is ignored while another can write to it.
       - alert: BallastBackupFailed
         expr: |-
           ballast_plane_error{plane="backup"} == 1
             or ballast_backup_failing{destination="directory"} == 1
+            or ballast_backup_failing == 1 and on (job, instance, schedule) ballast_backup_newest_timestamp_seconds > 0
             or ballast_backup_failing == 1 unless on (job, cluster, schedule) ballast_backup_failing == 0
         for: 1h
         labels:

@@ -159,6 +159,9 @@ async fn a_schedule_reports_its_failure_recovers_keeps_its_count_and_is_restored
     }
 
     ctl.run(["backup", "download", "daily", &copy, "--backup", &kept[0].file]).await?;
+    std::fs::write(format!("{mount}/{}", kept[0].file), "")?;
+    let emptied = ctl.run(["backup", "download", "daily", &copy, "--backup", &kept[0].file]).await;
+    ensure!(emptied.is_err(), "an empty file replaced the good copy");
     ctl.run(["delete", "pool", "web"]).await?;
     ctl.run(["delete", "backup-schedule", "daily"]).await?;
     std::fs::write(&key, PASSPHRASE)?;

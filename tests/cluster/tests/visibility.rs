@@ -30,6 +30,7 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_audit_export_failing", "no syslog receiver is configured"),
     ("ballast_audit_export_lag_seconds", "no syslog receiver is configured"),
     ("ballast_backup_failing", "there are no backup schedules; backup.rs has one"),
+    ("ballast_backup_newest_timestamp_seconds", "there are no backup schedules"),
     ("ballast_pool_failure_ratio", "no pool fails"),
     ("ballast_site_failure_ratio", "there are no sites"),
     ("ballast_virtual_server_failure_ratio", "no virtual server fails"),

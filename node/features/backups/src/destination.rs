@@ -20,6 +20,8 @@ use crate::{Backups, Schedule, secrets};
 const DOWNLOAD_MAX_BYTES: usize = 256 << 20;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
+/// The slowest upload that is waited for. A small one then fails within the timeout of `ballastctl`.
+const UPLOAD_MIN_BYTES_PER_S: u64 = 128 << 10;
 /// Shorter than the timeout of `ballastctl`, which can then show that the directory hangs.
 const FILE_TIMEOUT: Duration = Duration::from_secs(45);
 const CLOCK_SKEW_MAX_MS: u64 = 5 * 60_000;
@@ -58,6 +60,9 @@ impl Destination {
 
     /// Newest first, and those from the future last.
     pub(crate) async fn list(&self) -> Result<Vec<ScheduledBackup>, Message> {
+        if let Storage::Directory(it) = &self.storage {
+            it.check_persistent()?;
+        }
         let names = match &self.storage {
             Storage::Directory(it) => within(REQUEST_TIMEOUT, it.list(&self.series.prefix)).await,
             Storage::Bucket(it) => within(REQUEST_TIMEOUT, it.list(&self.series.prefix)).await,
@@ -78,17 +83,29 @@ impl Destination {
     ) -> Result<ScheduledBackup, Message> {
         let backup = self.series.at(at_ms);
         let (file, copy) = (&backup.file, bytes.clone());
+        let limit =
+            REQUEST_TIMEOUT + Duration::from_secs(bytes.len() as u64 / UPLOAD_MIN_BYTES_PER_S);
         let written = match &self.storage {
             Storage::Directory(it) => within(FILE_TIMEOUT, it.write(file, copy)).await,
-            Storage::Bucket(it) => within(TRANSFER_TIMEOUT, it.write(file, copy)).await,
+            Storage::Bucket(it) => within(limit, it.write(file, copy)).await,
         };
         let error = match written {
-            Ok(()) if self.read(&backup).await? == bytes => return Ok(backup),
-            Ok(()) => {
-                // The next check would otherwise count it as a backup.
-                self.delete(&backup).await?;
-                Message::io(&ErrorKind::InvalidData.into())
-            }
+            Ok(()) => match within(limit, self.read(&backup)).await {
+                Ok(stored) if stored == bytes => return Ok(backup),
+                Ok(_) => {
+                    // The next check would otherwise count it as a backup.
+                    self.delete(&backup).await?;
+                    message!(
+                        "backup_schedule.differs",
+                        "the stored file differs from what was sent"
+                    )
+                }
+                Err(error) => message!(
+                    "backup_schedule.not_verified",
+                    "the file was accepted, but verifying it failed: {error}",
+                    error
+                ),
+            },
             Err(error) => error,
         };
         Err(message!("backup_schedule.write_failed", "cannot store the backup: {error}", error))
@@ -99,6 +116,11 @@ impl Destination {
             Storage::Directory(it) => within(FILE_TIMEOUT, it.read(&backup.file)).await,
             Storage::Bucket(it) => within(TRANSFER_TIMEOUT, it.read(&backup.file)).await,
         };
+        // An emptied or overwritten file is no backup.
+        let read = read.and_then(|bytes| match ballast_backup::has_passphrase(&bytes) {
+            Ok(_) => Ok(bytes),
+            Err(error) => Err(Message::from(error.to_string())),
+        });
         read.map_err(|error| {
             message!("backup_schedule.read_failed", "cannot read the backup: {error}", error)
         })

@@ -25,9 +25,10 @@ fn of_schedule(
     is_shared: bool,
     now_ms: u64,
 ) -> Vec<Diagnostic> {
-    // One node with a current backup is enough for a bucket, so a witness needs no access to it.
+    // One node with a current backup is enough for a bucket, so a witness needs no access to it. The failure of a node
+    // that has had access still counts, because the others may not have looked since.
     if is_shared && reports.iter().any(|(_, it)| it.error.is_none() && now_ms < it.due_at_ms) {
-        return Vec::new();
+        reports.retain(|(_, it)| it.error.is_some() && it.newest_at_ms.is_some());
     }
     reports.sort_by_key(|(_, it)| it.error.is_none());
     let problems = reports.into_iter().filter_map(|(node, status)| {
@@ -50,11 +51,13 @@ mod tests {
     fn a_bucket_needs_one_current_backup_and_a_directory_one_on_each_node() {
         let good = BackupScheduleStatus { due_at_ms: 100, ..BackupScheduleStatus::default() };
         let failed = BackupScheduleStatus { error: Some("denied".to_owned()), ..good.clone() };
+        let had_access = BackupScheduleStatus { newest_at_ms: Some(1), ..failed.clone() };
         let codes = |second, is_shared, now_ms| {
             let problems = of_schedule(vec![("lb1", &good), ("lb2", second)], is_shared, now_ms);
             problems.into_iter().map(|it| it.code).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(codes(&failed, true, 99), "");
+        assert_eq!(codes(&had_access, true, 99), "backup_failed");
         assert_eq!(codes(&failed, false, 99), "backup_failed");
         assert_eq!(codes(&failed, true, 100), "backup_failed");
         assert_eq!(codes(&good, true, 100 + GRACE_MS), "");

@@ -1,7 +1,7 @@
 //! Creates the backups that are due, and deletes old ones.
 //!
 //! Invariant: a backup is deleted only while `kept_count` newer ones exist, of which the latest is current and
-//! has just been read.
+//! has been read by this node.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -51,8 +51,8 @@ struct Check {
     trigger: Trigger,
     /// How long this node leaves a backup to the others.
     delay_ms: u64,
-    /// Whether the previous check failed.
-    has_failed: bool,
+    /// When the latest backup of the previous check was created. None if that check failed.
+    verified_at_ms: Option<u64>,
 }
 
 impl Scheduler {
@@ -102,8 +102,10 @@ impl Scheduler {
         }
         let delay_ms = if schedule.spec.s3.is_some() { turn_ms(app, has_quorum) } else { 0 };
         let mut found = None;
-        let has_failed = self.entries().get(&schedule.name).is_some_and(|it| it.0.error.is_some());
-        let check = Check { trigger, delay_ms, has_failed };
+        let previous = self.entries().get(&schedule.name).map(|it| it.0.clone());
+        let verified_at_ms =
+            previous.filter(|it| it.error.is_none()).and_then(|it| it.newest_at_ms);
+        let check = Check { trigger, delay_ms, verified_at_ms };
         let result = update(app, schedule, check, &mut found).await;
         if let Err(error) = &result {
             tracing::error!(
@@ -156,7 +158,7 @@ impl Scheduler {
 async fn update(
     app: &App,
     schedule: &Schedule,
-    Check { trigger, delay_ms, has_failed }: Check,
+    Check { trigger, delay_ms, verified_at_ms }: Check,
     found: &mut Option<Vec<ScheduledBackup>>,
 ) -> Result<(), Message> {
     let (spec, destination) = (&schedule.spec, Destination::of(app, schedule)?);
@@ -171,9 +173,9 @@ async fn update(
         tracing::info!(schedule = schedule.name, file = backup.file, "created a backup");
         backups.insert(0, backup);
     } else if let Some(latest) = backups.first()
-        && (has_failed || backups.len() > spec.kept_count as usize)
+        && verified_at_ms != Some(latest.created_at_ms)
     {
-        // A file that is listed but cannot be read must neither end a failure nor replace an older backup.
+        // A file that is listed but cannot be read must not pass for a backup, whichever node has stored it.
         destination.read(latest).await?;
     }
     // A node that is cut off from the cluster may not know that a bucket's retention was raised.

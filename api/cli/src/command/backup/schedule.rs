@@ -32,7 +32,7 @@ pub(crate) enum Scheduled {
         /// Backup schedule name
         schedule: String,
     },
-    /// Create a backup at a schedule's destination now, and show the error if that fails
+    /// Create a backup of a schedule on one node now, and show the error if that fails
     Run {
         /// Backup schedule name
         schedule: String,
@@ -72,6 +72,10 @@ impl Scheduled {
         if output.is_json() {
             return output.json(&backups);
         }
+        note(&format!(
+            "backups that node {} finds; `ballastctl get backup-schedule NAME` shows the state of all nodes",
+            safe(&backups.node)
+        ));
         let mut table = Table::new(&["CREATED", "NAME"]);
         for backup in backups.items {
             table.row(vec![utc(backup.created_at_ms).into(), backup.file.into()]);

@@ -491,10 +491,11 @@ pub(crate) const ALERTS: &[Alert] = &[
         query: &[
             r#"ballast_plane_error{plane="backup"} == 1"#,
             r#"  or ballast_backup_failing{destination="directory"} == 1"#,
+            "  or ballast_backup_failing == 1 and on (job, instance, schedule) ballast_backup_newest_timestamp_seconds > 0",
             "  or ballast_backup_failing == 1 unless on (job, cluster, schedule) ballast_backup_failing == 0",
         ],
         hold: "1h",
-        reason: "This allows time for retries. A bucket needs only one node that can write to it.",
+        reason: "This allows time for retries. A node that has never reached a bucket is ignored while another can write to it.",
         summary: "A scheduled backup is failing on node {{ $labels.instance }}",
         advice: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not \
                  writable by the service, or the bucket's access key has expired.",

@@ -232,6 +232,9 @@ tests:
       - { series: 'ballast_backup_failing{job="lb", instance="lb1", schedule="reachable", destination="s3"}', values: "1x90" }
       - { series: 'ballast_backup_failing{job="lb", instance="lb2", schedule="reachable", destination="s3"}', values: "0x90" }
       - { series: 'ballast_backup_failing{job="lb", instance="lb1", schedule="denied", destination="s3"}', values: "1x90" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb1", schedule="revoked", destination="s3"}', values: "1x90" }
+      - { series: 'ballast_backup_failing{job="lb", instance="lb2", schedule="revoked", destination="s3"}', values: "0x90" }
+      - { series: 'ballast_backup_newest_timestamp_seconds{job="lb", instance="lb1", schedule="revoked"}', values: "1x90" }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 55m, exp_samples: [] }
       - expr: 'ALERTS{alertname="BallastNoStandby", alertstate="firing"}'
@@ -248,6 +251,7 @@ tests:
           - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", plane="backup"}', value: 1 }
           - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", schedule="local", destination="directory"}', value: 1 }
           - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", schedule="denied", destination="s3"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastBackupFailed", alertstate="firing", severity="warning", job="lb", instance="lb1", schedule="revoked", destination="s3"}', value: 1 }
 
   - name: certificates that end
     interval: 1m

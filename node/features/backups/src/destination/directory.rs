@@ -21,6 +21,22 @@ pub(super) struct Directory {
 }
 
 impl Directory {
+    /// Writing to systemd's `PrivateTmp` succeeds, but its files are deleted when the service stops.
+    pub(super) fn check_persistent(&self) -> Result<(), Message> {
+        if !is_private_tmp(
+            &self.path,
+            &fs::read_to_string("/proc/self/mountinfo").unwrap_or_default(),
+        ) {
+            return Ok(());
+        }
+        Err(message!(
+            "backup_schedule.directory_temporary",
+            "{path} is in the service's private temporary directory, which is emptied at every restart; choose another \
+             directory",
+            path = self.path.display().to_string()
+        ))
+    }
+
     pub(super) async fn list(&self, prefix: &str) -> Result<Vec<String>, Message> {
         let (prefix, is_default) = (prefix.to_owned(), self.is_default);
         self.run(move |path| {
@@ -84,8 +100,8 @@ impl Directory {
                 | ErrorKind::PermissionDenied
                 | ErrorKind::ReadOnlyFilesystem => message!(
                     "backup_schedule.directory_closed",
-                    "{path}: {error}; it must exist, belong to the user ballast, and be in the \
-                     service's ReadWritePaths",
+                    "{path}: {error}; it must be outside /home, belong to the user ballast, be in the service's \
+                     ReadWritePaths, and exist when the service starts",
                     path,
                     error
                 ),
@@ -100,6 +116,16 @@ impl Directory {
     }
 }
 
+/// In `mountinfo`, the fourth field is the mounted directory and the fifth its mount point. Later mounts hide earlier ones.
+fn is_private_tmp(path: &Path, mountinfo: &str) -> bool {
+    let mounts = mountinfo.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(3);
+        Some((fields.next()?, fields.next()?))
+    });
+    let mount = mounts.filter(|(_, at)| path.starts_with(at)).max_by_key(|(_, at)| at.len());
+    mount.is_some_and(|(source, _)| source.contains("/systemd-private-"))
+}
+
 /// Writes a backup file. The content is durable before the file gets its name, and the name before this returns.
 ///
 /// # Errors
@@ -110,4 +136,19 @@ pub fn write_durably(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<(
     file.as_file().sync_all()?;
     file.persist(directory.join(name))?;
     File::open(directory)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_directory_on_the_private_tmp_mount_is_temporary() {
+        let mountinfo = "20 1 8:1 / / ro - ext4 /dev/sda1 rw\n\
+            21 20 8:1 /var/tmp/systemd-private-1f-ballast.service-x/tmp /var/tmp rw - ext4 /dev/sda1 rw\n\
+            22 21 0:50 / /var/tmp/nfs rw - nfs4 nas:/backups rw\n";
+        let paths = ["/var/tmp", "/var/tmp/lb", "/var/tmp/nfs/lb", "/var/tmp2", "/srv/backups"];
+        let found = paths.map(|it| is_private_tmp(Path::new(it), mountinfo));
+        assert_eq!(found, [true, true, false, false, false]);
+    }
 }

@@ -274,8 +274,9 @@ impl NodeView for View {
     }
 
     fn warnings(&self, config: &Config, is_edited: &dyn Fn(Kind, &str) -> bool) -> Vec<Warning> {
-        let Some(_) = &self.traffic else { return Vec::new() };
-        ballastd_check_network::warnings::all(config, &self.name, is_edited)
+        let Some(store) = self.traffic.as_ref().and(self.store()) else { return Vec::new() };
+        let current = &store.snapshot().state.config;
+        ballastd_check_network::warnings::all([current, config], &self.name, is_edited)
     }
 
     fn wait_applied(&self, index: u64, timeout: Duration) -> BoxFuture<'static, Applied> {

@@ -1,10 +1,12 @@
 //! `ballastd check-network` beside a running node tells what is so.
 
+use std::net::Ipv4Addr;
+
 use anyhow::{Context, Result, ensure};
-use ballast_model::TrafficGroupSpec;
+use ballast_model::{PlanOptions, TrafficGroupSpec};
 use ballast_test_support::{Host, Segment, process, programs, wait_for};
 use ballast_tests_failover::{LIMIT, VRID, World};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The verdicts of everything that is looked at whose name is `what`, and whether the command succeeded.
 async fn verdicts(host: &Host, what: &str) -> Result<(Vec<String>, bool)> {
@@ -47,5 +49,25 @@ async fn a_running_node_is_checked_by_the_configuration_that_it_carries_out() ->
     host.link_down(Segment::Clients)?;
     let (verdicts, is_success) = verdicts(host, "group floating").await?;
     ensure!(verdicts == ["failed"] && !is_success, "{verdicts:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_about_a_floating_address_that_another_host_uses() -> Result<()> {
+    let world = World::start(0).await?;
+    let own = world.address(100);
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [own.into()])).await?;
+    let standby = 1 - world.wait_for_one_holder(own).await?;
+    let warnings = async |address: Ipv4Addr| -> Result<String> {
+        let spec = TrafficGroupSpec::new(VRID, [own.into(), address.into()]);
+        let declaration = json!({ "traffic_groups": [{ "name": "floating", "spec": spec }] });
+        let client = world.cluster.client_of(standby);
+        Ok(client.plan(&declaration, &PlanOptions::default()).await?.warnings.join("\n"))
+    };
+    let found = warnings(world.address(101)).await?;
+    ensure!(found.is_empty(), "neither a free address nor the group's own is in use: {found}");
+    let used = world.client.ip();
+    let found = warnings(used).await?;
+    ensure!(found.contains(&format!("{used} is in use by the host with MAC")), "{found}");
     Ok(())
 }

@@ -88,7 +88,8 @@ pub trait NodeView: Send + Sync + 'static {
         false
     }
 
-    /// Plan warnings about the edited resources in `config` that do not fit this machine's network or kernel.
+    /// Plan warnings about the edited resources in `config` that do not fit this machine's network or kernel. For
+    /// a new floating address, it waits briefly for the network.
     fn warnings(
         &self,
         _config: &ballast_model::Config,

@@ -262,10 +262,11 @@ async fn put_once(
     let done = write::edit(call, vec![edit], errors.into_vec()).await?;
     let (app, scope, named) = (Arc::clone(&call.app), call.scope().clone(), name.clone());
     let (before, after) = (before.state.config.clone(), done.state.config.clone());
-    // A small write may lead to the analysis of large policies.
+    // A small write may lead to the analysis of large policies, or to probes of new floating addresses.
     let has_rules = kind == Kind::Site
         || !after.policies.is_empty() && matches!(kind, Kind::Policy | Kind::VirtualServer);
-    let warnings = heavy(if has_rules { usize::MAX } else { 0 }, move || {
+    let is_slow = has_rules || kind == Kind::TrafficGroup;
+    let warnings = heavy(if is_slow { usize::MAX } else { 0 }, move || {
         warnings::of_write(&app, &scope, [&before, &after], kind, &named)
     });
     own.warnings.extend(warnings.await?);

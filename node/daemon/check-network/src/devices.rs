@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ballast_ha::kernel::{Device, Netlink, Setting, multicast_passes};
-use ballast_ha::preflight::{Place, device_for, planned_groups};
+use ballast_ha::preflight::{Place, device_for, planned_groups, used_elsewhere};
 use ballast_model::NodeInterface;
 use ballastd_config::NodeConfig;
 
@@ -294,6 +294,26 @@ pub(super) fn addresses_to_come(addresses: &[IpAddr], devices: &[Device]) -> Vec
         }
     });
     judged.collect()
+}
+
+/// Those of `addresses` that another host uses, unless a traffic group has them.
+pub(super) fn addresses_in_use(
+    addresses: &[IpAddr],
+    known: &Known,
+    devices: &[Device],
+) -> Vec<Check> {
+    let is_new = |address: &IpAddr| {
+        !known.config.traffic_groups.iter().any(|it| it.spec.has_address(*address))
+    };
+    let new: Vec<_> = addresses.iter().copied().filter(is_new).collect();
+    let checks = used_elsewhere(&new, devices).into_iter().map(|(address, mac)| {
+        Check::warning(
+            format!("address {address}"),
+            format!("in use by the host with MAC address {mac}"),
+            "choose an unused address, or remove it from that host before you create the group",
+        )
+    });
+    checks.collect()
 }
 
 fn has(device: &Device, ip: IpAddr) -> bool {

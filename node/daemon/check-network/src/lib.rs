@@ -1,7 +1,8 @@
 //! `ballastd check-network`: says what of this machine would keep a node from carrying traffic, and what
 //! to do.
 //!
-//! Invariant: nothing stays changed, and nothing leaves the machine but attempts to connect to other nodes.
+//! Invariant: nothing stays changed, and nothing leaves the machine but attempts to connect to other nodes, and
+//! probes for new floating addresses.
 
 #![forbid(unsafe_code)]
 
@@ -137,6 +138,7 @@ fn check(config: &NodeConfig, to_come: &[IpAddr]) -> Result<Vec<Check>> {
         checks.extend(devices::interfaces(config, &known, &devices));
         checks.extend(devices::groups(config, &known, &devices, &mut netlink));
         checks.extend(devices::addresses_to_come(to_come, &devices));
+        checks.extend(devices::addresses_in_use(to_come, &known, &devices));
         checks.extend(kernel::check(&config.kernel, &known));
         checks.extend(http3::check(&known));
     }

@@ -1,15 +1,21 @@
 //! Plan warnings about changes that do not fit this machine's network or kernel.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ballast_ha::kernel::{Device, DeviceAddress, Netlink};
-use ballast_ha::preflight::{default_gateways, device_for};
+use ballast_ha::preflight::{default_gateways, device_for, used_elsewhere};
 use ballast_model::plan::Warning;
 use ballast_model::{Config, Kind, Message, Mode, TrafficGroupSpec, VirtualAddress, message};
 
-/// The warnings of the traffic node `node` about the edited resources in `config`.
-pub fn all(config: &Config, node: &str, is_edited: &dyn Fn(Kind, &str) -> bool) -> Vec<Warning> {
-    let mut warnings = floating_addresses(config, node, is_edited).unwrap_or_default();
+/// The warnings of the traffic node `node` about the edited resources in `config`. Floating addresses that `current` lacks
+/// are probed, which blocks for up to 400 ms.
+pub fn all(
+    [current, config]: [&Config; 2],
+    node: &str,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let mut warnings = floating_addresses([current, config], node, is_edited).unwrap_or_default();
     let servers = config.virtual_servers.iter().filter(|it| {
         matches!(it.spec.mode, Mode::Dr | Mode::Tunnel)
             && it.spec.enabled
@@ -30,20 +36,34 @@ pub fn all(config: &Config, node: &str, is_edited: &dyn Fn(Kind, &str) -> bool) 
 }
 
 fn floating_addresses(
-    config: &Config,
+    [current, config]: [&Config; 2],
     node: &str,
     is_edited: &dyn Fn(Kind, &str) -> bool,
 ) -> Option<Vec<Warning>> {
     let groups = config.traffic_groups.iter().filter(|it| {
         it.spec.enabled && it.spec.may_run_on(node) && is_edited(Kind::TrafficGroup, &it.name)
     });
-    let mut groups = groups.peekable();
-    groups.peek()?;
+    let groups: Vec<_> = groups.collect();
+    groups.first()?;
     let mut netlink = Netlink::open().ok()?;
     let (devices, gateways) = (netlink.devices().ok()?, default_gateways(&mut netlink));
-    let warnings = groups.filter_map(|group| {
-        let mut addresses = group.spec.addresses.iter();
-        let error = addresses.find_map(|it| mistake(&group.spec, it, &devices, &gateways))?;
+    let known = current.traffic_groups.iter().flat_map(|it| &it.spec.addresses);
+    let known: BTreeSet<_> = known.map(|it| it.address).collect();
+    let new = groups.iter().flat_map(|it| &it.spec.addresses).map(|it| it.address);
+    let used = used_elsewhere(&new.filter(|it| !known.contains(it)).collect::<Vec<_>>(), &devices);
+    let in_use = |address: IpAddr| {
+        let mac = used.get(&address)?;
+        Some(message!(
+            "warning.address_in_use",
+            "{address} is in use by the host with MAC address {mac}; choose an unused address, or remove it from that host",
+            address,
+            mac
+        ))
+    };
+    let warnings = groups.iter().filter_map(|group| {
+        let error = group.spec.addresses.iter().find_map(|it| {
+            mistake(&group.spec, it, &devices, &gateways).or_else(|| in_use(it.address))
+        })?;
         let name = &group.name;
         let message = message!(
             "warning.floating_address_unsuitable",

@@ -2,12 +2,13 @@
 //!
 //! Invariant: the same rules as those that the VRRP thread goes by.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ballast_model::Config;
 
 use crate::kernel::{Device, Netlink};
+use crate::serving::duplicates::{ADDRESS_MAX_COUNT, probe, written};
 use crate::serving::routes::FAR_AWAY;
 use crate::wanted::{Hints, by_subnet, floating, has_subnet_of, wanted};
 
@@ -79,4 +80,25 @@ pub fn device_for(address: IpAddr, devices: &[Device]) -> Option<&Device> {
 pub fn default_gateways(netlink: &mut Netlink) -> Vec<IpAddr> {
     let routes = netlink.routes_to(&FAR_AWAY).unwrap_or_default();
     routes.into_iter().filter_map(|route| route.ok()?.gateway).collect()
+}
+
+/// Those of the first 16 `addresses` on a local subnet that another host uses, with its MAC address (RFC 5227 §2.1).
+///
+/// Blocks for up to 400 ms. Finds nothing without `CAP_NET_RAW`.
+pub fn used_elsewhere(addresses: &[IpAddr], devices: &[Device]) -> BTreeMap<IpAddr, String> {
+    let targets = addresses.iter().filter_map(|it| Some((device_for(*it, devices)?, *it)));
+    let targets: Vec<_> = targets.take(ADDRESS_MAX_COUNT).collect();
+    if targets.is_empty() {
+        return BTreeMap::new();
+    }
+    // The caller's thread may belong to a runtime, and could then not start another.
+    let replies = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, || {
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
+            Some(runtime.block_on(probe(targets.into_iter(), devices)))
+        });
+        thread.ok()?.join().ok()?
+    });
+    replies.into_iter().flatten().map(|(address, mac)| (address, written(mac))).collect()
 }

@@ -27,7 +27,7 @@ const REPLY_LIMIT: Duration = Duration::from_millis(400);
 /// Replies in a row that make a fault. They span more than the 4 s for which a killed owner keeps its addresses.
 const FALL_COUNT: u32 = 4;
 /// Most addresses that are probed at one turn, besides the known duplicates.
-const ADDRESS_MAX_COUNT: usize = 16;
+pub(crate) const ADDRESS_MAX_COUNT: usize = 16;
 
 /// The floating addresses for which another host has replied.
 #[derive(Debug, Default)]
@@ -92,8 +92,21 @@ impl Duplicates {
     }
 }
 
-fn written(mac: MacAddress) -> String {
+pub(crate) fn written(mac: MacAddress) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
+}
+
+/// The addresses for which another host replies, with its MAC address. `devices` are those of this machine.
+pub(crate) async fn probe(
+    targets: impl Iterator<Item = (&Device, IpAddr)>,
+    devices: &[Device],
+) -> BTreeMap<IpAddr, MacAddress> {
+    let is_foreign = |reply: &Reply| devices.iter().all(|it| it.mac != reply.mac);
+    let replies = join_all(targets.map(async |(device, address)| {
+        let frame = solicit::probe(device, address).ok()?;
+        Some((address, exchange((device, address), &frame, REPLY_LIMIT, is_foreign).await.ok()??))
+    }));
+    replies.await.into_iter().flatten().collect()
 }
 
 /// Runs until the node stops.
@@ -136,14 +149,8 @@ async fn test(inner: &Inner, skipped_count: &mut usize) {
         }
         known
     };
-    let is_foreign = |reply: &Reply| published.devices.iter().all(|it| it.mac != reply.mac);
-    let replies = join_all(probed.iter().map(async |it| {
-        let frame = solicit::probe(it.device, it.address).ok()?;
-        let mac =
-            exchange((it.device, it.address), &frame, REPLY_LIMIT, is_foreign).await.ok()??;
-        Some((it.address, mac))
-    }));
-    let replies = replies.await.into_iter().flatten().collect();
+    let targets = probed.iter().map(|it| (it.device, it.address));
+    let replies = probe(targets, &published.devices).await;
     let Serving { duplicates, inbound, .. } = &mut *inner.serving();
     let was_confirmed = duplicates.confirmed().next().is_some();
     duplicates.finish(&probed, &replies);

@@ -50,7 +50,7 @@ impl Machine {
              [api]\n\
              on_floating_addresses = false\n\
              EOF\n\
-             ballastd join --token {token} --peer {peer}\n\
+             ballastd join --token {token} --peer {peer} &&\n\
              systemctl enable --now ballast\n"
         )
     }

@@ -56,6 +56,7 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
     ["10.78.0.81/24", "without a prefix length"],
     [FLOATING[0], "must differ from the first address"],
     ["10.78.0.12", "10.78.0.12 belongs to"],
+    ["10.78.0.1", "in use by the host with MAC address 02:00:00:78:00:01"],
     ["10.78.0.255", "broadcast address"],
     ["10.87.0.81", "in none of the node's subnets"],
   ]) {
@@ -71,11 +72,20 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
 
   await run.click();
   await expect(step(3)).toContainText("Both nodes can take over", SLOW);
-  const held = (machine: number) => FLOATING.filter((it) => machines.addresses(machine).includes(`${it}/`));
+  const held = (machine: number) => FLOATING.filter((it) => machines.run(machine, "ip", "address").includes(`${it}/`));
   await expect.poll(() => [held(0), held(1)], SLOW).toEqual([[FLOATING[0]], [FLOATING[1]]]);
   await expect(step(2)).toContainText("Completed");
   await expectAccessible(page);
   await picture(page.locator("#main"), "pair");
+
+  machines.run(1, "nft", "add table ip wall; add chain ip wall in { type filter hook input priority 0; }");
+  machines.run(1, "nft", "add rule ip wall in ip protocol 112 drop");
+  await expect(step(2)).toContainText(/no VRRP advertisements arrive.*Check that firewalls/s, SLOW);
+  await expect(step(3)).not.toContainText("Completed");
+  await expect(run).toBeDisabled();
+  await shot(page, "pair-blocked");
+  machines.run(1, "nft", "delete table ip wall");
+  await expect(step(2)).toContainText("Completed", SLOW);
   await page.getByRole("button", { name: "简体中文" }).click();
   await expect(step(2)).toContainText("已完成");
   await shot(page, "pair-chinese");

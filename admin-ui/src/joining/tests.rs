@@ -15,7 +15,7 @@ advertise = "192.0.2.13:7400"
 [api]
 on_floating_addresses = false
 EOF
-ballastd join --token t0k3n --peer lb1:7400
+ballastd join --token t0k3n --peer lb1:7400 &&
 systemctl enable --now ballast
 "#;
     assert_eq!(text, expected);

@@ -188,27 +188,33 @@ fn Verdict(desk: Desk) -> impl IntoView {
         grave.extend(others);
         grave
     });
-    let live = Live::here();
-    let has_outage = Memo::new(move |_| {
-        live.status.with(|it| it.iter().flat_map(|it| &it.diagnostics).any(is_outage))
-    });
+    let (outages, obstacles) = (reported(is_outage), reported(is_obstacle));
     move || {
         concerns.with(|concerns| {
-            if concerns.is_empty() && has_outage.get() {
+            let mut texts: Vec<_> = concerns.iter().map(i18n::concern).collect();
+            texts.extend(obstacles.read().iter().map(i18n::sentence));
+            if texts.is_empty() && !outages.with(Vec::is_empty) {
                 return None;
             }
-            let (class, symbol, title) = match concerns.first() {
-                None => (
+            let (class, symbol, title) = if texts.is_empty() && desk.nodes.with(Vec::len) == 1 {
+                (
+                    "verdict warning",
+                    Symbol::Warning,
+                    tr!("There is only one traffic node, so no traffic group has a standby")
+                        .to_owned(),
+                )
+            } else if texts.is_empty() {
+                (
                     "verdict good",
                     Symbol::Up,
                     tr!("Every traffic group has one owner and a standby").to_owned(),
-                ),
-                Some(first) => {
-                    let class = if first.is_grave() { "verdict bad" } else { "verdict warning" };
-                    (class, Symbol::Warning, i18n::problem_count(concerns.len()))
-                }
+                )
+            } else {
+                let is_grave = concerns.first().is_some_and(Concern::is_grave);
+                let class = if is_grave { "verdict bad" } else { "verdict warning" };
+                (class, Symbol::Warning, i18n::problem_count(texts.len()))
             };
-            let list = concerns.iter().map(|c| view! { <li>{i18n::concern(c)}</li> });
+            let list = texts.into_iter().map(|text| view! { <li>{text}</li> });
             Some(view! {
                 <section class=class aria-label=tr!("High availability")>
                     <Icon symbol />
@@ -220,6 +226,21 @@ fn Verdict(desk: Desk) -> impl IntoView {
             })
         })
     }
+}
+
+/// Some of the problems in the status.
+fn reported(is_wanted: fn(&Diagnostic) -> bool) -> Memo<Vec<Diagnostic>> {
+    let live = Live::here();
+    Memo::new(move |_| {
+        live.status.with(|it| {
+            it.iter().flat_map(|it| &it.diagnostics).filter(|it| is_wanted(it)).cloned().collect()
+        })
+    })
+}
+
+/// Whether a problem can keep a standby from taking over, although it is ready.
+fn is_obstacle(problem: &Diagnostic) -> bool {
+    matches!(problem.code.as_str(), "takeover_waits" | "group_vrid_clash")
 }
 
 /// Whether a problem says that a group's clients fail. The groups' states do not show that.

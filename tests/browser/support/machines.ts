@@ -46,9 +46,9 @@ export class Machines {
     this.shells[machine].stdin?.write(`${commands}\n`);
   }
 
-  /** The output of `ip address`. */
-  addresses(machine: number): string {
-    return execFileSync("nsenter", ["--net", `--target=${this.shells[machine].pid}`, "ip", "address"], { encoding: "utf8" });
+  /** Runs a command in a machine's network, and returns its output. */
+  run(machine: number, ...command: string[]): string {
+    return execFileSync("nsenter", ["--net", `--target=${this.shells[machine].pid}`, ...command], { encoding: "utf8" });
   }
 
   stop(): void {

@@ -11,10 +11,10 @@ use leptos_router::components::A;
 
 use super::groups::Groups;
 use super::move_group::MoveDialog;
-use super::{Desk, Verdict};
+use super::{Desk, Verdict, is_obstacle, is_outage, reported};
 use crate::components::{Badge, Icon, Symbol, Tone};
 use crate::ha::Ownership;
-use crate::i18n::{say, tr};
+use crate::i18n::{self, say, tr};
 use crate::live::Live;
 use crate::pages::name_page;
 use crate::pages::nodes::add_node;
@@ -56,9 +56,17 @@ pub(crate) fn Pair() -> impl IntoView {
         })
     });
     let has_groups = Memo::new(move |_| !desk.groups.with(Vec::is_empty));
+    let (outages, obstacles) = (reported(is_outage), reported(is_obstacle));
+    let has_obstacle = move || !obstacles.with(Vec::is_empty);
+    let is_blocked = move || has_obstacle() || !outages.with(Vec::is_empty);
+    let failures = move || {
+        let notice = |text: String| view! { <div class="notice bad" role="alert"><Icon symbol=Symbol::Warning /><p>{text}</p></div> };
+        outages.with(|it| it.iter().map(i18n::sentence).map(notice).collect_view())
+    };
     let is_ready = Signal::derive(move || {
         let is_owned = |it: &Ownership| matches!(it, Ownership::One(_) | Ownership::Off);
         has_groups.get()
+            && !is_blocked()
             && pair.with(Option::is_some)
             && desk
                 .groups
@@ -70,9 +78,18 @@ pub(crate) fn Pair() -> impl IntoView {
     };
     let addresses = view! {
         <p class="quiet">{tr!("Clients connect to these addresses. Each node serves one, and takes both if the other node fails.")}</p>
+        {failures}
         {groups}
+        <Show when=has_obstacle>
+            <p>{tr!("Check that firewalls and switches let VRRP (IP protocol 112) pass in both directions, and that no other router uses these VRIDs.")}</p>
+        </Show>
     };
     let has_passed = RwSignal::new(false);
+    Effect::new(move |_| {
+        if has_passed.get() && (is_blocked() || !has_groups.get()) {
+            has_passed.set(false);
+        }
+    });
     view! {
         <header class="page-head"><h1>{tr!("Set up a pair")}</h1></header>
         {step(tr!("1. Add the second node"), Signal::derive(move || pair.with(Option::is_some)), second_node(desk, pair))}

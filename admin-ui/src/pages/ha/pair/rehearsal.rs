@@ -3,6 +3,7 @@
 use ballast_client::{Client, ClientError};
 use ballast_model::ha::FailoverReport;
 use ballast_model::{Kind, Problem, Role};
+use gloo_timers::future::TimeoutFuture;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
@@ -14,6 +15,9 @@ use crate::kind;
 use crate::pages::ha::Desk;
 use crate::pages::ha::actions::Moves;
 use crate::session::explain;
+
+/// How long the standby keeps the groups, so that a client's pings can show a router that still uses the previous owner.
+const HOLD_MS: u32 = 5_000;
 
 pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool>) -> AnyView {
     let (busy, problem) = (RwSignal::new(false), RwSignal::new(None::<Problem>));
@@ -42,7 +46,7 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
         problem.get().map(|problem| view! { <Failure title=tr!("Could not fail over") problem /> })
     };
     view! {
-        <p class="quiet">{tr!("The test moves each address to the other node and back, which closes long-lived connections. To test your network too, ping both addresses from a client meanwhile.")}</p>
+        <p class="quiet">{tr!("The test moves each address to the other node for 5 seconds and then back, which closes long-lived connections. To test your network too, ping both addresses from a client meanwhile.")}</p>
         <div><Button look=Look::Primary symbol=Symbol::Move busy disabled press text=tr!("Run the failover test") /></div>
         {moves}
         {failure}
@@ -78,7 +82,11 @@ async fn run(
     plan: &[(String, Option<String>)],
     report: RwSignal<FailoverReport>,
 ) -> Result<bool, ClientError> {
-    for (group, to) in plan {
+    let first_return = plan.iter().position(|(_, to)| to.is_some());
+    for (at, (group, to)) in plan.iter().enumerate() {
+        if Some(at) == first_return {
+            TimeoutFuture::new(HOLD_MS).await;
+        }
         let moves = client.fail_over(group, to.as_deref()).await?.moves;
         let has_moved = moves.first().is_some_and(|it| it.error.is_none());
         report.try_update(|it| it.moves.extend(moves));

@@ -158,7 +158,7 @@ mod tests {
             let group = TrafficGroupSpec::new(1, [ip(address)]);
             match (mistake(&group, &floating, &devices, &[ip("10.0.0.1")]), expected) {
                 (Some(found), Some(expected)) => {
-                    assert!(found.text.contains(expected), "{address}")
+                    assert!(found.text.contains(expected), "{address}");
                 }
                 (found, _) => assert_eq!(found.map(|it| it.text).as_deref(), expected, "{address}"),
             }

@@ -209,6 +209,9 @@ test("search finds domains and tasks", async ({ page }) => {
     await expect(results.filter({ hasText })).toHaveCount(1);
   }
   await search.fill("backup");
+  await expect(results.first()).toContainText("Backups");
+  await expect(results.filter({ hasText: "Settings" })).toHaveCount(1);
+  await search.fill("restore a backup");
   await expect(results.first()).toContainText("Settings");
   await page.keyboard.press("Enter");
   await expect(page).toHaveURL(/\/settings$/);

@@ -2,7 +2,10 @@
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
+
+import { expect } from "@playwright/test";
 
 import { program } from "./appliance";
 
@@ -27,6 +30,8 @@ export class Machines {
     if (ip("route show default") !== "") {
       throw new Error("this test needs a network namespace of its own; run it as root with `cargo xtask test --full`");
     }
+    // Chromium aborts its requests when an interface changes. A link-local address would appear a second or two later.
+    writeFileSync("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     ip("link add machines address 02:00:00:78:00:01 up type bridge");
     ip("address add 10.78.0.1/24 dev machines");
     const env = { ...process.env, PATH: `${path.dirname(program("ballastd"))}:${process.env.PATH}` };
@@ -39,6 +44,7 @@ export class Machines {
       shell.stdin.write(`ip link set lo up; ip link set eth0 up; ip address add ${address}/24 dev eth0\n`);
       shells.push(shell);
     }
+    await expect.poll(() => ip("-brief link show").match(/^machine\S+ +UP /gm)?.length).toBe(addresses.length + 1);
     return new Machines(shells);
   }
 

@@ -110,7 +110,7 @@ async fn scheduled_and_pre_upgrade_backups_can_be_decrypted_with_the_key() -> Re
 async fn a_schedule_reports_its_failure_recovers_keeps_its_count_and_is_restored() -> Result<()> {
     const PASSPHRASE: &str = "correct horse battery";
     let lab = Lab::loopback()?;
-    let cluster = Cluster::one_node(&lab).await?;
+    let mut cluster = Cluster::one_node(&lab).await?;
     cluster.use_node(0).await?;
     cluster.apply(&json!({ "pools": [{ "name": "web", "spec": { "members": [] } }] })).await?;
     let (ctl, home) = (cluster.ctl(), cluster.operator().dir()?);
@@ -162,6 +162,11 @@ async fn a_schedule_reports_its_failure_recovers_keeps_its_count_and_is_restored
     std::fs::write(format!("{mount}/{}", kept[0].file), "")?;
     let emptied = ctl.run(["backup", "download", "daily", &copy, "--backup", &kept[0].file]).await;
     ensure!(emptied.is_err(), "an empty file replaced the good copy");
+    // A node reads a file that it has not stored itself, before it counts it as a backup.
+    cluster.nodes[0].restart(LIMIT).await?;
+    cluster.wait_for_status("the unreadable backup", LIMIT, has_failed).await?;
+
+    let ctl = cluster.ctl();
     ctl.run(["delete", "pool", "web"]).await?;
     ctl.run(["delete", "backup-schedule", "daily"]).await?;
     std::fs::write(&key, PASSPHRASE)?;

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use anyhow::{Context, Result, ensure};
 use ballast_client::{CaptureQuery, WriteOptions};
 use ballast_model::packets::{PacketFate, PacketQuestion, PacketReport};
+use ballast_model::plan::PlanOptions;
 use ballast_model::status::{KernelDriver, ServedBy};
 use ballast_model::{
     Cidr, Draft, Mode, PacketSettings, PoolSpec, Protocol, RegionPool, RegionSpec, SourceLimits,
@@ -232,6 +233,11 @@ async fn without_capabilities(world: &mut PacketWorld) -> Result<()> {
     }
     let status = world.kernel_status(0).await?;
     ensure!(!status.available && status.problem.is_some(), "{status:?}");
+    let spec = world.server(Mode::Dr, Protocol::Tcp, (DIRECT, 7_002), "members")?;
+    let more = json!({ "virtual_servers": [{ "name": "more", "spec": spec }] });
+    let plan = world.world.cluster.client().plan(&more, &PlanOptions::default()).await?;
+    let warnings = plan.warnings.join("\n");
+    ensure!(warnings.contains("more will not start") && warnings.contains("CAP_BPF"), "{warnings}");
     wait_until_served(&world.world.client, shop, true).await?;
     let (seen, node) =
         (world.client_ip_seen_by_shop(Mode::Nat, shop).await?, &world.world.cluster.nodes[0]);

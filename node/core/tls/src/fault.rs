@@ -171,7 +171,7 @@ pub fn server_cause(error: &io::Error) -> Message {
                 names = presented_names(presented)
             )
         }
-        Some(Error::InvalidCertificate(C::UnknownIssuer)) => message!(
+        _ if TlsFault::of(error) == Some(TlsFault::UnknownCa) => message!(
             "tls.server_unknown_ca",
             "the server's certificate was issued by an untrusted CA, or its chain is incomplete"
         ),

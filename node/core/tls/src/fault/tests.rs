@@ -31,6 +31,14 @@ fn errors_of_the_connection_below_are_none_of_tls() {
 }
 
 #[test]
+fn a_self_signed_server_certificate_is_reported_as_untrusted() {
+    let cause = io::Error::other("CaUsedAsEndEntity");
+    let error = CertificateError::Other(rustls::OtherError(std::sync::Arc::new(cause)));
+    let message = server_cause(&wrapped(Error::InvalidCertificate(error)));
+    assert!(message.text.contains("untrusted CA"), "{}", message.text);
+}
+
+#[test]
 fn an_alert_is_named() {
     let error = wrapped(Error::AlertReceived(AlertDescription::CertificateRequired));
     assert_eq!(

@@ -494,7 +494,12 @@ fn with_inherited(
 ) -> Result<Vec<ListenSocket>, ListenError> {
     let missing_count = worker_count.saturating_sub(sockets.len());
     if sockets.first().is_none_or(listener::shares_port) {
-        sockets.extend(listener::listen(listener, missing_count, is_first)?);
+        match listener::listen(listener, missing_count, is_first) {
+            Ok(more) => sockets.extend(more),
+            // Only sockets of the same user can share a port, and those of systemd belong to root.
+            Err(ListenError::InUse { .. }) if !sockets.is_empty() => {}
+            Err(error) => return Err(error),
+        }
     }
     Ok(sockets)
 }

@@ -15,13 +15,16 @@ use tokio::net::{TcpStream, UnixDatagram};
 use super::{LIMIT, World, nothing_failed, upgrade_to};
 
 /// Opens the sockets as a service manager would, then execs the program. A forked process also keeps the sockets open
-/// until the test process exits.
+/// until the test process exits. As with `ballast.socket`, they have `SO_REUSEPORT` and belong to another user.
 const ACTIVATION: &str = r"
 import os, select, socket, sys
 for number, address in enumerate(os.environ['ACTIVATED'].split(',')):
     ip, port = address.rsplit(':', 1)
     one = socket.socket()
     one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+    if os.geteuid() == 0:
+        os.fchown(one.fileno(), 65534, -1)
     one.bind((ip, int(port)))
     one.listen(64)
     os.dup2(one.detach(), 10 + number)

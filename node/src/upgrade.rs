@@ -110,6 +110,7 @@ impl Node {
                 "cannot upgrade while the store is unavailable; fix the disk, then reload \
                  again: {error:#}"
             );
+            manager::ready(FAILED_STATUS);
             return Upgraded::Failed;
         }
         let program = line.program().display().to_string();

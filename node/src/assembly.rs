@@ -13,6 +13,7 @@
 
 use std::net::TcpListener;
 use std::os::fd::OwnedFd;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use ballastd_process::signals::{SignalEvent, Signals, Stop};
 use ballastd_routing::Routing;
 use ballastd_traffic::Traffic;
 use ballastd_traffic::measuring::MetricsHistory;
+use futures_util::future::{join, maybe_done};
 
 use crate::api_tls::ApiTls;
 use crate::assembly::reopening::Reopened;
@@ -419,9 +421,16 @@ impl Node {
                     let _late = tokio::time::timeout(limit, predecessor.outlast()).await;
                 }
             };
+            let released = async {
+                let mut finished = pin!(maybe_done(join(drained, outlasted)));
+                if let Some(ha) = &self.shared.ha {
+                    ha.release_after(finished.as_mut()).await;
+                }
+                finished.await;
+            };
             // Cancel-safe: what is not drained when the second signal comes is cut below.
             tokio::select! {
-                _ = async { tokio::join!(drained, outlasted) } => {}
+                () = released => {}
                 _ = self.until_told(signals) => tracing::warn!(
                     "received a second stop signal; closing the remaining connections"
                 ),

@@ -25,6 +25,8 @@ use super::{PredecessorChannel, purges};
 const COUNT_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause is at least so many times as long as the last count took, which bounds its share of a CPU.
 const PAUSE_FACTOR: u32 = 10;
+/// So many IPv6 addresses fit into one message.
+const CUT_ADDRESS_MAX_COUNT: usize = 1_000;
 
 impl PredecessorChannel {
     /// Enters the old process in the status, so that no drain ends before its first count.
@@ -44,6 +46,7 @@ impl PredecessorChannel {
         tokio::select! {
             () = stop.cancelled() => {}
             () = self.ask_for_counts(&traffic) => {}
+            () = self.pass_on_cuts(&traffic) => {}
             () = self.read_sockets(&traffic), if self.hello.format.is_none() => {}
         }
         traffic.set_old_processes(Vec::new());
@@ -86,6 +89,17 @@ impl PredecessorChannel {
             // The old process may have been busy with a change, which says nothing about the cost of a count.
             let pause = (asked.elapsed() * PAUSE_FACTOR).clamp(COUNT_INTERVAL, 8 * COUNT_INTERVAL);
             due = Some(Instant::now() + pause);
+        }
+    }
+
+    /// Has the old process close its connections to addresses that leave the node. Never returns.
+    async fn pass_on_cuts(&self, traffic: &Traffic) {
+        let mut cuts = traffic.leaving_addresses.subscribe();
+        loop {
+            // If a message is lost, the old process closes them when it notices that the addresses are gone.
+            for part in cuts.recv().await.unwrap_or_default().chunks(CUT_ADDRESS_MAX_COUNT) {
+                let _sent = self.say(ToOld::Cut { addresses: part.to_vec() }).await;
+            }
         }
     }
 

@@ -45,6 +45,11 @@ impl Node {
                             );
                         }
                     }
+                    Ok((ToOld::Cut { addresses }, _)) => {
+                        if let Some(traffic) = &self.shared.traffic {
+                            traffic.cut_at(addresses).await;
+                        }
+                    }
                     Ok((ToOld::Count, _)) => {
                         if let Err(error) = self.report_connections(successor.channel()).await {
                             tracing::debug!("cannot report the remaining connections: {error:#}");

@@ -34,6 +34,7 @@ mod serving_listeners;
 mod serving_replies;
 mod serving_shortage;
 mod starved;
+mod stopping;
 mod strangers;
 mod takeover;
 mod tracking;

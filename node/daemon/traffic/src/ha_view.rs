@@ -200,9 +200,13 @@ impl TrafficView for View {
     fn cut(&self, addresses: Vec<IpAddr>) -> BoxFuture<'static, ()> {
         let traffic = Arc::clone(&self.traffic);
         Box::pin(async move {
-            traffic.plane.cut_at(addresses.iter().copied().collect()).await;
+            let until = Instant::now() + CUT_LIMIT;
+            traffic.cut_at(addresses.clone()).await;
             // Workers take commands in order, so this returns after they have closed the connections.
             let _quiet = traffic.plane.quiesce(&addresses, CUT_LIMIT).await;
+            if !traffic.old_processes().is_empty() {
+                tokio::time::sleep_until(until.into()).await;
+            }
         })
     }
 }

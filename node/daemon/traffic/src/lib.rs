@@ -26,7 +26,7 @@ use ballastd_config::NodeConfig;
 use ballastd_mesh::Mesh;
 use ballastd_process::machine;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 pub mod adopt;
 pub mod attach_turn;
@@ -84,6 +84,8 @@ pub struct Traffic {
     pub any_address: AnyAddress,
     /// Floating addresses that are not on this node and whose connections are dead.
     pub lost_addresses: ArcSwap<BTreeSet<IpAddr>>,
+    /// Floating addresses that are about to leave the node, for the old process.
+    pub leaving_addresses: broadcast::Sender<Vec<IpAddr>>,
     /// During a takeover, the last status of the old process, which still serves the clients.
     pub inherited_status: ArcSwapOption<NodeStatus>,
     /// The connections of old processes.
@@ -173,6 +175,7 @@ impl Traffic {
             snapshot: watch::Sender::default(),
             declared_regions: ArcSwap::default(),
             lost_addresses: ArcSwap::default(),
+            leaving_addresses: broadcast::Sender::new(old_processes::CUT_MAX_COUNT),
             inherited_status: ArcSwapOption::empty(),
             carried_elsewhere: ArcSwap::default(),
             started: Instant::now(),

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Traffic;
 
+/// Cuts that wait to be passed on to the old process. All traffic groups may move at once.
+pub(super) const CUT_MAX_COUNT: usize = 256;
+
 /// The connections of one process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Carried {
@@ -86,6 +89,12 @@ impl Traffic {
     pub fn set_old_processes(&self, carried: Vec<Carried>) {
         self.plane.set_has_old_processes(!carried.is_empty());
         self.carried_elsewhere.store(Arc::new(carried));
+    }
+
+    /// Closes the connections to these addresses, in this process and in those before it.
+    pub async fn cut_at(&self, addresses: Vec<IpAddr>) {
+        self.plane.cut_at(addresses.iter().copied().collect()).await;
+        let _no_old_process = self.leaving_addresses.send(addresses);
     }
 
     /// The connections of this process and of those before it, for the process that has taken over.

@@ -170,6 +170,11 @@ pub enum ToOld {
     },
     /// After it has taken over: asks for the connections that are still with the old process.
     Count,
+    /// After it has taken over: these floating addresses are about to leave the node. Older versions ignore it.
+    Cut {
+        /// The old process closes its connections to them.
+        addresses: Vec<IpAddr>,
+    },
     /// The response to [`ToNew::Purge`].
     Purged {
         /// The number of removed responses, or the error.

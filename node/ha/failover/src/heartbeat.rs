@@ -347,12 +347,17 @@ impl Inner {
     pub(crate) fn lacks_standby(&self, group: &str) -> bool {
         let snapshot = self.snapshot.load();
         let group_spec = snapshot.state.config.traffic_groups.get(group).map(|it| &it.spec);
+        (!self.peer_ids().is_empty() || snapshot.state.sole_survivor().is_some())
+            && group_spec.is_some_and(|spec| spec.foreign_routers.is_empty())
+            && !self.has_standby(group)
+    }
+
+    /// Whether another node reports that it could take the group over.
+    pub(crate) fn has_standby(&self, group: &str) -> bool {
         let peers = self.peer_ids();
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let mut reports = peers.iter().filter_map(|id| heard.0.get(id));
-        (!peers.is_empty() || snapshot.state.sole_survivor().is_some())
-            && group_spec.is_some_and(|spec| spec.foreign_routers.is_empty())
-            && !reports.any(|report| report.is_fresh() && report.standby_for.contains(group))
+        reports.any(|report| report.is_fresh() && report.standby_for.contains(group))
     }
 
     /// How the other nodes are heard.

@@ -1,14 +1,14 @@
 //! A node that stops: its groups go to others before it lets go, where others can take them.
 //!
 //! Invariant: addresses are here until another node is heard to own them, or until nobody took them in
-//! the time that this takes where somebody can.
+//! the time that this takes where somebody can. The last owner keeps them while it drains.
 
 use std::time::Duration;
 
 use ballast_vrrp::State;
-use tokio::time::{Instant, interval};
+use tokio::time::{Instant, interval, sleep, timeout};
 
-use crate::engine::{Command, LINGER_MAX_TIME};
+use crate::engine::{Command, LINGER_MAX_TIME, LINGER_MIN_TIME};
 use crate::{Ha, Inner};
 
 /// Longest wait for the thread to let go.
@@ -22,7 +22,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Ha {
     /// Lets clients go for `limit`, has others take every group over, and gives up with priority 0 what
-    /// nobody took, addresses first.
+    /// nobody took, addresses first. If nobody else can take them, they stay until [`Self::release_after`].
     pub async fn release_all(&self, limit: Duration) {
         let addresses = self.0.held();
         let mut quiet = None;
@@ -32,6 +32,30 @@ impl Ha {
         }
         self.let_clients_finish().await;
         drop(quiet);
+        if !self.0.is_last_owner() {
+            self.release().await;
+        }
+    }
+
+    /// Releases the groups that [`Self::release_all`] has kept, once the data plane has `drained`. Requests get as much
+    /// time as in a planned failover.
+    pub async fn release_after(&self, drained: impl Future<Output = ()>) {
+        if self.0.pulse.must_release() {
+            return;
+        }
+        let _late = timeout(LINGER_MAX_TIME, drained).await;
+        // The last responses are still in flight, and a node that has started meanwhile may be taking over.
+        sleep(LINGER_MIN_TIME).await;
+        self.let_clients_finish().await;
+        self.release().await;
+    }
+
+    async fn release(&self) {
+        let addresses = self.0.held();
+        if !addresses.is_empty() {
+            // Without the addresses, a client that only waits for a response could not be notified.
+            let _late = timeout(RELEASE_LIMIT, self.0.view.cut(addresses)).await;
+        }
         self.0.pulse.ask_for_release();
         let (done, released) = std::sync::mpsc::sync_channel(1);
         self.0.command(Command::Release { done });
@@ -77,6 +101,19 @@ impl Inner {
             Some(Duration::from_millis(group.spec.advert_interval_ms.into()))
         });
         (intervals.max().unwrap_or_default() + TAKEN_SLACK).min(TAKEN_LIMIT_MAX)
+    }
+
+    /// Whether this node owns groups, and no other node or router is waiting to take over any of them.
+    fn is_last_owner(&self) -> bool {
+        let (snapshot, published) = (self.snapshot.load(), self.published.load());
+        let mut owned = published.groups.iter().filter(|group| group.view.state == State::Active);
+        self.owns_any()
+            && owned.all(|group| {
+                let spec = snapshot.state.config.traffic_groups.get(&group.name).map(|it| &it.spec);
+                // Any router on the network can be the standby of an unsigned group.
+                spec.is_some_and(|it| it.is_signed() && it.foreign_routers.is_empty())
+                    && !self.has_standby(&group.name)
+            })
     }
 
     fn owns_any(&self) -> bool {

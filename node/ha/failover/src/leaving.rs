@@ -43,7 +43,12 @@ impl Ha {
         if self.0.pulse.must_release() {
             return;
         }
-        let _late = timeout(LINGER_MAX_TIME, drained).await;
+        if timeout(LINGER_MAX_TIME, drained).await.is_err() {
+            tracing::warn!(
+                waited_s = LINGER_MAX_TIME.as_secs(),
+                "connections are still open; closing those to floating addresses"
+            );
+        }
         // The last responses are still in flight, and a node that has started meanwhile may be taking over.
         sleep(LINGER_MIN_TIME).await;
         self.let_clients_finish().await;

@@ -10,6 +10,7 @@ mod authorization;
 mod enrollment;
 mod faults;
 mod lifecycle;
+mod upgrade;
 
 use std::net::SocketAddr;
 use std::process::Command;

@@ -46,6 +46,7 @@ pub mod load;
 pub mod node;
 pub mod origin;
 pub mod peers;
+pub mod postgres;
 pub mod probe;
 pub mod process;
 pub mod programs;

@@ -4,13 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
 use rustix::process::Signal;
 
 use crate::cluster::{Cluster, READY_LIMIT};
 use crate::lab::Host;
-use crate::process::Process;
+use crate::process::{Heir, Process};
 use crate::programs;
 use crate::wait::{wait_for, wait_for_some};
 
@@ -26,6 +26,8 @@ pub struct Sidecar {
     listen: SocketAddr,
     admin: SocketAddr,
     process: Option<Process>,
+    /// The processes that upgrades have started.
+    heirs: Vec<Heir>,
 }
 
 impl Sidecar {
@@ -82,6 +84,7 @@ impl Sidecar {
             listen,
             admin,
             process: None,
+            heirs: Vec::new(),
         })
     }
 
@@ -146,6 +149,44 @@ impl Sidecar {
     /// It has not been started.
     pub fn process(&mut self) -> Result<&mut Process> {
         self.process.as_mut().context("the sidecar has not been started")
+    }
+
+    /// Sends a signal to its newest process.
+    ///
+    /// # Errors
+    /// That process has exited.
+    pub fn signal(&mut self, signal: Signal) -> Result<()> {
+        match self.heirs.last() {
+            Some(heir) => heir.signal(signal),
+            None => self.process()?.signal(signal),
+        }
+    }
+
+    /// Sends SIGUSR2, and waits until a new process has taken over.
+    ///
+    /// # Errors
+    /// The upgrade fails, or does not finish in time.
+    pub async fn upgrade(&mut self, limit: Duration) -> Result<()> {
+        let logged_count = self.log().lines().count();
+        self.signal(Signal::USR2)?;
+        let line = wait_for_some("the upgrade to finish", limit, async || {
+            let log = self.log();
+            let is_result = |line: &&str| {
+                line.contains("the new process is serving") || line.contains("upgrade failed")
+            };
+            log.lines().skip(logged_count).find(is_result).map(str::to_owned)
+        })
+        .await?;
+        ensure!(!line.contains("upgrade failed"), "{}", self.log());
+        let (_, pid) = line.split_once("pid=").context("the log names no process")?;
+        self.heirs.push(Heir::of(pid.trim().parse()?)?);
+        Ok(())
+    }
+
+    /// How many of its processes are running.
+    pub fn process_count(&mut self) -> usize {
+        let is_first_running = self.process.as_mut().is_some_and(|it| it.ended().is_none());
+        usize::from(is_first_running) + self.heirs.iter().filter(|it| !it.has_ended()).count()
     }
 
     /// Sends SIGTERM, and waits for the exit.

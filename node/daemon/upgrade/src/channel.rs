@@ -148,6 +148,12 @@ impl Channel {
     }
 }
 
+impl AsFd for Channel {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
 fn receive_now(
     end: BorrowedFd<'_>,
     bytes: &mut [u8],

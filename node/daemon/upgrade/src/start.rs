@@ -80,6 +80,11 @@ impl Successor {
         &self.channel
     }
 
+    /// Keeps only the channel. The process is not reaped, so that the service manager gets its exit status.
+    pub fn into_channel(self) -> Channel {
+        self.channel
+    }
+
     /// Its process.
     pub fn pid(&self) -> u32 {
         self.child.id()

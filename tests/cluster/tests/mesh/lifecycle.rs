@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::{LIMIT, Shop, connect_to_db, curl, status_of, wait_for_close, wait_for_status};
 
 /// POST requests, which are not safe to repeat, over connections that are renewed now and then.
-async fn post(shop: &Shop, url: String) -> Result<Load> {
+pub(super) async fn post(shop: &Shop, url: String) -> Result<Load> {
     let options = LoadOptions {
         connections: 4,
         rate: Some(100.0),
@@ -25,7 +25,7 @@ async fn post(shop: &Shop, url: String) -> Result<Load> {
     Ok(load)
 }
 
-async fn ensure_no_loss(mut load: Load) -> Result<()> {
+pub(super) async fn ensure_no_loss(mut load: Load) -> Result<()> {
     load.wait_for_requests(100).await?;
     let report = load.stop().await?;
     ensure!(report.failed_count() == 0, "{report}");

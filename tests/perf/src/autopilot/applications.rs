@@ -2,15 +2,12 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use ballast_test_support::postgres::Postgres;
 use ballast_test_support::queueing::Generator;
-use ballast_test_support::{Process, process, wait_for};
-use rustix::process::{Signal, geteuid};
+use ballast_test_support::{Process, wait_for};
 
 use super::{Bed, Server, pause};
 
@@ -19,23 +16,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 const SERVER_COUNT: usize = 5;
 /// The CPUs that the recorded traffic keeps busy.
 const CPU_LOAD: f64 = 0.9;
-/// PostgreSQL refuses to run as root.
-const NOBODY: u32 = 65_534;
 const TABLE: &str = "CREATE TABLE orders AS SELECT id, id % 500 AS customer, random() AS amount FROM generate_series(1, 200000) id; \
                      ALTER TABLE orders ADD PRIMARY KEY (id); ANALYZE orders;";
-
-/// A PostgreSQL server and its data directory.
-pub(super) struct Database {
-    process: Process,
-    _directory: tempfile::TempDir,
-}
-
-impl Drop for Database {
-    fn drop(&mut self) {
-        // Also stops its children and removes its shared memory.
-        let _gone = self.process.signal(Signal::QUIT).map(|()| self.process.child_mut().wait());
-    }
-}
 
 /// Members with one sync worker each, and the rate to send.
 pub(super) async fn cpu_bound(bed: &Bed) -> Result<(Vec<Server>, f64)> {
@@ -43,61 +25,10 @@ pub(super) async fn cpu_bound(bed: &Bed) -> Result<(Vec<Server>, f64)> {
 }
 
 /// Members with two threads each, which share one database.
-pub(super) async fn on_postgresql(bed: &Bed) -> Result<(Database, (Vec<Server>, f64))> {
-    let (directory, address) = (tempfile::tempdir()?, bed.host.socket(bed.host.free_port()?));
-    if geteuid().is_root() {
-        std::os::unix::fs::chown(directory.path(), Some(NOBODY), Some(NOBODY))?;
-    }
-    let mut init = postgresql("initdb")?;
-    init.args(["-U", "bench", "--no-sync", "-D"]).arg(directory.path());
-    process::run(init, LIMIT).await?;
-    let mut server = postgresql("postgres")?;
-    server.args([
-        "-F",
-        "-c",
-        "jit=off",
-        "-c",
-        "max_parallel_workers=0",
-        "-h",
-        "",
-        "-p",
-        &address.port().to_string(),
-    ]);
-    server.arg("-D").arg(directory.path()).arg("-k").arg(directory.path());
-    let target = format!(
-        "host={} port={} user=bench dbname=postgres",
-        directory.path().display(),
-        address.port()
-    );
-    let database = Database {
-        process: Process::start("postgres", server, &bed.lab.dir().join("postgres.log"))?,
-        _directory: directory,
-    };
-    wait_for("PostgreSQL to start", LIMIT, async || {
-        let Ok(mut psql) = postgresql("psql") else { return false };
-        psql.args([&target, "-c", TABLE]);
-        process::run(psql, LIMIT).await.is_ok()
-    })
-    .await?;
+pub(super) async fn on_postgresql(bed: &Bed) -> Result<(Postgres, (Vec<Server>, f64))> {
+    let database = Postgres::start(&bed.host, TABLE).await?;
+    let target = database.connection_string();
     Ok((database, start(bed, &["--threads=2", "application:query"], &target).await?))
-}
-
-fn postgresql(name: &str) -> Result<Command> {
-    let versions = Path::new("/usr/lib/postgresql")
-        .read_dir()
-        .context("install the Debian package postgresql")?;
-    let paths = versions.flatten().map(|version| version.path().join("bin").join(name));
-    let mut command = Command::new(
-        paths
-            .filter(|path| path.exists())
-            .max()
-            .context("install the Debian package postgresql")?,
-    );
-    if geteuid().is_root() {
-        command.uid(NOBODY).gid(NOBODY);
-    }
-    command.current_dir("/").env("LC_ALL", "C");
-    Ok(command)
 }
 
 async fn start(bed: &Bed, arguments: &[&str], database: &str) -> Result<(Vec<Server>, f64)> {

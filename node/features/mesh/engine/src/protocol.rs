@@ -108,6 +108,9 @@ pub enum FromNode {
         has_quorum: bool,
         /// The Raft index of its configuration.
         index: u64,
+        /// Whether no other workload of the sidecar's pool takes calls.
+        #[serde(default)]
+        is_last: bool,
     },
 }
 

@@ -29,6 +29,12 @@ use super::proxy::Proxy;
 const CONNECTION_MAX_COUNT: usize = 32;
 const CONNECTION_LIMIT: Duration = Duration::from_secs(5);
 
+/// A second descriptor of `socket`, for [`serve`].
+pub(super) fn listener(socket: &std::net::TcpListener) -> std::io::Result<TcpListener> {
+    socket.set_nonblocking(true)?;
+    TcpListener::from_std(socket.try_clone()?)
+}
+
 /// Does not return.
 pub(super) async fn serve(listener: Option<TcpListener>, sidecar: &Sidecar, proxy: &Proxy) {
     let Some(listener) = listener else { return pending().await };
@@ -49,10 +55,8 @@ pub(super) async fn serve(listener: Option<TcpListener>, sidecar: &Sidecar, prox
 
 fn respond(path: &str, sidecar: &Sidecar, proxy: &Proxy) -> Response<Full<Bytes>> {
     let identity = sidecar.credentials.identity();
-    let has_certificate =
-        identity.as_ref().is_some_and(|it| it.not_after_s > ballast_clock::since_epoch().as_secs());
     let (status, text) = match path {
-        "/ready" | "/healthy" if !has_certificate => {
+        "/ready" | "/healthy" if !sidecar.has_valid_certificate() => {
             (StatusCode::SERVICE_UNAVAILABLE, "no valid certificate\n".to_owned())
         }
         "/ready" if !proxy.is_ready() => {

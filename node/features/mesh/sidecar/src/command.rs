@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Result;
 use ballastd_process::logging::{self, LogFormat};
@@ -70,7 +71,13 @@ pub struct Arguments {
         value_name = "SECONDS",
         default_value_t = 20
     )]
-    pub(crate) drain_timeout_s: u32,
+    drain_timeout_s: u32,
+}
+
+impl Arguments {
+    pub(crate) fn drain_timeout(&self) -> Duration {
+        Duration::from_secs(self.drain_timeout_s.into())
+    }
 }
 
 /// The options for draining a sidecar.

@@ -239,7 +239,8 @@ impl Session<'_> {
                 (self.pending.config, self.pending.error) = (Some(config.into()), None);
             }
             FromNode::Registered(state) => _ = self.sidecar.registered.send_replace(Some(state)),
-            FromNode::Heartbeat { has_quorum, index } => {
+            FromNode::Heartbeat { has_quorum, index, is_last } => {
+                self.sidecar.is_last.set(is_last);
                 self.renew_if_due().await?;
                 if !self.is_behind {
                     self.publish(index).await;

@@ -16,21 +16,27 @@ mod control;
 mod enrollment;
 mod failures;
 mod local;
+mod old_processes;
 mod proxy;
 pub(crate) mod shutdown;
 mod state_dir;
+mod upgrade;
 
+use std::cell::Cell;
+use std::fs::File;
+use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result, ensure};
 use ballast_mesh::protocol::{HEARTBEAT_INTERVAL, SidecarStatus};
 use ballast_mesh::{Credentials, TrafficReport, TrafficWindow};
 use ballast_model::mesh::WorkloadState;
+use ballast_upgrade::{CommandLine, manager};
 use ballastd_process::signals::Signals;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
+use self::old_processes::OldProcess;
 use self::proxy::{Phase, Proxy};
 use self::state_dir::{Received, StateDir};
 use crate::command::Arguments;
@@ -38,6 +44,7 @@ use crate::command::Arguments;
 /// What the parts of a sidecar share.
 struct Sidecar {
     arguments: Arguments,
+    command_line: CommandLine,
     state_dir: StateDir,
     credentials: Arc<Credentials>,
     received: watch::Sender<Received>,
@@ -48,25 +55,51 @@ struct Sidecar {
     report: watch::Sender<TrafficReport>,
     /// All reports, for the metrics.
     traffic: Mutex<TrafficWindow>,
+    phase: watch::Sender<Phase>,
+    /// Whether the cluster last said that no other workload of the pool takes calls.
+    is_last: Cell<bool>,
+    old_processes: Vec<OldProcess>,
 }
 
-/// Runs until SIGTERM or SIGINT, or until the workload is revoked.
+impl Sidecar {
+    fn has_valid_certificate(&self) -> bool {
+        let now_s = ballast_clock::since_epoch().as_secs();
+        self.credentials.identity().is_some_and(|it| it.not_after_s > now_s)
+    }
+}
+
+/// What only the current process keeps open. An upgrade passes it on.
+struct Exclusive {
+    /// Of the state directory.
+    lock: File,
+    admin: Option<TcpListener>,
+}
+
+impl Exclusive {
+    fn open(arguments: &Arguments) -> Result<Self> {
+        let lock = state_dir::lock(&arguments.state_dir)?;
+        let admin = arguments.admin.map(|address| {
+            TcpListener::bind(address)
+                .with_context(|| format!("cannot listen on --admin {address}"))
+        });
+        Ok(Self { lock, admin: admin.transpose()? })
+    }
+}
+
+/// Runs until SIGTERM or SIGINT, until the workload is revoked, or until an upgrade has left it without connections.
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     ensure!(arguments.listen.port() != 0, "--listen needs a port");
     let mut signals = Signals::listen()?;
-    let state_dir = StateDir::open(&arguments.state_dir)?;
-    let credentials = Arc::default();
-    let received = enrollment::resume(&arguments, &state_dir, &credentials)?;
-    let admin = match arguments.admin {
-        Some(address) => Some(
-            TcpListener::bind(address)
-                .await
-                .with_context(|| format!("cannot listen on --admin {address}"))?,
-        ),
-        None => None,
+    let (exclusive, inherited) = match upgrade::inherit().await? {
+        Some((exclusive, inherited)) => (exclusive, Some(inherited)),
+        None => (Exclusive::open(&arguments)?, None),
     };
-    let sidecar = Sidecar {
+    let (state_dir, credentials) = (StateDir::new(&arguments.state_dir), Arc::default());
+    let received = enrollment::resume(&arguments, &state_dir, &credentials)?;
+    let admin = exclusive.admin.as_ref().map(admin::listener).transpose()?;
+    let mut sidecar = Sidecar {
         arguments,
+        command_line: CommandLine::current()?,
         state_dir,
         credentials,
         received: watch::Sender::new(received),
@@ -74,25 +107,37 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         registered: watch::Sender::default(),
         report: watch::Sender::default(),
         traffic: Mutex::default(),
+        phase: watch::Sender::new(Phase::Serving),
+        is_last: Cell::new(false),
+        old_processes: Vec::new(),
     };
-    let proxy = Proxy::start(&sidecar)?;
+    let proxy = Proxy::start(&sidecar, inherited.is_some())?;
+    match inherited {
+        Some(inherited) => sidecar.old_processes = inherited.take_over(&sidecar, &proxy).await?,
+        None => manager::ready(upgrade::SERVING_STATUS),
+    }
     let mut upkeep = tokio::task::JoinSet::new();
     upkeep.spawn(ballastd_process::memory::release_unused());
-    let phase = watch::Sender::new(Phase::Serving);
     // Cancel-safe: the data plane is shut down below, whichever ends first.
     let result = tokio::select! {
         error = control::run(&sidecar) => Err(error),
-        () = follow(&sidecar, &proxy, &phase) => Ok(()),
-        () = admin::serve(admin, &sidecar, &proxy) => Ok(()),
-        () = shutdown::run(&sidecar, &proxy, &phase, &mut signals) => Ok(()),
+        () = follow(&sidecar, &proxy) => Ok(None),
+        () = admin::serve(admin, &sidecar, &proxy) => Ok(None),
+        never = old_processes::update(&sidecar) => match never {},
+        successor = shutdown::run(&sidecar, &proxy, &exclusive, &mut signals) => Ok(successor),
     };
+    sidecar.old_processes.clear();
+    if let Ok(Some(successor)) = &result {
+        drop(exclusive);
+        old_processes::linger(&sidecar, &proxy, successor, &mut signals).await;
+    }
     proxy.shutdown().await;
-    result
+    result.map(drop)
 }
 
 /// Applies what is received, and reports health and traffic. Does not return.
-async fn follow(sidecar: &Sidecar, proxy: &Proxy, phase: &watch::Sender<Phase>) {
-    let (mut received, mut phases) = (sidecar.received.subscribe(), phase.subscribe());
+async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
+    let (mut received, mut phases) = (sidecar.received.subscribe(), sidecar.phase.subscribe());
     let mut health = proxy.health_events();
     let mut reports = interval(HEARTBEAT_INTERVAL);
     reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -108,7 +153,7 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy, phase: &watch::Sender<Phase>) 
                 false
             }
         };
-        let phase = *phase.borrow();
+        let phase = *sidecar.phase.borrow();
         if has_changed {
             let latest = received.borrow_and_update().clone();
             proxy.apply(sidecar, &latest, phase).await;

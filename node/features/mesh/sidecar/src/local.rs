@@ -23,7 +23,7 @@ use crate::command::Arguments;
 /// The name of the application's pool and default monitor. No stored resource can have it.
 pub(super) const APPLICATION: &str = "(application)";
 /// A timeout that does not expire in practice. TCP keepalive detects dead peers instead.
-const NEVER_MS: u64 = 365 * 86_400_000;
+pub(super) const NEVER_MS: u64 = 365 * 86_400_000;
 const KEEP_ALIVE_S: u32 = 5;
 
 /// The pool that the sidecar joins, if it has an application.

@@ -3,6 +3,7 @@
 //! Invariant: the gate has the new rules and revocations before any listener or pool changes.
 
 use std::cell::{Cell, RefCell};
+use std::os::fd::OwnedFd;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -16,23 +17,27 @@ use ballast_mesh::protocol::SidecarStatus;
 use ballast_model::event::EventBody;
 use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_model::status::{Health, MemberStatus};
-use ballast_model::{MeshProtocol, Sealed, Snapshot, State};
+use ballast_model::{MeshProtocol, Sealed, Snapshot, State, Transport};
 use ballast_telemetry::prometheus::{self, Metrics};
 use ballast_telemetry::{AccessLog, CounterRegistry};
-use ballast_workers::{DataPlane, DataPlaneConfig, Handlers};
+use ballast_workers::{DataPlane, DataPlaneConfig, Handlers, HandoverSockets, Inheritance};
 use ballastd_process::access_log::access_log_to;
 use ballastd_process::machine;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tokio::runtime::Handle;
 use tokio::sync::broadcast;
+use tokio::time::timeout;
 
 use super::failures::Failures;
+use super::old_processes::{Activity, OldProcess};
 use super::state_dir::Received;
 use super::{Sidecar, local};
 
 /// Timeout for flushing the access log during shutdown.
 const ACCESS_LOG_LIMIT: Duration = Duration::from_secs(2);
+/// How long a new process waits to know its application's health before it accepts calls anyway.
+const HEALTH_LIMIT: Duration = Duration::from_secs(5);
 
 /// The phase of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +63,8 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    pub(super) fn start(sidecar: &Sidecar) -> Result<Self> {
+    /// If `is_held`, it accepts nothing before [`Self::take_over`].
+    pub(super) fn start(sidecar: &Sidecar, is_held: bool) -> Result<Self> {
         let arguments = &sidecar.arguments;
         let options = access_log_to(arguments.access_log.as_deref().unwrap_or_default());
         let access_log = AccessLog::start_with(options).context("cannot open --access-log")?;
@@ -73,8 +79,9 @@ impl Proxy {
             ..DataPlaneConfig::for_trial(arguments.workers.into())
         };
         let counters = Arc::clone(&config.counters);
-        let plane =
-            DataPlane::start(config, handlers).context("cannot start the data plane threads")?;
+        let inheritance = Inheritance { is_held, ..Inheritance::default() };
+        let plane = DataPlane::start_with(config, handlers, inheritance)
+            .context("cannot start the data plane threads")?;
         let decode = |sealed: &Sealed| {
             STANDARD.decode(&sealed.ciphertext).map_err(|error| error.to_string())
         };
@@ -110,6 +117,39 @@ impl Proxy {
         let pools = Arc::clone(&self.plane.pools().borrow());
         self.prober.apply(index, &snapshot.state.config, pools);
         self.index.set(index);
+    }
+
+    /// A second descriptor of each listening socket, for a new process.
+    pub(super) async fn share_listeners(&self) -> Vec<OwnedFd> {
+        self.plane.share().await.open
+    }
+
+    /// Starts accepting on the listeners of the old process, with the health that it has seen.
+    pub(super) async fn take_over(&self, listeners: Vec<OwnedFd>, members: &[MemberStatus]) {
+        let knows_health = async {
+            self.prober.applied().wait_for(|index| *index >= self.index.get()).await?;
+            self.prober.inherit("the previous process", members);
+            self.prober.first_round_done().wait_for(|is_done| *is_done).await.map(drop)
+        };
+        let _late = timeout(HEALTH_LIMIT, knows_health).await;
+        self.plane.inherit(HandoverSockets { open: listeners, kept: Vec::new() }).await;
+        for transport in [Transport::Tcp, Transport::Udp] {
+            self.plane.open(transport).await;
+        }
+        self.plane.settle().await;
+    }
+
+    /// Stops accepting and probing, and returns when the last connection has closed.
+    pub(super) async fn leave_to_successor(&self) {
+        self.plane.leave_to_successor().await;
+        self.prober.shutdown().await;
+        self.plane.drain(Duration::from_millis(local::NEVER_MS)).await;
+    }
+
+    /// Why a part of the configuration is not applied.
+    pub(super) fn first_error(&self) -> Option<String> {
+        let error = self.plane.applied().borrow().errors.first().cloned();
+        error.map(|it| it.replacen("virtual server", "local port for", 1))
     }
 
     /// Whether the application can make its calls.
@@ -173,16 +213,10 @@ impl Proxy {
             };
             Some(format!("local port for {}: {cause}", call.service))
         });
-        unopened.or_else(|| {
-            Some(self.plane.applied().borrow().errors.first()?.replacen(
-                "virtual server",
-                "local port for",
-                1,
-            ))
-        })
+        unopened.or_else(|| self.first_error())
     }
 
-    fn members(&self) -> Vec<MemberStatus> {
+    pub(super) fn members(&self) -> Vec<MemberStatus> {
         let pools = Arc::clone(&self.plane.pools().borrow());
         pools.values().flat_map(|pool| pool.statuses(ballast_clock::now_ms())).collect()
     }
@@ -226,12 +260,7 @@ impl Proxy {
             callee.is_some_and(|it| it.spec.protocol == MeshProtocol::Tcp)
         };
         self.failures.borrow_mut().update(&self.counters, is_tcp, &mut report);
-        report.in_flight_count = self
-            .members()
-            .iter()
-            .filter(|it| it.pool == local::APPLICATION)
-            .map(|it| it.in_flight)
-            .sum();
+        report.in_flight_count = self.activity(sidecar).in_flight_count;
         if let Some(identity) = sidecar.credentials.identity() {
             let mut traffic = sidecar.traffic.lock().unwrap_or_else(PoisonError::into_inner);
             traffic.add(
@@ -250,20 +279,28 @@ impl Proxy {
         ballast_workers::pool_metrics::write(metrics, &pools, &self.counters);
     }
 
-    /// Whether callers have connections open, or the application has HTTP requests in flight. Its TCP connections do not
-    /// count, because those of a connection pool never close.
-    pub(super) fn is_busy(&self, sidecar: &Sidecar) -> bool {
-        let received = sidecar.received.borrow();
+    /// The activity of this process and the old ones. The application's own TCP connections do not count, because those
+    /// of a connection pool never close.
+    pub(super) fn activity(&self, sidecar: &Sidecar) -> Activity {
+        let (received, members) = (sidecar.received.borrow(), self.members());
         let callees = received.config.iter().flat_map(|it| it.resources.mesh_services.iter());
         let pools: Vec<_> = callees
             .filter(|it| it.spec.protocol == MeshProtocol::Http)
             .flat_map(|it| &it.spec.pools)
             .collect();
-        self.counters
-            .all()
-            .iter()
-            .any(|it| it.name() == Gate::VIRTUAL_SERVER && it.connections() > 0)
-            || self.members().iter().any(|it| it.in_flight > 0 && pools.contains(&&it.pool))
+        let application = members.iter().filter(|it| it.pool == local::APPLICATION);
+        let servers = self.counters.all();
+        let own = Activity {
+            in_flight_count: application.map(|it| it.in_flight).sum(),
+            is_busy: servers
+                .iter()
+                .any(|it| it.name() == Gate::VIRTUAL_SERVER && it.connections() > 0)
+                || members.iter().any(|it| it.in_flight > 0 && pools.contains(&&it.pool)),
+        };
+        sidecar.old_processes.iter().map(OldProcess::activity).fold(own, |sum, old| Activity {
+            in_flight_count: sum.in_flight_count + old.in_flight_count,
+            is_busy: sum.is_busy || old.is_busy,
+        })
     }
 
     pub(super) fn reopen_log(&self) {

@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ballast_model::mesh::WorkloadState;
+use ballast_upgrade::Channel;
 use ballastd_process::signals::{SignalEvent, Signals};
 use tokio::net::UnixListener;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Sidecar;
+use super::old_processes::Activity;
 use super::proxy::{Phase, Proxy};
+use super::{Exclusive, Sidecar, upgrade};
 
 /// In the state directory. Connecting asks the sidecar to leave its pool, and it closes the connection when it has.
 const SOCKET: &str = "drain.sock";
@@ -42,39 +43,56 @@ pub(crate) fn request_leave(state_dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns when the sidecar has drained after a signal, or at a second signal.
+/// Handles signals. Returns the channel to a new process that has taken over, or none when the sidecar has stopped.
 pub(super) async fn run(
     sidecar: &Sidecar,
     proxy: &Proxy,
-    phase: &watch::Sender<Phase>,
+    exclusive: &Exclusive,
     signals: &mut Signals,
-) {
-    let mut next_stop = async || loop {
-        match signals.next().await {
-            SignalEvent::Stop(stop) => return stop,
-            SignalEvent::ReopenLogs => proxy.reopen_log(),
-            SignalEvent::Upgrade => {
-                tracing::warn!("ignoring SIGUSR2: restart a sidecar to upgrade it");
+) -> Option<Channel> {
+    let handle_signals = async {
+        loop {
+            match signals.next().await {
+                SignalEvent::Stop(stop) => {
+                    tracing::info!(reason = stop.as_str(), "stopping");
+                    return None;
+                }
+                SignalEvent::ReopenLogs => proxy.reopen_log(),
+                SignalEvent::Upgrade => {
+                    if let Some(successor) = upgrade::run(sidecar, proxy, exclusive).await {
+                        return Some(successor);
+                    }
+                }
             }
         }
     };
-    // Cancel-safe: `drain` continues what `leave` has begun.
-    let stop = tokio::select! {
-        stop = next_stop() => stop,
-        never = leave_on_request(sidecar, phase) => match never {},
+    // Cancel-safe: `drain`, or the new process, continues what `leave` has begun.
+    let successor = tokio::select! {
+        successor = handle_signals => successor,
+        never = leave_on_request(sidecar) => match never {},
     };
-    tracing::info!(reason = stop.as_str(), "stopping");
-    // Cancel-safe: what has not drained is cut afterward.
-    tokio::select! {
-        () = drain(sidecar, proxy, phase) => {}
-        _ = next_stop() => tracing::warn!("received a second stop signal; closing the remaining connections"),
+    if successor.is_none() {
+        // Cancel-safe: what has not drained is cut afterward.
+        tokio::select! {
+            () = drain(sidecar, proxy) => {}
+            () = next_stop(signals, proxy) => tracing::warn!("received a second stop signal; closing the remaining connections"),
+        }
+    }
+    successor
+}
+
+/// Waits for a stop signal, in a process that is already draining.
+pub(super) async fn next_stop(signals: &mut Signals, proxy: &Proxy) {
+    loop {
+        match signals.next().await {
+            SignalEvent::Stop(_) => return,
+            SignalEvent::ReopenLogs => proxy.reopen_log(),
+            SignalEvent::Upgrade => tracing::warn!("ignoring SIGUSR2: this process is draining"),
+        }
     }
 }
 
-async fn leave_on_request(
-    sidecar: &Sidecar,
-    phase: &watch::Sender<Phase>,
-) -> std::convert::Infallible {
+async fn leave_on_request(sidecar: &Sidecar) -> std::convert::Infallible {
     let path = sidecar.arguments.state_dir.join(SOCKET);
     // This process holds the directory's lock, so the socket is left over.
     let _missing = std::fs::remove_file(&path);
@@ -83,7 +101,7 @@ async fn leave_on_request(
         loop {
             let _waiting = listener.accept().await?;
             tracing::info!("leaving the pool on request");
-            leave(sidecar, phase).await;
+            leave(sidecar).await;
         }
     };
     if let Err(error) = serve().await {
@@ -92,7 +110,8 @@ async fn leave_on_request(
     pending().await
 }
 
-async fn leave(sidecar: &Sidecar, phase: &watch::Sender<Phase>) {
+async fn leave(sidecar: &Sidecar) {
+    let phase = &sidecar.phase;
     let before = *phase.borrow();
     if before == Phase::Closed {
         return;
@@ -103,7 +122,7 @@ async fn leave(sidecar: &Sidecar, phase: &watch::Sender<Phase>) {
     let mut registered = sidecar.registered.subscribe();
     let deregistered = registered.wait_for(|state| !state.is_some_and(WorkloadState::is_running));
     let _late = timeout(DEREGISTRATION_LIMIT, deregistered).await.map(drop);
-    if was_healthy && sidecar.arguments.app.is_some() {
+    if was_healthy && sidecar.arguments.app.is_some() && !sidecar.is_last.get() {
         sleep(PROPAGATION_TIME).await;
         phase.send_replace(Phase::Refusing);
         sleep(LAST_REQUESTS_TIME).await;
@@ -111,12 +130,17 @@ async fn leave(sidecar: &Sidecar, phase: &watch::Sender<Phase>) {
     phase.send_replace(Phase::Closed);
 }
 
-async fn drain(sidecar: &Sidecar, proxy: &Proxy, phase: &watch::Sender<Phase>) {
-    let deadline = Instant::now() + Duration::from_secs(sidecar.arguments.drain_timeout_s.into());
-    leave(sidecar, phase).await;
-    while proxy.is_busy(sidecar) && Instant::now() < deadline {
-        sleep(Duration::from_millis(50)).await;
-    }
+async fn drain(sidecar: &Sidecar, proxy: &Proxy) {
+    let deadline = Instant::now() + sidecar.arguments.drain_timeout();
+    let wait_while = async |condition: &dyn Fn(Activity) -> bool| {
+        while condition(proxy.activity(sidecar)) && Instant::now() < deadline {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    // New calls have nowhere else to go, so the last workload accepts them for as long as it waits for others.
+    wait_while(&|it| sidecar.is_last.get() && it.in_flight_count > 0).await;
+    leave(sidecar).await;
+    wait_while(&|it| it.is_busy).await;
     let cut = proxy.drain(CLOSING_TIME).await;
     tracing::info!(cut, "drained");
 }

@@ -47,29 +47,31 @@ impl Stored for Received {
     const NAME: &str = "configuration.json";
 }
 
+/// Creates the directory. No other sidecar can use it while the returned file is open.
+pub(super) fn lock(path: &Path) -> Result<File> {
+    let unusable = || {
+        format!(
+            "cannot use the state directory {}; set --state-dir to one that this user can write to",
+            path.display()
+        )
+    };
+    DirBuilder::new().recursive(true).mode(0o700).create(path).with_context(unusable)?;
+    let lock =
+        File::options().create(true).append(true).open(path.join("lock")).with_context(unusable)?;
+    lock.try_lock().ok().with_context(|| {
+        format!("another sidecar is using the state directory {}", path.display())
+    })?;
+    Ok(lock)
+}
+
 pub(super) struct StateDir {
     path: PathBuf,
-    _lock: File,
 }
 
 impl StateDir {
-    pub(super) fn open(path: &Path) -> Result<Self> {
-        let unusable = || {
-            format!(
-                "cannot use the state directory {}; set --state-dir to one that this user can write to",
-                path.display()
-            )
-        };
-        DirBuilder::new().recursive(true).mode(0o700).create(path).with_context(unusable)?;
-        let lock = File::options()
-            .create(true)
-            .append(true)
-            .open(path.join("lock"))
-            .with_context(unusable)?;
-        lock.try_lock().ok().with_context(|| {
-            format!("another sidecar is using the state directory {}", path.display())
-        })?;
-        Ok(Self { path: path.to_owned(), _lock: lock })
+    /// The caller must hold the directory's [`lock`].
+    pub(super) fn new(path: &Path) -> Self {
+        Self { path: path.to_owned() }
     }
 
     /// None if the file is missing or damaged. The cluster can replace either.

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_mesh::protocol::{self, FromNode};
-use ballast_model::mesh::SidecarConfig;
-use ballast_model::{Config, Resource, Sealed, Snapshot};
+use ballast_model::mesh::{SidecarConfig, Workload};
+use ballast_model::{AdminState, Config, Resource, Sealed, Snapshot};
 use ballast_raft_store::{ClusterKey, Store};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -50,6 +50,16 @@ impl Feed {
             Some(protocol::encode(&FromNode::Configuration(Box::new(config))).into())
         };
         by_service.entry(service.to_owned()).or_insert_with(encode).clone()
+    }
+
+    /// Whether no other workload of its pool takes calls.
+    pub(super) fn is_last(&self, workload: &Workload) -> bool {
+        let pool = workload.registration.pool.as_ref().and_then(|it| self.resolved.pools.get(it));
+        pool.is_some_and(|pool| {
+            pool.spec.members.iter().all(|it| {
+                it.admin_state != AdminState::Enabled || it.name.as_ref() == Some(&workload.name)
+            })
+        })
     }
 }
 

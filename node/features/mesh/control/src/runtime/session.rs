@@ -43,6 +43,7 @@ struct Session<'a> {
     sent_revoked: Option<Arc<[u8]>>,
     sent_configuration: Option<Arc<[u8]>>,
     sent_state: Option<WorkloadState>,
+    sent_is_last: bool,
 }
 
 /// `anonymous` is held until the workload is known to be in the registry.
@@ -98,6 +99,7 @@ pub(super) async fn serve(
         sent_revoked: None,
         sent_configuration: None,
         sent_state: None,
+        sent_is_last: false,
     };
     session.channel.send(&FromNode::Welcome { is_current, index: snapshot.index }).await?;
     drop(snapshot);
@@ -136,10 +138,10 @@ impl Session<'_> {
         let feed = self.server.feeds.latest(store);
         let state = match admit(&feed.snapshot.state, &self.key) {
             Ok(workload) if workload.registration.session > self.number => Err(replaced()),
-            Ok(workload) => Ok(workload.state()),
+            Ok(workload) => Ok((workload.state(), feed.is_last(workload))),
             Err(refusal) => Err(refused(refusal)),
         };
-        let state = match state {
+        let (state, is_last) = match state {
             Ok(state) => state,
             Err(refusal) => {
                 return self
@@ -164,12 +166,14 @@ impl Session<'_> {
         if self.sent_state.replace(state) != Some(state) {
             bytes.extend(protocol::encode(&FromNode::Registered(state)));
         }
-        if bytes.is_empty() && !is_due {
+        let was_last = std::mem::replace(&mut self.sent_is_last, is_last);
+        if bytes.is_empty() && !is_due && is_last == was_last {
             return Ok(());
         }
         bytes.extend(protocol::encode(&FromNode::Heartbeat {
             has_quorum: store.status().has_quorum,
             index: feed.snapshot.index,
+            is_last,
         }));
         drop(feed);
         self.channel.send_encoded(&bytes).await

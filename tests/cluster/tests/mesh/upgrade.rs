@@ -1,0 +1,208 @@
+//! Sidecars that are upgraded in place or restarted, also as the only workload of their service.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use ballast_model::mesh::WorkloadState;
+use ballast_test_support::postgres::Postgres;
+use ballast_test_support::{Cluster, Lab, Sidecar, process, programs, wait_for};
+use rustix::process::Signal;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::lifecycle::{ensure_no_loss, post};
+use super::{LIMIT, Ports, Shop, declaration, status_of, wait_for_close};
+
+/// PostgreSQL as the only workload of db, and a workload of web that calls it.
+struct Database {
+    caller: Sidecar,
+    sidecar: Sidecar,
+    _server: Postgres,
+    cluster: Cluster,
+    _lab: Lab,
+    /// The caller's local port.
+    address: SocketAddr,
+}
+
+impl Database {
+    async fn start() -> Result<Self> {
+        let lab = Lab::loopback()?;
+        let cluster = Cluster::one_node(&lab).await?;
+        cluster.use_node(0).await?;
+        let port = || cluster.nodes[0].host().free_port();
+        let ports = Ports { shop: port()?, orders: port()?, stock: port()?, db: port()? };
+        cluster.apply(&declaration(ports, port()?, 3_600)).await?;
+        let host = lab.host("db-1", 23)?;
+        let server = Postgres::start(&host, "SELECT 1").await?;
+        let app = (Ipv4Addr::LOCALHOST, server.port()).into();
+        // Longer than the test.
+        let mut sidecar = Sidecar::prepare(&cluster, &host, "db", Some(app))
+            .await?
+            .with(&[], &["--drain-timeout-s=600"]);
+        sidecar.resume()?;
+        sidecar.wait_for_state(&cluster, WorkloadState::Healthy).await?;
+        let caller = Sidecar::start(&cluster, &lab.host("web-1", 25)?, "web", None).await?;
+        let address = caller.local(ports.db);
+        Ok(Self { caller, sidecar, _server: server, cluster, _lab: lab, address })
+    }
+
+    async fn wait_for_in_flight(&self, count: u64) -> Result<()> {
+        wait_for(&format!("{count} connections to db"), LIMIT, async || {
+            let status = self.cluster.client().mesh_status().await;
+            let workloads = status.map(|it| it.workloads).unwrap_or_default();
+            workloads.iter().any(|it| it.name == "db-1" && it.in_flight_count == Some(count))
+        })
+        .await
+    }
+}
+
+/// A connection to PostgreSQL.
+struct Session(TcpStream);
+
+impl Session {
+    async fn open(address: SocketAddr) -> Result<Self> {
+        let mut session = Self(TcpStream::connect(address).await?);
+        session.exchange(b"", b"\0\x03\0\0user\0bench\0database\0postgres\0\0").await?;
+        Ok(session)
+    }
+
+    async fn query(&mut self) -> Result<()> {
+        self.exchange(b"Q", b"SELECT 1\0").await
+    }
+
+    /// Sends a message, and reads until `ReadyForQuery`.
+    async fn exchange(&mut self, tag: &[u8], body: &[u8]) -> Result<()> {
+        let length = u32::try_from(body.len() + 4)?.to_be_bytes();
+        self.0.write_all(&[tag, &length, body].concat()).await?;
+        loop {
+            let tag = timeout(LIMIT, self.0.read_u8()).await?.context("no response")?;
+            let mut body = vec![0; usize::try_from(self.0.read_u32().await? - 4)?];
+            self.0.read_exact(&mut body).await?;
+            ensure!(tag != b'E', "{}", String::from_utf8_lossy(&body));
+            if tag == b'Z' {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Sends each query on a new connection, until one fails.
+struct Queries(watch::Receiver<u64>, JoinHandle<Result<()>>);
+
+impl Queries {
+    fn start(address: SocketAddr) -> Self {
+        let (count, counted) = watch::channel(0);
+        let task = tokio::spawn(async move {
+            while !count.is_closed() {
+                Session::open(address).await?.query().await?;
+                count.send_modify(|it| *it += 1);
+            }
+            Ok(())
+        });
+        Self(counted, task)
+    }
+
+    /// Stops after `count` more have succeeded.
+    async fn finish(self, count: u64) -> Result<()> {
+        let Self(mut counted, task) = self;
+        let wanted = *counted.borrow() + count;
+        let _failed = counted.wait_for(|it| *it >= wanted).await.map(drop);
+        drop(counted);
+        task.await?
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrading_the_sidecars_of_a_database_keeps_every_connection() -> Result<()> {
+    let mut db = Database::start().await?;
+    let queries = Queries::start(db.address);
+    let mut pooled = Vec::new();
+    for _ in 0..2 {
+        pooled.push(Session::open(db.address).await?);
+        db.sidecar.upgrade(LIMIT).await?;
+        db.caller.upgrade(LIMIT).await?;
+    }
+    queries.finish(20).await?;
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Healthy).await?;
+    ensure!(status_of(&format!("http://{}/healthy", db.sidecar.admin()), &[]).await? == "200");
+    for session in &mut pooled {
+        session.query().await?;
+    }
+    // Both are in old processes.
+    db.wait_for_in_flight(2).await?;
+
+    // The oldest process still gets changes after its successor has exited.
+    pooled.pop();
+    wait_for("the second process to exit", LIMIT, async || db.sidecar.process_count() == 2).await?;
+    db.wait_for_in_flight(1).await?;
+    let service =
+        serde_json::json!({ "name": "db", "spec": { "protocol": "tcp", "pools": ["db"] } });
+    db.cluster.apply(&serde_json::json!({ "mesh_services": [service] })).await?;
+    wait_for_close(pooled.remove(0).0).await?;
+    wait_for("the old processes to exit", LIMIT, async || {
+        db.sidecar.process_count() == 1 && db.caller.process_count() == 1
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_upgrade_changes_nothing_and_old_processes_never_serve_alone() -> Result<()> {
+    let mut db = Database::start().await?;
+    let queries = Queries::start(db.address);
+    let identity = db.sidecar.host().dir()?.join("sidecar/identity.json");
+    let moved = identity.with_extension("moved");
+    std::fs::rename(&identity, &moved)?;
+    ensure!(db.sidecar.upgrade(LIMIT).await.is_err());
+    let log = db.sidecar.log();
+    ensure!(log.contains("the state directory has no valid certificate"), "{log}");
+    std::fs::rename(&moved, &identity)?;
+    let mut pooled = Session::open(db.address).await?;
+    db.sidecar.upgrade(LIMIT).await?;
+    queries.finish(20).await?;
+    pooled.query().await?;
+
+    // Without the cluster, only the old process itself can close the connection.
+    db.cluster.sigkill_all()?;
+    db.sidecar.signal(Signal::KILL)?;
+    wait_for_close(pooled.0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_workload_accepts_connections_while_it_drains() -> Result<()> {
+    let mut db = Database::start().await?;
+    let mut pooled = Session::open(db.address).await?;
+    db.wait_for_in_flight(1).await?;
+    db.sidecar.signal(Signal::TERM)?;
+    wait_for("the sidecar to drain", LIMIT, async || db.sidecar.log().contains("stopping")).await?;
+    // The cluster learns of this connection with a later report, by when the workload would have left its pool.
+    let second = Session::open(db.address).await?;
+    db.wait_for_in_flight(2).await?;
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Healthy).await?;
+    Queries::start(db.address).finish(20).await?;
+    pooled.query().await?;
+
+    drop((pooled, second));
+    ensure!(db.sidecar.process()?.wait(LIMIT).await?.success());
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Offline).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrading_http_sidecars_loses_no_request_and_keeps_a_drain() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let mut load = post(&shop, shop.url("/echo")).await?;
+    let mut drain = Command::new(programs::find("ballastd")?);
+    drain.args(["sidecar-drain", "--state-dir"]).arg(shop.web[1].host().dir()?.join("sidecar"));
+    process::run(drain, LIMIT).await?;
+    for sidecar in shop.web.iter_mut().chain(shop.orders.iter_mut().map(|(sidecar, _)| sidecar)) {
+        sidecar.upgrade(LIMIT).await?;
+        wait_for("the old process to exit", LIMIT, async || sidecar.process_count() == 1).await?;
+        load.wait_for_requests(20).await?;
+    }
+    ensure!(status_of(&format!("http://{}/healthy", shop.web[1].admin()), &[]).await? == "503");
+    ensure!(status_of(&shop.orders_url(&shop.web[1], "/"), &[]).await? == "200");
+    ensure_no_loss(load).await
+}

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use ballast_model::TrafficGroupSpec;
 use ballast_test_support::{process, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, VRID, World};
@@ -57,6 +57,33 @@ async fn the_last_owner_keeps_its_address_until_requests_have_finished() -> Resu
     ensure!(response.starts_with("origin-"), "{response}");
     ensure!(world.holders(vip)?.is_empty(), "the address was left behind");
     expect_aborted(endless).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_finish_when_both_owners_stop_at_once() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let mut places = Vec::new();
+    for (index, nodes) in [(0, ["node-1", "node-2"]), (1, ["node-2", "node-1"])] {
+        let vip = world.address(100 + index);
+        let mut group = TrafficGroupSpec::new(VRID + index, [vip.into()]);
+        group.nodes = nodes.map(str::to_owned).to_vec();
+        // The new group must sort first, because the wait looks at the first group.
+        world.put_group(&format!("floating-{}", 2 - index), group).await?;
+        places.push((vip, world.wait_for_settled_owner(vip).await?));
+    }
+    ensure!(places[0].1 != places[1].1, "one node owns both groups");
+    let mut requests = Vec::new();
+    for place in places {
+        requests.push(start_request(&world, place, 7_000, 1).await?);
+    }
+
+    let [first, second, ..] = world.cluster.nodes.as_mut_slice() else { bail!("no pair") };
+    tokio::try_join!(first.sigterm(2 * LIMIT), second.sigterm(2 * LIMIT))?;
+    for request in requests {
+        let response = request.await?;
+        ensure!(response.starts_with("origin-"), "{response}");
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -156,7 +156,7 @@ pub(super) fn print_token(
     // Alone on standard output, so that a script can capture it. Standard error often ends up in a log.
     context.output.print(&safe(&info.token))?;
     crate::output::note(&format!(
-        "\n{whom} It expires at {}. On the new machine, run:\n  ballastd join --token TOKEN --peer {}\n  ballastd run",
+        "\n{whom} It expires at {}. On the new machine, run:\n  ballastd join --token TOKEN --peer {}\nIt then prints the command that starts the node.",
         utc(info.expires_at_ms),
         safe(peer),
     ));

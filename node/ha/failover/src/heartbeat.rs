@@ -64,6 +64,9 @@ pub(crate) struct Heartbeat {
     /// How long it keeps addresses at most that have moved, for the clients that it still answers, in ms.
     #[serde(default = "old_linger_ms")]
     linger_ms: u32,
+    /// Whether it is stopping, and therefore no standby.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_leaving: bool,
     groups: Vec<GroupReport>,
 }
 
@@ -260,7 +263,8 @@ impl Inner {
     fn take_heartbeat(&self, id: u64, heartbeat: Heartbeat) {
         {
             let groups = heartbeat.groups.iter().take(GROUP_MAX_COUNT);
-            let ready = groups.filter(|it| it.state == State::Backup && !it.is_impaired);
+            let ready = groups
+                .filter(|it| it.state == State::Backup && !it.is_impaired && !heartbeat.is_leaving);
             let standby_for = ready.map(|it| it.group.clone()).collect();
             let (at, interval_ms) = (Instant::now(), heartbeat.interval_ms);
             let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
@@ -327,6 +331,7 @@ impl Inner {
             interval_ms,
             clock_ms: Some(now_ms()),
             linger_ms: millis(LINGER_MAX_TIME),
+            is_leaving: self.is_leaving.load(Relaxed),
             groups: groups.collect(),
         }
     }

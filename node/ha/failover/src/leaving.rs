@@ -3,6 +3,7 @@
 //! Invariant: addresses are here until another node is heard to own them, or until nobody took them in
 //! the time that this takes where somebody can. The last owner keeps them while it drains.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use ballast_vrrp::State;
@@ -24,6 +25,7 @@ impl Ha {
     /// Lets clients go for `limit`, has others take every group over, and gives up with priority 0 what
     /// nobody took, addresses first. If nobody else can take them, they stay until [`Self::release_after`].
     pub async fn release_all(&self, limit: Duration) {
+        self.0.is_leaving.store(true, Relaxed);
         let addresses = self.0.held();
         let mut quiet = None;
         if !addresses.is_empty() {

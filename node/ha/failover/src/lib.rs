@@ -207,6 +207,8 @@ pub(crate) struct Inner {
     attached: ArcSwapOption<Attached>,
     /// Cancelled once this process speaks for the node.
     is_live: CancellationToken,
+    /// Whether the node is stopping.
+    is_leaving: AtomicBool,
     commands: mailbox::Sender<Command>,
     pulse: Arc<Pulse>,
     /// Commands that the thread did not take since it last took one.
@@ -286,6 +288,7 @@ impl Ha {
             view,
             attached: ArcSwapOption::empty(),
             is_live: is_live(options.is_successor),
+            is_leaving: AtomicBool::new(false),
             commands,
             pulse,
             refused_count: AtomicU64::new(0),

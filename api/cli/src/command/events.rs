@@ -47,7 +47,7 @@ impl Events {
             match stream.next().await {
                 Ok(Some(event)) => print(context, &event)?,
                 Ok(None) => {
-                    output::note("the node stopped; reconnecting");
+                    output::note("the node closed the event stream; reconnecting");
                     stream = reconnect(&client, &kinds, stream.last_id()).await?;
                 }
                 Err(ClientError::Transport { .. }) => {

@@ -119,7 +119,7 @@ impl Tail {
                 }
             }
         }
-        output::note("the node stopped");
+        output::note("the node closed the stream");
         Ok(())
     }
 }

@@ -159,6 +159,9 @@ def main() -> None:
     for machine in (first, second):
         ssh(machine, "systemctl is-system-running --wait || ! systemctl --failed")
         assert ssh(machine, "cat /proc/sys/net/ipv4/tcp_tw_reuse; systemctl is-active systemd-timesyncd") == "1\nactive"
+        as_service = "sudo nsenter --mount --target $(pidof ballastd) runuser -u ballast --"
+        pins = f"{as_service} sh -c 'cd /run/ballast/bpf && test -w . && stat --file-system --format=%T .'"
+        assert ssh(machine, pins) == "bpf_fs"
     configure(first, member.server_port)
     wait_for_owners(first, second)
     screen = ssh(first, "sudo ballast-appliance status")

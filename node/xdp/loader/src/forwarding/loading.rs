@@ -221,6 +221,7 @@ fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), Lo
             let note = format!(
                 "cannot pin the XDP program, so connections will be lost when the process exits: {why}"
             );
+            tracing::warn!("{note}");
             Ok((None, vec![note]))
         }
     }

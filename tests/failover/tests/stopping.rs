@@ -60,6 +60,33 @@ async fn the_last_owner_keeps_its_address_until_requests_have_finished() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_finish_when_a_peer_starts_while_the_last_owner_drains() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let vip = world.address(100);
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
+    world.cluster.nodes[1 - owner].sigterm(LIMIT).await?;
+    let request = start_request(&world, (vip, owner), 9_000, 1).await?;
+
+    let [first, second, ..] = world.cluster.nodes.as_mut_slice() else { bail!("no pair") };
+    let (stopping, starting) = if owner == 0 { (first, second) } else { (second, first) };
+    let client = &world.client;
+    let start = async {
+        wait_for("the owner to refuse connections", LIMIT, async || {
+            let mut curl = client.command("curl");
+            curl.args(["--max-time", "5", &format!("http://{vip}:{PORT}/")]);
+            process::run(curl, LIMIT).await.is_err()
+        })
+        .await?;
+        starting.start()
+    };
+    tokio::try_join!(stopping.sigterm(3 * LIMIT), start)?;
+    let response = request.await?;
+    ensure!(response.starts_with("origin-"), "{response}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_finish_when_both_owners_stop_at_once() -> Result<()> {
     let mut world = World::start(1).await?;
     let mut places = Vec::new();

@@ -156,8 +156,6 @@ impl Plane {
                     Some(PlaneRequest::Drain { deadline, done }) => {
                         self.begin_drain(deadline, done).await;
                     }
-                    // Every connection is asked to end already.
-                    Some(PlaneRequest::Quiesce { .. }) if self.drain.is_some() => {}
                     Some(PlaneRequest::Quiesce { addresses, limit, hold, done }) => {
                         // Nobody may be waiting any more.
                         let _ = done.send(self.control.quiesce(&addresses, limit, &hold).await);

@@ -15,6 +15,7 @@
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::process::ExitStatus;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -48,7 +49,7 @@ const END_LIMIT: Duration = Duration::from_secs(2);
 /// Longest time for what is said after the groups are owned.
 const DONE_LIMIT: Duration = Duration::from_secs(5);
 
-/// What the service manager shows after an upgrade that failed. The package's `postinst` looks for `upgrade failed`.
+/// What the service manager shows after an upgrade that failed. The unit's `ExecReload` looks for `upgrade failed`.
 const FAILED_STATUS: &str = "serving; the last upgrade failed";
 
 /// What became of an upgrade.
@@ -110,7 +111,7 @@ impl Node {
                 "cannot upgrade while the store is unavailable; fix the disk, then reload \
                  again: {error:#}"
             );
-            manager::ready(FAILED_STATUS);
+            self.report_failed_upgrade();
             return Upgraded::Failed;
         }
         let program = line.program().display().to_string();
@@ -121,7 +122,7 @@ impl Node {
         let mut successor = match Successor::start(line) {
             Ok(successor) => successor,
             Err(error) => {
-                manager::ready(FAILED_STATUS);
+                self.report_failed_upgrade();
                 tracing::error!(program, %error, "upgrade failed: cannot start the new process");
                 return Upgraded::Failed;
             }
@@ -164,10 +165,15 @@ impl Node {
                 if let Err(error) = self.take_back().await {
                     tracing::error!("cannot reopen the store: {error:#}");
                 }
-                manager::ready(FAILED_STATUS);
+                self.report_failed_upgrade();
                 Upgraded::Failed
             }
         }
+    }
+
+    fn report_failed_upgrade(&self) {
+        self.shared.view.has_failed_upgrade.store(true, Relaxed);
+        manager::ready(FAILED_STATUS);
     }
 
     async fn hand_over(&mut self, talk: &mut Talk<'_>) -> Result<(), Broken> {

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -52,6 +54,10 @@ const EVENT_MAX_COUNT: usize = 1_024;
 /// Why a witness can't tell of traffic.
 const IS_WITNESS: &str = "this node is a witness and carries no traffic";
 
+/// The cause stays in the log, because it can quote `node.toml`.
+const UPGRADE_FAULT: &str = "the last reload failed, so the node may not start after a reboot; \
+                             fix the cause that its log names, and reload again";
+
 /// Somebody who watches requests.
 struct Feed(TailReader);
 
@@ -83,6 +89,7 @@ pub(crate) struct View {
     /// The backups that the node makes by itself, once it has looked for them.
     backups: Mutex<Option<KeptBackups>>,
     pub(crate) audit_export: ExportStatus,
+    pub(crate) has_failed_upgrade: AtomicBool,
     /// What is seen to happen here; nothing on a witness.
     events: broadcast::Sender<EventBody>,
     token_uses: TokenUses,
@@ -108,6 +115,7 @@ impl View {
             store: Mutex::default(),
             backups: Mutex::default(),
             audit_export: ExportStatus::default(),
+            has_failed_upgrade: AtomicBool::new(false),
             traffic,
             ha,
             features,
@@ -181,13 +189,14 @@ impl View {
         planes
     }
 
-    /// Backups and measurements show among the planes where they fail.
+    /// Backups, measurements and upgrades are listed among the planes while they fail.
     fn faults(&self, raft: &RaftStatus) -> impl Iterator<Item = PlaneStatus> + use<> {
         let backup = self.backups().and_then(|kept| kept.fault);
         let measurements = self.measuring.as_ref().and_then(|measuring| measuring.fault());
         let applied_index = raft.applied_index;
-        let all = [("backup", backup), ("measurements", measurements)].into_iter();
-        all.filter_map(move |(plane, fault)| {
+        let upgrade = self.has_failed_upgrade.load(Relaxed).then(|| UPGRADE_FAULT.to_owned());
+        let all = [("backup", backup), ("measurements", measurements), ("upgrade", upgrade)];
+        all.into_iter().filter_map(move |(plane, fault)| {
             Some(PlaneStatus { plane: plane.to_owned(), applied_index, error: Some(fault?) })
         })
     }

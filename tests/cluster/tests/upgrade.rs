@@ -379,8 +379,14 @@ async fn a_program_that_does_not_come_up_changes_nothing() -> Result<()> {
     ensure!(world.node().pid() == pid && world.node().is_running(), "another process serves");
     nothing_failed(loads).await?;
     nothing_ended(streams).await?;
+    let is_reported = async || {
+        let status = clients[0].status().await.ok()?;
+        Some(status.problems.iter().any(|it| it.contains("the last reload failed")))
+    };
+    wait_for("a problem", LIMIT, async || is_reported().await == Some(true)).await?;
     // And it can still be upgraded.
     world.node().upgrade(LIMIT).await?;
+    wait_for("the problem to end", LIMIT, async || is_reported().await == Some(false)).await?;
     wait_writable(&clients).await
 }
 

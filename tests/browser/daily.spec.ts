@@ -481,7 +481,8 @@ test("a canary is finished in one step", async () => {
   await api.put("sites/shop", { spec: { ...spec, routes: [{ name: "canary", action: { split: { pools } } }] } });
   await openShop();
   await button("Finish canary…").click();
-  await button("Save").click();
+  // The button moves when the plan arrives, so a click could miss it.
+  await button("Save").press("Enter");
   await expect.poll(async () => (await api.get("sites/shop")).spec.pool).toBe("shop-next");
   await expect(row(page, "canary")).toHaveCount(0);
 });

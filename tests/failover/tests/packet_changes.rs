@@ -32,6 +32,7 @@ async fn connections_survive_changes_that_do_not_target_them() -> Result<()> {
         drain_or_disable(&world, shop, action, &mut persistent).await.context(action.as_str())?;
     }
     upgrade(&mut world, shop).await.context("an upgrade")?;
+    failed_upgrade(&mut world).await.context("a failed upgrade")?;
     expect_connections_survive(&mut persistent, CLIENT_COUNT).await?;
     force_offline(&world, &mut persistent).await.context("forced offline")?;
     drop(persistent);
@@ -122,6 +123,17 @@ async fn upgrade(world: &mut PacketWorld, shop: SocketAddr) -> Result<()> {
     let seen = world.client_ip_seen_by_shop(Mode::Nat, shop).await?;
     ensure!(seen == world.world.client.ip(), "members see {seen}");
     Ok(())
+}
+
+/// An upgrade that fails on `node.toml` leaves the running process in control of kernel forwarding.
+async fn failed_upgrade(world: &mut PacketWorld) -> Result<()> {
+    let node = &mut world.world.cluster.nodes[0];
+    let good = std::fs::read_to_string(node.config())?;
+    std::fs::write(node.config(), "not TOML")?;
+    node.sigusr2()?;
+    wait_for("the upgrade to fail", LIMIT, async || node.log().contains("upgrade failed")).await?;
+    std::fs::write(node.config(), good)?;
+    world.wait_until_served_by("shop", ServedBy::Kernel).await.map(drop)
 }
 
 /// Forcing a member offline closes its connections, and their clients reconnect to other members.

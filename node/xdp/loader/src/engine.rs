@@ -347,7 +347,10 @@ impl Engine {
                 let _given_up = done.send(());
             }
             Request::Resume => {
-                if let State::Paused(kept) = std::mem::replace(&mut self.state, State::Idle) {
+                // An upgrade that fails early resumes without a pause.
+                if let State::Paused(kept) = &mut self.state {
+                    let kept = kept.take();
+                    self.state = State::Idle;
                     if let Some(forwarding) = kept {
                         self.store.set_maps(Some(Arc::clone(&forwarding.maps)));
                         self.state = State::Working(forwarding);

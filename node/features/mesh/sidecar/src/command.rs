@@ -4,8 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use ballastd_process::logging::{self, LogFormat};
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
 const STATE_DIR: &str = "/var/lib/ballast-sidecar";
 
@@ -95,6 +96,9 @@ pub fn drain(arguments: &DrainArguments) -> Result<()> {
 
 /// Runs a sidecar until it is stopped.
 pub fn run(arguments: Arguments) -> Result<()> {
+    // All instances of the packaged unit have the same user. They must not reach each other's memory or files through /proc.
+    set_dumpable_behavior(DumpableBehavior::NotDumpable)
+        .context("cannot protect the private key from other processes")?;
     // Workers advise granting a capability, which a sidecar is not meant to have.
     let _log = logging::start("info,ballast_workers::worker=warn", LogFormat::Text)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

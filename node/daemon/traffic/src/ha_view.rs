@@ -33,6 +33,8 @@ pub(crate) const OLD_PROCESS_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long workers may take to close connections.
 pub(crate) const CUT_LIMIT: Duration = Duration::from_millis(100);
+/// How long old processes may take to learn of that, and to close theirs.
+const OLD_PROCESS_CUT_LIMIT: Duration = Duration::from_secs(1);
 
 /// The data plane, as VRRP and BGP see it.
 pub struct View {
@@ -200,14 +202,18 @@ impl TrafficView for View {
     fn cut(&self, addresses: Vec<IpAddr>) -> BoxFuture<'static, ()> {
         let traffic = Arc::clone(&self.traffic);
         Box::pin(async move {
-            let until = Instant::now() + CUT_LIMIT;
+            let until = Instant::now() + OLD_PROCESS_CUT_LIMIT;
             traffic.cut_at(addresses.clone()).await;
             // Workers take commands in order, so this returns after they have closed the connections.
             let _quiet = traffic.plane.quiesce(&addresses, CUT_LIMIT).await;
-            if !traffic.old_processes().is_empty() {
-                tokio::time::sleep_until(until.into()).await;
+            while !traffic.old_processes().is_empty() && Instant::now() < until {
+                tokio::time::sleep(OLD_PROCESS_INTERVAL).await;
             }
         })
+    }
+
+    fn extra_cut_time(&self) -> Duration {
+        if self.traffic.old_processes().is_empty() { Duration::ZERO } else { OLD_PROCESS_CUT_LIMIT }
     }
 }
 

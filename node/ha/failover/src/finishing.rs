@@ -69,7 +69,7 @@ impl Ha {
 
 impl Inner {
     async fn finish(&self, group: &str, addresses: Vec<IpAddr>, to: NodeId) {
-        let until = Instant::now() + LINGER_MAX_TIME - CUT_MARGIN;
+        let until = Instant::now() + LINGER_MAX_TIME - CUT_MARGIN - self.view.extra_cut_time();
         let left = || until.saturating_duration_since(Instant::now());
         let _quiet = self.view.quiesce(addresses.clone(), left()).await;
         // The last responses are still in flight, and so may be packets from clients that have not noticed the move.

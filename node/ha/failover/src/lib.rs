@@ -160,6 +160,11 @@ pub trait TrafficView: Send + Sync + 'static {
     fn cut(&self, _addresses: Vec<IpAddr>) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
     }
+
+    /// The extra time that [`Self::cut`] may take now, because old processes must close their connections too.
+    fn extra_cut_time(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Whether the data plane forwards; if not, why, in a sentence.

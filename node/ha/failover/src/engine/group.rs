@@ -355,7 +355,7 @@ impl Running {
     fn begin_grace(
         &mut self,
         effects: &[Effect],
-        is_peer_heard: bool,
+        (is_peer_heard, is_leaving): (bool, bool),
         now: Time,
         steps: &mut Vec<Step>,
     ) -> Option<NodeId> {
@@ -384,7 +384,8 @@ impl Running {
             matches!(moved.reason, Reason::HigherPriority | Reason::TieLost | Reason::CutOff);
         let is_left = is_peer_heard && moved.from == State::Active && gives_in;
         // Who comes back from a silence has had the addresses all the time: what is one too many goes at once.
-        heard.filter(|heard| is_left && self.claims.is_new_owner(*heard, now))
+        // A stopping node can be replaced by one that has just started, and has sent no heartbeat yet.
+        heard.filter(|heard| is_left && (is_leaving || self.claims.is_new_owner(*heard, now)))
     }
 
     pub(crate) fn handle(&mut self, input: Input, shell: &mut Shell) {
@@ -410,7 +411,8 @@ impl Running {
         self.ownership.note(self.machine.state(), is_contested, interval_cs, now);
         let is_noted = effects.iter().any(|effect| matches!(effect, Effect::Note(_)));
         let mut steps = Vec::new();
-        let new_owner = self.begin_grace(&effects, is_peer_heard, now, &mut steps);
+        let new_owner =
+            self.begin_grace(&effects, (is_peer_heard, shell.is_leaving), now, &mut steps);
         let is_back = !was_active && self.machine.state() == State::Active;
         // Neighbours are to be answered again before they are told.
         let kept = if is_back { self.grace.stop_lingering() } else { Vec::new() };

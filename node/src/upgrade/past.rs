@@ -17,8 +17,8 @@ use super::{END_LIMIT, purges};
 use crate::assembly::Node;
 
 impl Node {
-    /// Carries out changes that the process that has taken over tells of. Returns when it dies while it is
-    /// the node: it does not end in order, and no other has taken over from it in turn.
+    /// Carries out changes that the process that has taken over tells of. Returns when the newest process
+    /// has died.
     pub(crate) async fn heed(&self, successor: Option<&mut Successor>) -> ExitStatus {
         if let Some(successor) = successor {
             let (mut is_succeeded, mut sent_purge) = (false, None);
@@ -60,9 +60,10 @@ impl Node {
                     Ok(_) | Err(_) => {}
                 }
             }
-            if !is_succeeded
-                && let Ok(status) = successor.ended().await
+            // A process that was itself replaced exits with 1 if the newest one has died.
+            if let Ok(status) = successor.ended().await
                 && !status.success()
+                && (!is_succeeded || status.code() == Some(1))
             {
                 return status;
             }

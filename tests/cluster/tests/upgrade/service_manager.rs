@@ -190,6 +190,27 @@ async fn the_service_manager_is_notified_of_successful_and_failed_upgrades() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_old_process_exits_when_the_newest_one_dies() -> Result<()> {
+    let mut world = World::start().await?;
+    let mut stream = world.load("tcp", 2, |options| options.rate = Some(100.0)).await?;
+    stream.wait_for_requests(50).await?;
+    for _ in 0..2 {
+        world.node().upgrade(LIMIT).await?;
+    }
+    // This returns only after the second process has told the first that it was replaced.
+    wait_for("the second process to drain", LIMIT, async || {
+        world.node().log().contains("old process finished draining")
+    })
+    .await?;
+    world.node().sigkill_heir(1)?;
+    let node = world.node();
+    wait_for("the first process to exit", LIMIT, async || node.first_ended().is_some()).await?;
+    let status = world.node().first_ended().context("it has exited")?;
+    ensure!(status.code() == Some(1), "it has exited with {status}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_old_process_exits_with_an_error_when_the_new_one_dies() -> Result<()> {
     let mut world = World::start().await?;
     let manager = Manager::start(&mut world).await?;

@@ -77,6 +77,9 @@ pub(crate) enum Origin {
     Succeeding { line: CommandLine, predecessor: Arc<PredecessorChannel>, sockets: Inherited },
 }
 
+/// How long the service manager waits for a starting node to become a standby. Below systemd's start timeout.
+const STANDBY_LIMIT: Duration = Duration::from_secs(30);
+
 /// How a node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
@@ -105,9 +108,14 @@ pub(crate) fn block_on_node(
         let mut node = Node::start(options).await?;
         let mut upkeep = tokio::task::JoinSet::new();
         upkeep.spawn(ballastd_process::memory::release_unused());
-        manager::ready("serving");
+        let mut readiness = tokio::task::JoinSet::new();
+        match node.shared.ha.clone().filter(|ha| node.predecessor.is_none() && ha.is_starting()) {
+            Some(ha) => _ = readiness.spawn(report_ready_as_standby(ha)),
+            None => manager::ready("serving"),
+        }
         on_ready();
         let ended = node.until_stopped(&mut signals).await;
+        drop(readiness);
         if matches!(ended, Ok(End::HandedOver)) {
             return node.leave(&mut signals).await;
         }
@@ -116,6 +124,15 @@ pub(crate) fn block_on_node(
     });
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_LIMIT);
     ended
+}
+
+/// Makes `systemctl start` wait until the node can take over, so that a rolling restart can continue with its peer.
+async fn report_ready_as_standby(ha: ballast_ha::Ha) {
+    let until = tokio::time::Instant::now() + STANDBY_LIMIT;
+    while ha.is_starting() && tokio::time::Instant::now() < until {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    manager::ready("serving");
 }
 
 /// A running node.

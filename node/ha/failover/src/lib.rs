@@ -379,6 +379,13 @@ impl Ha {
         self.0.is_stale() || self.0.is_cut_off()
     }
 
+    /// Whether it is still too early for this node to take over some traffic group.
+    pub fn is_starting(&self) -> bool {
+        let starting = Some(ballast_vrrp::Idle::Unable(ballast_vrrp::Unable::Starting));
+        *self.0.applied.borrow() == 0
+            || self.0.published.load().groups.iter().any(|group| group.view.idle == starting)
+    }
+
     /// The index of the configuration that is carried out.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.0.applied.subscribe()

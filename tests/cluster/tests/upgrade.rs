@@ -407,9 +407,11 @@ async fn a_store_that_was_lost_in_an_upgrade_comes_back_by_itself() -> Result<()
     wait_writable(&clients).await?;
     // Nor is anything left of it after an upgrade that fails for another reason.
     upgrade_to(&mut world, "#!/bin/sh\nexit 3\n", "exit status: 3").await?;
-    wait_for("the node to be well", LIMIT, async || {
+    wait_for("only the upgrade to be reported", LIMIT, async || {
         let status = clients[0].node_status().await;
-        status.is_ok_and(|status| status.planes.iter().all(|plane| plane.error.is_none()))
+        status.is_ok_and(|it| {
+            it.planes.iter().all(|it| it.error.is_some() == (it.plane == "upgrade"))
+        })
     })
     .await?;
     wait_writable(&clients).await

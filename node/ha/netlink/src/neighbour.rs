@@ -14,6 +14,9 @@ use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use crate::{Netlink, decode};
 
 const NEIGHBOUR_HEADER_BYTES: usize = 12;
+/// From `linux/neighbour.h`.
+const NDA_FLAGS_EXT: u16 = 15;
+const NTF_EXT_MANAGED: u32 = 1;
 
 /// An entry of the neighbour table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub struct Neighbour {
     pub mac: Option<[u8; 6]>,
     /// Whether the entry is static (`NUD_PERMANENT`).
     pub is_permanent: bool,
+    /// Whether the kernel keeps the entry resolved (`NTF_EXT_MANAGED`).
+    pub is_managed: bool,
 }
 
 impl Netlink {
@@ -90,5 +95,8 @@ fn neighbour(body: &[u8]) -> Option<Neighbour> {
         is_known: state & known != 0,
         mac: find(libc::NDA_LLADDR).and_then(|(_, mac)| mac.try_into().ok()),
         is_permanent: state & libc::NUD_PERMANENT != 0,
+        is_managed: find(NDA_FLAGS_EXT)
+            .and_then(|(_, flags)| decode::read_u32(flags, 0))
+            .is_some_and(|flags| flags & NTF_EXT_MANAGED != 0),
     })
 }

@@ -133,7 +133,10 @@ impl Network {
         let found = self.netlink.neighbours().unwrap_or_default().into_iter();
         let found: HashMap<_, _> = found.map(|it| ((it.interface, it.address), it)).collect();
         let before = std::mem::replace(&mut self.kept, wanted);
-        let is_kept = |hop| before.contains(hop) && found.get(hop).is_some_and(|it| it.is_known);
+        // After a flush, other traffic may have resolved a hop again, with an entry that will expire.
+        let is_kept = |hop| {
+            before.contains(hop) && found.get(hop).is_some_and(|it| it.is_known && it.is_managed)
+        };
         let lacking = self.kept.iter().filter(|hop| !is_kept(hop));
         // Skip permanent entries, which the request would turn into dynamic ones.
         let is_ours = |hop: &&NextHop| !found.get(*hop).is_some_and(|it| it.is_permanent);

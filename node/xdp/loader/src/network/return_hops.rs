@@ -75,7 +75,14 @@ mod tests {
         let address = [192, 0, 2, 1].into();
         let router = |mac: Option<[u8; 6]>| {
             let is_known = mac.is_some();
-            vec![Neighbour { interface: 2, address, is_known, mac, is_permanent: false }]
+            vec![Neighbour {
+                interface: 2,
+                address,
+                is_known,
+                mac,
+                is_permanent: false,
+                is_managed: true,
+            }]
         };
         let (old, default) = ([2, 0, 0, 0, 0, 1], vec![(2, address)]);
         let hop = Hop { interface: 2, link: Hop::link(old, [4; 6]), tags: [0; 2] };

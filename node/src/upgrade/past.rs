@@ -17,7 +17,7 @@ use super::{END_LIMIT, purges};
 use crate::assembly::Node;
 
 impl Node {
-    /// Carries out changes that the process that has taken over tells of. Returns when the newest process
+    /// Applies the changes that the new process sends. Returns when the newest process
     /// has died.
     pub(crate) async fn heed(&self, successor: Option<&mut Successor>) -> ExitStatus {
         if let Some(successor) = successor {

@@ -1,7 +1,7 @@
 //! A node that stops: its groups go to others before it lets go, where others can take them.
 //!
-//! Invariant: addresses are here until another node is heard to own them, or until nobody took them in
-//! the time that this takes where somebody can. The last owner keeps them while it drains.
+//! Invariant: addresses are here until another node is heard to own them, or until a standby has had enough
+//! time to take them over. The last owner keeps them while it drains.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

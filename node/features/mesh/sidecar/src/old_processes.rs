@@ -1,6 +1,6 @@
 //! After an upgrade, an old process keeps its connections until they close. The current process sends it every change.
 //!
-//! Invariant: rules and revocations apply to those connections too. An old process that can no longer learn of changes
+//! Invariant: rules and revocations apply to those connections too. An old process that cannot receive changes
 //! closes them.
 
 use std::cell::Cell;

@@ -36,6 +36,7 @@ mod pins;
 mod program;
 mod requirements;
 mod routes;
+mod scheduling;
 mod signals;
 mod store;
 mod tally;

@@ -25,7 +25,7 @@ use ballast_l4_packet::layout::program::{
 use crate::frames::FrameSender;
 use crate::maps::flows::Flows;
 use crate::maps::{MAP_NAMES, Maps};
-use crate::signals;
+use crate::{scheduling, signals};
 
 /// Built from `node/xdp/program` by `cargo xtask fix`.
 pub(crate) static OBJECT: &[u8] = aya::include_bytes_aligned!("../program/ballast.bpf.o");
@@ -76,7 +76,8 @@ impl Program {
                 loader.map_pin_path(name, pins.join(name));
             }
         }
-        let mut parts = loader.load(OBJECT).map_err(|error| why(&error))?;
+        let parts = scheduling::apart_from_realtime_threads(|| loader.load(OBJECT));
+        let mut parts = parts.map_err(|error| why(&error))?;
         let entry = loaded(&mut parts, ENTRY)?.fd().and_then(|fd| Ok(fd.try_clone()?));
         let entry = entry.map_err(|error| why(&error))?;
         let tails = parts.take_map(TAILS).ok_or("the XDP program has no tail call map")?;

@@ -4,7 +4,8 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Result, bail, ensure};
 use ballast_model::TrafficGroupSpec;
-use ballast_test_support::{process, wait_for};
+use ballast_test_support::process::{self, Process};
+use ballast_test_support::wait_for;
 use ballast_tests_failover::{LIMIT, PORT, VRID, World};
 use tokio::task::JoinHandle;
 
@@ -127,4 +128,35 @@ async fn old_processes_close_their_connections_before_the_address_leaves() -> Re
     world.cluster.nodes[owner].stop_service(2 * LIMIT).await?;
     expect_aborted(in_old).await?;
     expect_aborted(in_oldest).await
+}
+
+/// Like `ballast.socket` while the node stops: it listens, and never accepts.
+const QUEUE: &str =
+    "import signal, socket; queue = socket.create_server(('', 8300)); signal.pause()";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn queued_connections_are_reset_before_the_address_leaves() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let vip = world.address(100);
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
+    let host = world.cluster.nodes[owner].host().clone();
+    let mut python = host.command("python3");
+    python.args(["-c", QUEUE]);
+    let _queue = Process::start("queue", python, &host.dir()?.join("queue.log"))?;
+    let has_socket = async |state: &str| {
+        let mut ss = host.command("ss");
+        ss.args(["--no-header", "--tcp", "state", state, "sport = :8300"]);
+        process::run(ss, LIMIT).await.is_ok_and(|it| !it.stdout.is_empty())
+    };
+    wait_for("the socket to listen", LIMIT, async || has_socket("listening").await).await?;
+    let mut curl = world.client.command("curl");
+    curl.args(["--silent", "--show-error", "--max-time", "45", &format!("http://{vip}:8300/")]);
+    let request = tokio::spawn(process::run(curl, 3 * LIMIT));
+    wait_for("the client to be queued", LIMIT, async || has_socket("established").await).await?;
+
+    world.cluster.nodes[owner].sigterm(2 * LIMIT).await?;
+    let outcome = format!("{:#}", request.await?.expect_err("nothing responds"));
+    ensure!(outcome.contains("reset by peer"), "{outcome}");
+    Ok(())
 }

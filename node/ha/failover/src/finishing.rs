@@ -6,12 +6,15 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State as Extract;
+use ballast_netlink::abort_unaccepted;
 use ballast_vrrp::{NodeId, State};
 use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, interval, sleep};
 
 use crate::engine::{Command, LINGER_MAX_TIME, LINGER_MIN_TIME, Left};
@@ -76,7 +79,7 @@ impl Inner {
         sleep(LINGER_MIN_TIME.min(left())).await;
         let _still_quiet = self.view.quiesce(addresses.clone(), left()).await;
         // Without the addresses, a client that only waits for a response could not be notified.
-        self.view.cut(addresses).await;
+        self.cut(addresses).await;
         if let Some(attached) = self.attached.load_full() {
             let node_id = attached.store.node_id();
             let notification = ClientsFinished { group: group.to_owned(), node_id };
@@ -88,6 +91,19 @@ impl Inner {
         self.command(Command::StopLingering { group: group.to_owned() });
         // Keep quiescing until the addresses are removed, so that no new client stays connected to this node.
         self.until_gone(group).await;
+    }
+
+    /// Closes the connections to addresses that are about to be removed.
+    pub(crate) async fn cut(&self, addresses: Vec<IpAddr>) {
+        self.view.cut(addresses.clone()).await;
+        // While a node stops, `ballast.socket` queues new connections for its next start. Nobody would respond to them
+        // once another node has the addresses.
+        if self.is_leaving.load(Relaxed) && !self.heartbeat_statuses().is_empty() {
+            let aborted = spawn_blocking(move || abort_unaccepted(&addresses)).await;
+            if let Ok(Err(error)) = aborted {
+                tracing::warn!(%error, "cannot reset the queued connections to floating addresses");
+            }
+        }
     }
 
     /// Returns once no address of the group lingers. The initial sleep gives the VRRP thread time to publish its state.

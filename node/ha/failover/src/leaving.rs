@@ -61,7 +61,7 @@ impl Ha {
         let addresses = self.0.held();
         if !addresses.is_empty() {
             // Without the addresses, a client that only waits for a response could not be notified.
-            let _late = timeout(RELEASE_LIMIT, self.0.view.cut(addresses)).await;
+            let _late = timeout(RELEASE_LIMIT, self.0.cut(addresses)).await;
         }
         self.0.pulse.ask_for_release();
         let (done, released) = std::sync::mpsc::sync_channel(1);

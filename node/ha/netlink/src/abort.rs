@@ -23,6 +23,8 @@ const ANY_COOKIE: [u8; 8] = [0xff; 8];
 const COOKIE_OFFSET: usize = 44;
 const WRITE_QUEUE_OFFSET: usize = 60;
 const INODE_OFFSET: usize = 68;
+/// Bounds the time and the memory of a search for queued connections.
+const EXAMINED_MAX_COUNT: usize = 65_536;
 
 /// Aborts the connection with these addresses and this inode, if it still exists. Its process gets `ECONNABORTED`.
 ///
@@ -90,14 +92,33 @@ pub struct Retransmitting {
 pub fn retransmitting(max_count: usize) -> io::Result<Vec<Retransmitting>> {
     // ESTABLISHED, FIN_WAIT1, CLOSE_WAIT, LAST_ACK and CLOSING (net/tcp_states.h).
     const STATES: u32 = 1 << 1 | 1 << 4 | 1 << 8 | 1 << 9 | 1 << 11;
+    list(STATES, max_count, read_retransmitting)
+}
+
+/// Resets the connections to these addresses that still wait in the queue of a listening socket.
+///
+/// # Errors
+/// See [`abort_connection`].
+pub fn abort_unaccepted(addresses: &[IpAddr]) -> io::Result<()> {
+    // ESTABLISHED and CLOSE_WAIT. In these states, a connection lacks an inode only until a process accepts it.
+    const STATES: u32 = 1 << 1 | 1 << 8;
+    let queued = list(STATES, EXAMINED_MAX_COUNT, |body| {
+        let (local, remote) = read_ends(body)?;
+        let is_queued = decode::read_u32(body, INODE_OFFSET)? == 0;
+        (is_queued && addresses.contains(&local.ip())).then_some((local, remote))
+    })?;
+    queued.into_iter().try_for_each(|(local, remote)| abort_connection(local, remote, 0))
+}
+
+/// Examines about `max_count` connections of each address family that are in one of `states`.
+fn list<T>(states: u32, max_count: usize, read: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
     let mut found = Vec::new();
     for any in [IpAddr::from([0_u8; 4]), IpAddr::from([0_u8; 16])] {
         // A dump that is left unfinished makes its socket useless.
         let (socket, any) = (open()?, SocketAddr::new(any, 0));
-        let query =
-            Query { kind: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, states: STATES, max_count };
+        let query = Query { kind: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, states, max_count };
         match query.send(&socket, any, any, ANY_COOKIE) {
-            Ok(all) => found.extend(all.list.iter().filter_map(|it| read_retransmitting(&it.body))),
+            Ok(all) => found.extend(all.list.iter().filter_map(|it| read(&it.body))),
             // IPv6 may be turned off.
             Err(error) if any.is_ipv4() => return Err(error),
             Err(_) => {}
@@ -109,9 +130,17 @@ pub fn retransmitting(max_count: usize) -> io::Result<Vec<Retransmitting>> {
 /// Reads an `inet_diag_msg`.
 fn read_retransmitting(body: &[u8]) -> Option<Retransmitting> {
     const RETRANSMIT_TIMER: u8 = 1;
-    let &[family, _, RETRANSMIT_TIMER, timeout_count @ 1..=u8::MAX] = body.first_chunk()? else {
+    let &[_, _, RETRANSMIT_TIMER, timeout_count @ 1..=u8::MAX] = body.first_chunk()? else {
         return None;
     };
+    let (local, remote) = read_ends(body)?;
+    let queued_bytes = decode::read_u32(body, WRITE_QUEUE_OFFSET)?;
+    Some(Retransmitting { local, remote, timeout_count, queued_bytes })
+}
+
+/// Reads the local and the remote address from an `inet_diag_msg`.
+fn read_ends(body: &[u8]) -> Option<(SocketAddr, SocketAddr)> {
+    let family = *body.first()?;
     let end = |port_at: usize, address_at: usize| {
         let bytes = body.get(address_at..)?;
         let address = match i32::from(family) {
@@ -120,8 +149,7 @@ fn read_retransmitting(body: &[u8]) -> Option<Retransmitting> {
         };
         Some(SocketAddr::new(address, u16::from_be_bytes(*body.get(port_at..)?.first_chunk()?)))
     };
-    let queued_bytes = decode::read_u32(body, WRITE_QUEUE_OFFSET)?;
-    Some(Retransmitting { local: end(4, 8)?, remote: end(6, 24)?, timeout_count, queued_bytes })
+    Some((end(4, 8)?, end(6, 24)?))
 }
 
 fn open() -> io::Result<Socket> {

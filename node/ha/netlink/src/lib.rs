@@ -33,7 +33,9 @@ mod neighbour;
 mod policy;
 mod route;
 
-pub use abort::{Handshake, Retransmitting, abort_connection, handshake, retransmitting};
+pub use abort::{
+    Handshake, Retransmitting, abort_connection, abort_unaccepted, handshake, retransmitting,
+};
 pub use link::Link;
 pub use monitor::Monitor;
 pub use neighbour::Neighbour;

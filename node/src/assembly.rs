@@ -77,7 +77,7 @@ pub(crate) enum Origin {
     Succeeding { line: CommandLine, predecessor: Arc<PredecessorChannel>, sockets: Inherited },
 }
 
-/// How long the service manager waits for a starting node to become a standby. Below systemd's start timeout.
+/// How long the service manager waits for a starting node to become a standby.
 const STANDBY_LIMIT: Duration = Duration::from_secs(30);
 
 /// How a node ended.
@@ -119,6 +119,9 @@ pub(crate) fn block_on_node(
         if matches!(ended, Ok(End::HandedOver)) {
             return node.leave(&mut signals).await;
         }
+        if let (Ok(_), Some(predecessor)) = (&ended, &node.predecessor) {
+            predecessor.chain.announce_stop().await;
+        }
         node.stop(&mut signals).await;
         ended.map(drop)
     });
@@ -128,6 +131,8 @@ pub(crate) fn block_on_node(
 
 /// Makes `systemctl start` wait until the node can take over, so that a rolling restart can continue with its peer.
 async fn report_ready_as_standby(ha: ballast_ha::Ha) {
+    // On a slow machine, most of the start timeout may have passed already.
+    manager::extend_timeout(2 * STANDBY_LIMIT);
     let until = tokio::time::Instant::now() + STANDBY_LIMIT;
     while ha.is_starting() && tokio::time::Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -373,7 +378,9 @@ impl Node {
             let ended = async {
                 let cut = traffic.plane.drain(self.shared.config.upgrade_drain_timeout).await;
                 tracing::info!(cut, "old process finished draining connections");
-                if let Some(predecessor) = &self.predecessor {
+                if let Some(predecessor) = &self.predecessor
+                    && !predecessor.chain.is_shared()
+                {
                     // This process selects no more members.
                     traffic.prober.shutdown().await;
                     // Its connections go by what it hears of changes through this process.

@@ -32,6 +32,7 @@ use crate::assembly::Node;
 use crate::control_plane::ControlPlane;
 use crate::upkeep::backups;
 
+mod chain;
 mod lingering;
 mod moved;
 mod past;
@@ -132,14 +133,13 @@ impl Node {
         let until = Instant::now() + self.shared.config.upgrade_timeout;
         let mut talk = Talk { successor: &mut successor, signals, until, reopens_logs: false };
         let broken = match self.hand_over(&mut talk).await {
-            Ok(()) => {
+            Ok(has_channels) => {
                 tracing::info!(
                     pid,
                     "the new process is serving; draining the old process's connections"
                 );
                 if let Some(predecessor) = &self.predecessor {
-                    // Whoever does not hear it has ended.
-                    let _told = timeout(END_LIMIT, predecessor.say(ToOld::Succeeded)).await;
+                    predecessor.chain.announce_successor(has_channels).await;
                 }
                 self.successor = Some(successor);
                 return Upgraded::Done;
@@ -176,17 +176,24 @@ impl Node {
         manager::ready(FAILED_STATUS);
     }
 
-    async fn hand_over(&mut self, talk: &mut Talk<'_>) -> Result<(), Broken> {
+    /// Returns whether the new process has also got the channels to the older ones.
+    async fn hand_over(&mut self, talk: &mut Talk<'_>) -> Result<bool, Broken> {
         let node_id = match &self.control {
             Some(control) => control.store().node_id(),
             None => return Err(Broken::Failed("the store is not open".to_owned())),
         };
         let hello = hello(node_id);
         talk.say(&ToNew::Hello(hello.clone()), &[]).await?;
-        match talk.hear().await? {
-            ToOld::Hello(other) => hello.accepts(&other).map_err(Broken::Failed)?,
+        let other = match talk.hear().await? {
+            ToOld::Hello(other) => other,
             other => return Err(unexpected(&other)),
         };
+        hello.accepts(&other).map_err(Broken::Failed)?;
+        if let Some(timeout_ms) = other.upgrade_timeout_ms {
+            // Otherwise a timeout that is too short could be raised only with a restart.
+            talk.until = talk.until.max(Instant::now() + Duration::from_millis(timeout_ms));
+        }
+        let has_channels = self.share_channels(talk, &other).await?;
         let sockets = self.share().map_err(|error| Broken::Failed(error.to_string()))?;
         talk.pass(&sockets, false).await?;
         drop(sockets);
@@ -240,7 +247,16 @@ impl Node {
                 tracing::warn!("timed out sending the final handover state to the new process");
             }
         }
-        Ok(())
+        Ok(has_channels)
+    }
+
+    /// Gives the new process the channels to the older ones. Returns false if one of the versions does not support that.
+    async fn share_channels(&self, talk: &mut Talk<'_>, new: &Hello) -> Result<bool, Broken> {
+        let links = self.predecessor.as_ref().and_then(|it| it.chain.shareable_with(new));
+        for link in links.iter().flatten() {
+            talk.say(&ToNew::Earlier(link.hello.clone()), &[link.channel.as_fd()]).await?;
+        }
+        Ok(links.is_some())
     }
 
     /// Passes on the BGP sessions and the DNS sockets. Only now, because a session could not be taken back.
@@ -418,7 +434,8 @@ impl Talk<'_> {
 
 /// How this process introduces itself.
 fn hello(node_id: u64) -> Hello {
-    Hello { format: Some(FORMAT), ..Hello::new(env!("CARGO_PKG_VERSION"), node_id) }
+    let hello = Hello::new(env!("CARGO_PKG_VERSION"), node_id);
+    Hello { format: Some(FORMAT), shares_channels: true, ..hello }
 }
 
 fn unexpected(word: &ToOld) -> Broken {

@@ -54,13 +54,22 @@ fn run_with(path: &Path, predecessor: Option<OwnedFd>, given: Vec<OwnedFd>) -> R
         );
         config.role = identity.role();
     }
+    if identity.node_name() != config.name {
+        // Usually the file was copied from another node. Hooks and traces need the name that the cluster knows.
+        let (file, name) = (path.display(), identity.node_name());
+        tracing::warn!(
+            "this node's name in the cluster is {name}; set name = \"{name}\" in {file}"
+        );
+        name.clone_into(&mut config.name);
+    }
     let runtime = assembly::control_runtime()?;
     let mut sockets = Inherited::of_manager(given);
     let channel = match predecessor {
         None => None,
         Some(end) => {
-            let (channel, left) =
-                runtime.block_on(PredecessorChannel::greet(end, identity.node_id()))?;
+            let greeting =
+                PredecessorChannel::greet(end, identity.node_id(), config.upgrade_timeout);
+            let (channel, left) = runtime.block_on(greeting)?;
             sockets = Inherited::of(left);
             Some(Arc::new(channel))
         }

@@ -31,23 +31,32 @@ const CUT_ADDRESS_MAX_COUNT: usize = 1_000;
 impl PredecessorChannel {
     /// Enters the old process in the status, so that no drain ends before its first count.
     pub(crate) fn register(&self, traffic: &Traffic) {
-        let process = OldProcess::new(self.hello.pid, &self.hello.version);
+        let hello = &self.chain.current().hello;
+        let process = OldProcess::new(hello.pid, &hello.version);
         traffic.set_old_processes(vec![Carried::uncounted(process)]);
     }
 
-    /// Keeps the counts up to date until the old process has ended, or until `stop`.
+    /// Keeps the counts up to date until all old processes have ended, or until `stop`.
     pub(crate) async fn count_connections(
         self: Arc<Self>,
         traffic: Arc<Traffic>,
         stop: CancellationToken,
     ) {
         let _has_ended = self.ended.drop_guard_ref();
+        let asking = async {
+            self.ask_for_counts(&traffic).await;
+            while self.chain.advance() {
+                // A failure shows in the next receive.
+                let _sent = self.resend().await;
+                self.ask_for_counts(&traffic).await;
+            }
+        };
         // Cancel-safe: an unfinished count is of no use.
         tokio::select! {
             () = stop.cancelled() => {}
-            () = self.ask_for_counts(&traffic) => {}
+            () = asking => {}
             () = self.pass_on_cuts(&traffic) => {}
-            () = self.read_sockets(&traffic), if self.hello.format.is_none() => {}
+            () = self.read_sockets(&traffic), if self.chain.current().hello.format.is_none() => {}
         }
         traffic.set_old_processes(Vec::new());
     }
@@ -60,7 +69,7 @@ impl PredecessorChannel {
         loop {
             // Both are cancel safe.
             let received = tokio::select! {
-                received = self.channel.receive::<ToNew>() => received,
+                received = self.chain.current().channel.receive::<ToNew>() => received,
                 () = sleep_until(due.unwrap_or(asked).into()), if due.is_some() => {
                     (asked, due) = (Instant::now(), None);
                     // A failure shows in the next receive.
@@ -112,7 +121,8 @@ impl PredecessorChannel {
             let index = self.sent_index.load(Relaxed);
             sleep(pause).await;
             let started = Instant::now();
-            let first = OldProcess::new(self.hello.pid, &self.hello.version);
+            let hello = &self.chain.current().hello;
+            let first = OldProcess::new(hello.pid, &hello.version);
             let (pools, lost) = (traffic.plane.pools(), traffic.lost_addresses.load_full());
             let mut moved = std::mem::take(&mut scanner);
             let scanning = spawn_blocking(move || {

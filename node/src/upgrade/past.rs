@@ -4,7 +4,6 @@
 //! it had.
 
 use std::os::fd::{AsFd, OwnedFd};
-use std::process::ExitStatus;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -17,11 +16,11 @@ use super::{END_LIMIT, purges};
 use crate::assembly::Node;
 
 impl Node {
-    /// Applies the changes that the new process sends. Returns when the newest process
-    /// has died.
-    pub(crate) async fn heed(&self, successor: Option<&mut Successor>) -> ExitStatus {
+    /// Applies the changes that the new process sends. Returns when the newest process has died, with its exit
+    /// status as text.
+    pub(crate) async fn heed(&self, successor: Option<&mut Successor>) -> String {
         if let Some(successor) = successor {
-            let (mut is_succeeded, mut sent_purge) = (false, None);
+            let (mut is_succeeded, mut exits_on_close, mut sent_purge) = (false, false, None);
             let next_purge = async || self.shared.traffic.as_ref()?.filters.purges.next().await;
             loop {
                 // Both are cancel safe.
@@ -37,6 +36,7 @@ impl Node {
                         let _delivered = sent_purge.take().map(|it| it.result.send(result));
                     }
                     Ok((ToOld::Succeeded, _)) => is_succeeded = true,
+                    Ok((ToOld::ExitOnClose { is_on }, _)) => exits_on_close = is_on,
                     Ok((ToOld::Changed { index }, parcels)) => {
                         if let Err(error) = self.keep_up(index, parcels).await {
                             tracing::warn!(
@@ -51,6 +51,8 @@ impl Node {
                         }
                     }
                     Ok((ToOld::Count, _)) => {
+                        // The request may come from a later process.
+                        successor.reap();
                         if let Err(error) = self.report_connections(successor.channel()).await {
                             tracing::debug!("cannot report the remaining connections: {error:#}");
                         }
@@ -60,12 +62,15 @@ impl Node {
                     Ok(_) | Err(_) => {}
                 }
             }
+            if exits_on_close {
+                return "exit status unknown".to_owned();
+            }
             // A process that was itself replaced exits with 1 if the newest one has died.
             if let Ok(status) = successor.ended().await
                 && !status.success()
                 && (!is_succeeded || status.code() == Some(1))
             {
-                return status;
+                return status.to_string();
             }
         }
         // No process is left to take purges, so their requests fail at once.

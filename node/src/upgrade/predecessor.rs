@@ -19,10 +19,11 @@ use ballast_workers::HandoverSockets;
 use ballastd_routing::Routing;
 use ballastd_traffic::Traffic;
 use ballastd_traffic::known::Known;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
+use super::chain::{Chain, Link};
 use super::{moved, shared_tables};
 use crate::assembly::Node;
 
@@ -35,12 +36,12 @@ const DONE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The end of the channel to the old process.
 pub(crate) struct PredecessorChannel {
-    pub(super) channel: Channel,
-    /// How the old process introduced itself.
-    pub(super) hello: Hello,
+    pub(crate) chain: Chain,
+    /// The last configuration that was sent. The lock keeps configurations in order.
+    last_sent: Mutex<Option<Arc<Snapshot>>>,
     /// The index of the last configuration that it was sent.
     pub(super) sent_index: AtomicU64,
-    /// Cancelled when it has ended.
+    /// Cancelled when it and all older processes have ended.
     pub(super) ended: CancellationToken,
 }
 
@@ -62,24 +63,35 @@ impl PredecessorChannel {
     ///
     /// # Errors
     /// The two processes do not understand each other.
-    pub(crate) async fn greet(end: OwnedFd, node_id: u64) -> Result<(Self, Vec<OwnedFd>)> {
-        let (channel, own) = (Channel::new(end)?, super::hello(node_id));
+    pub(crate) async fn greet(
+        end: OwnedFd,
+        node_id: u64,
+        upgrade_timeout: Duration,
+    ) -> Result<(Self, Vec<OwnedFd>)> {
+        let upgrade_timeout_ms = upgrade_timeout.as_millis().try_into().ok();
+        let own = Hello { upgrade_timeout_ms, ..super::hello(node_id) };
+        let channel = Channel::new(end)?;
         let hello = match channel.receive().await? {
             (ToNew::Hello(hello), _) => hello,
             (other, _) => bail!("expected a greeting from the old process, got {other:?}"),
         };
         own.accepts(&hello).map_err(anyhow::Error::msg)?;
-        let (sent_index, ended) = (AtomicU64::new(0), CancellationToken::new());
-        let predecessor = Self { channel, hello, sent_index, ended };
-        predecessor.say(ToOld::Hello(own)).await?;
-        let mut sockets = Vec::new();
+        channel.send(&ToOld::Hello(own), &[]).await?;
+        let (mut sockets, mut earlier) = (Vec::new(), Vec::new());
         loop {
-            match predecessor.hear().await? {
+            match channel.receive().await? {
                 (ToNew::Sockets { .. }, batch) => sockets.extend(batch),
-                (ToNew::SocketsDone, _) => return Ok((predecessor, sockets)),
+                (ToNew::Earlier(hello), mut ends) => {
+                    let end = ends.pop().context("the channel to an older process is missing")?;
+                    earlier.push(Link { channel: Channel::new(end)?, hello });
+                }
+                (ToNew::SocketsDone, _) => break,
                 (other, _) => bail!("expected sockets from the old process, got {other:?}"),
             }
         }
+        let chain = Chain::new(Link { channel, hello }, earlier);
+        let (sent_index, ended) = (AtomicU64::new(0), CancellationToken::new());
+        Ok((Self { chain, last_sent: Mutex::default(), sent_index, ended }, sockets))
     }
 
     /// Says that everything is ready, and waits until the store is free.
@@ -117,7 +129,7 @@ impl PredecessorChannel {
                 traffic.wait_applied(go.index).await;
                 learn(traffic, go.learned).await;
                 shared_tables::receive(traffic, go.tables).await;
-                traffic.adopt_from_predecessor(&node.shared.config.name, &go.known).await;
+                traffic.adopt_from_predecessor(&go.known).await;
             }
         }
         self.say(ToOld::Serving).await?;
@@ -215,37 +227,55 @@ impl PredecessorChannel {
         loop {
             tellings.tick().await;
             let snapshot = Arc::clone(&snapshots.borrow_and_update());
-            self.pass_on(snapshot).await?;
+            let sent = self.pass_on(snapshot).await;
+            // If only the nearest process has exited, the next one gets this configuration instead.
+            if self.chain.alive().next().is_none() {
+                sent?;
+            }
             snapshots.changed().await?;
         }
     }
 
     /// Sends the old process a configuration, without the settings that its version would reject.
     pub(crate) async fn pass_on(&self, snapshot: Arc<Snapshot>) -> Result<()> {
-        let released = if self.hello.version.starts_with("0.1.") { 0 } else { PACKETS };
-        let (index, format) = (snapshot.index, self.hello.format.unwrap_or(released));
+        let mut last_sent = self.last_sent.lock().await;
+        self.send_configuration(Arc::clone(last_sent.insert(snapshot))).await
+    }
+
+    /// Sends the last configuration again, because the process that got it may have exited without passing it on.
+    pub(super) async fn resend(&self) -> Result<()> {
+        match &*self.last_sent.lock().await {
+            Some(snapshot) => self.send_configuration(Arc::clone(snapshot)).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn send_configuration(&self, snapshot: Arc<Snapshot>) -> Result<()> {
+        let Link { channel, hello } = self.chain.current();
+        let released = if hello.version.starts_with("0.1.") { 0 } else { PACKETS };
+        let (index, format) = (snapshot.index, hello.format.unwrap_or(released));
         let packing = tokio::task::spawn_blocking(move || match format < FORMAT {
             true => anyhow::Ok(pack(&snapshot.state.for_format(format)?)?),
             false => Ok(pack(&snapshot.state)?),
         });
         let packed = packing.await??;
-        self.channel.send(&ToOld::Changed { index }, &[packed.as_fd()]).await?;
+        channel.send(&ToOld::Changed { index }, &[packed.as_fd()]).await?;
         self.sent_index.store(index, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Returns when the old process has ended. [`Self::count_connections`] must be running.
+    /// Returns when all old processes have ended. [`Self::count_connections`] must be running.
     pub(crate) async fn outlast(&self) {
         self.ended.cancelled().await;
     }
 
     /// Says something to the old process.
     pub(crate) async fn say(&self, word: ToOld) -> Result<()> {
-        Ok(self.channel.send(&word, &[]).await?)
+        Ok(self.chain.current().channel.send(&word, &[]).await?)
     }
 
     async fn hear(&self) -> Result<(ToNew, Vec<OwnedFd>)> {
-        Ok(self.channel.receive().await?)
+        Ok(self.chain.current().channel.receive().await?)
     }
 }
 

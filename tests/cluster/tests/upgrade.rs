@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+mod old_processes;
 mod service_manager;
 
 /// Longest time for an upgrade on a busy machine.
@@ -213,6 +214,7 @@ while True:
         if not data:
             sys.exit()
         message = json.loads(data)
+        message.pop("shares_channels", None)
         if source is old:
             message.pop("format", None)
         unknown = message["say"] == "changed" and b"on_member_down" in os.pread(fds[0], 1 << 24, 0)

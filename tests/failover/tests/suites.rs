@@ -33,6 +33,7 @@ mod serving;
 mod serving_listeners;
 mod serving_replies;
 mod serving_shortage;
+mod starting;
 mod starved;
 mod stopping;
 mod strangers;

@@ -105,7 +105,7 @@ impl Traffic {
 
     /// Takes over what the old process knew, and waits until that counts. Behind the first
     /// configuration.
-    pub async fn adopt_from_predecessor(&self, node: &str, known: &Known) {
+    pub async fn adopt_from_predecessor(&self, known: &Known) {
         self.adopt_keys(&known.keys);
         let decided = known.members.iter().filter(|member| member.health != Health::Checking);
         let decided: Vec<_> = decided.cloned().collect();
@@ -121,7 +121,7 @@ impl Traffic {
             for look in 0_u32.. {
                 looks.tick().await;
                 if look % LOOKS_PER_TELLING == 0 && !decided.is_empty() {
-                    self.prober.inherit(node, &decided);
+                    self.prober.inherit(&decided);
                 }
                 let present = self.prober.statuses();
                 let is_waiting = present.iter().any(|it| {

@@ -8,6 +8,7 @@ use std::io::{self, IoSlice, IoSliceMut, Read, Seek, Write};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::net::{
     AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags,
@@ -83,6 +84,13 @@ impl Channel {
         let end = std::os::unix::net::UnixStream::from(end);
         end.set_nonblocking(true)?;
         Ok(Self(UnixStream::from_std(end)?))
+    }
+
+    /// Whether the other end is closed. Does not consume a message.
+    pub fn is_closed(&self) -> bool {
+        // A hangup is reported whatever is asked for.
+        let mut polled = [PollFd::new(self, PollFlags::empty())];
+        poll(&mut polled, Some(&Timespec::default())).is_ok_and(|count| count > 0)
     }
 
     /// Says something; the descriptors come along, at most [`DESCRIPTOR_MAX_COUNT`].

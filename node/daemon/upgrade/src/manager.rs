@@ -5,6 +5,7 @@
 
 use std::os::fd::OwnedFd;
 use std::process;
+use std::time::Duration;
 
 use listenfd::ListenFd;
 use sd_notify::NotifyState;
@@ -32,6 +33,11 @@ pub fn sockets() -> Vec<OwnedFd> {
 /// than was started. Ends what [`upgrading`] began.
 pub fn ready(status: &str) {
     tell(&[NotifyState::MainPid(process::id()), NotifyState::Ready, NotifyState::Status(status)]);
+}
+
+/// Asks the service manager to wait at least `time` from now for [`ready`], even if its start timeout ends sooner.
+pub fn extend_timeout(time: Duration) {
+    tell(&[NotifyState::ExtendTimeoutUsec(time.as_micros().try_into().unwrap_or(u32::MAX))]);
 }
 
 /// An upgrade begins, which is what `systemctl reload` waits for.

@@ -29,6 +29,12 @@ pub struct Hello {
     /// [`ToOld::Count`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<u32>,
+    /// Whether it understands [`ToNew::Earlier`] and [`ToOld::ExitOnClose`].
+    #[serde(default)]
+    pub shares_channels: bool,
+    /// The upgrade timeout in the file that a new process has just read, in ms. It can extend that of the old process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade_timeout_ms: Option<u64>,
 }
 
 impl Hello {
@@ -41,6 +47,8 @@ impl Hello {
             pid: std::process::id(),
             node_id,
             format: None,
+            shares_channels: false,
+            upgrade_timeout_ms: None,
         }
     }
 
@@ -85,6 +93,8 @@ pub enum ToNew {
         #[serde(default)]
         of_manager: bool,
     },
+    /// The channel to a still older process comes along. The most recent is sent first, before [`Self::SocketsDone`].
+    Earlier(Hello),
     /// There are no more that the new process needs to be prepared.
     SocketsDone,
     /// The store is closed: open it. A parcel comes along, with what is known of members; before it, one
@@ -182,6 +192,11 @@ pub enum ToOld {
     },
     /// Long after: another process has taken over from it in turn, and its end is no failure of the node.
     Succeeded,
+    /// After it has taken over: says what it means if the channel closes. Older versions ignore it.
+    ExitOnClose {
+        /// Set while all newer processes hold the channel: it then closes only if the newest one has died.
+        is_on: bool,
+    },
     /// It can't go on, and ends.
     Failed {
         /// Why, in a sentence.

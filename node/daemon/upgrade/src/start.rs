@@ -90,6 +90,11 @@ impl Successor {
         self.child.id()
     }
 
+    /// Removes it from the process table if it has exited. [`Self::ended`] still returns its status.
+    pub fn reap(&mut self) {
+        let _running = self.child.try_wait();
+    }
+
     /// Returns when it has ended. Cancel-safe.
     ///
     /// # Errors

@@ -196,17 +196,16 @@ impl Prober {
     ///
     /// [`Checking`]: ballast_model::status::Health::Checking
     pub fn adopt(&self, node: &str, members: &[MemberStatus]) {
-        self.queue_adoption(node, members, false);
+        self.queue_adoption(Some(node), members);
     }
 
     /// Like [`Self::adopt`], for the results of this node's old process, including those that it had adopted itself.
-    pub fn inherit(&self, node: &str, members: &[MemberStatus]) {
-        self.queue_adoption(node, members, true);
+    pub fn inherit(&self, members: &[MemberStatus]) {
+        self.queue_adoption(None, members);
     }
 
-    fn queue_adoption(&self, node: &str, members: &[MemberStatus], is_from_predecessor: bool) {
-        let adoption =
-            Adoption { node: node.to_owned(), members: members.to_vec(), is_from_predecessor };
+    fn queue_adoption(&self, node: Option<&str>, members: &[MemberStatus]) {
+        let adoption = Adoption { node: node.map(str::to_owned), members: members.to_vec() };
         if self.adoptions.try_send(adoption).is_err() {
             tracing::debug!(node, "cannot queue a peer's health check results; ignoring them");
         }

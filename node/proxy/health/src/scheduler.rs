@@ -58,9 +58,9 @@ pub(crate) type ProbeFn = Arc<dyn Fn(SocketAddr, Link, Monitor) -> ProbeFuture +
 /// The results of another node, or of this node's old process.
 #[derive(Debug)]
 pub(crate) struct Adoption {
-    pub(crate) node: String,
+    /// The other node; none for the old process.
+    pub(crate) node: Option<String>,
     pub(crate) members: Vec<MemberStatus>,
-    pub(crate) is_from_predecessor: bool,
 }
 
 pub(crate) struct Scheduler {
@@ -186,7 +186,7 @@ impl Scheduler {
 
     /// Takes over what `node` found of members that nothing is known of here yet.
     pub(crate) fn adopt(&mut self, adoption: &Adoption, now_ms: u64) {
-        let Adoption { node, members: found, is_from_predecessor } = adoption;
+        let Adoption { node, members: found } = adoption;
         for status in found {
             // Without a probe of its own, the node has it from somebody else: verdicts must not go in
             // circles.
@@ -194,7 +194,7 @@ impl Scheduler {
             // The old process may not have finished a check yet, and nothing goes back to it.
             let is_ejected =
                 status.diagnostic.as_ref().is_some_and(|it| it.code == "member_ejected");
-            let counts = is_its_own || (*is_from_predecessor && !is_ejected);
+            let counts = is_its_own || (node.is_none() && !is_ejected);
             if !counts || !matches!(status.health, Health::Up | Health::Down) {
                 continue;
             }
@@ -208,9 +208,9 @@ impl Scheduler {
             if member.targets.is_empty() || !is_unknown {
                 continue;
             }
-            let reason = match is_its_own {
-                true => format!("{} (reported by node {node})", status.reason),
-                false => status.reason.clone(),
+            let reason = match node {
+                Some(node) => format!("{} (reported by node {node})", status.reason),
+                None => status.reason.clone(),
             };
             let report = HealthReport {
                 health: status.health,

@@ -131,16 +131,21 @@ impl Manager {
         Ok(Self { socket })
     }
 
-    /// Receives the next notification and returns its lines, sorted and without the timestamp.
+    /// Receives the next notification and returns its lines, sorted and without the timestamp. It skips the timeout
+    /// extension, which only a slow start sends.
     async fn next_notification(&self) -> Result<Vec<String>> {
         let mut datagram = [0; 4_096];
-        let received = tokio::time::timeout(LIMIT, self.socket.recv(&mut datagram)).await;
-        let length = received.context("the service manager is told nothing")??;
-        let text = std::str::from_utf8(&datagram[..length])?;
-        let words = text.lines().filter(|line| !line.starts_with("MONOTONIC_USEC="));
-        let mut words: Vec<_> = words.map(str::to_owned).collect();
-        words.sort_unstable();
-        Ok(words)
+        loop {
+            let received = tokio::time::timeout(LIMIT, self.socket.recv(&mut datagram)).await;
+            let length = received.context("the service manager is told nothing")??;
+            let text = std::str::from_utf8(&datagram[..length])?;
+            if !text.starts_with("EXTEND_TIMEOUT_USEC=") {
+                let words = text.lines().filter(|line| !line.starts_with("MONOTONIC_USEC="));
+                let mut words: Vec<_> = words.map(str::to_owned).collect();
+                words.sort_unstable();
+                return Ok(words);
+            }
+        }
     }
 
     async fn expect_notification(&self, words: &[&str]) -> Result<()> {

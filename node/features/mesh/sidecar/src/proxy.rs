@@ -128,7 +128,7 @@ impl Proxy {
     pub(super) async fn take_over(&self, listeners: Vec<OwnedFd>, members: &[MemberStatus]) {
         let knows_health = async {
             self.prober.applied().wait_for(|index| *index >= self.index.get()).await?;
-            self.prober.inherit("the previous process", members);
+            self.prober.inherit(members);
             self.prober.first_round_done().wait_for(|is_done| *is_done).await.map(drop)
         };
         let _late = timeout(HEALTH_LIMIT, knows_health).await;

@@ -11,8 +11,9 @@ async fn inherited_failure_stands_until_every_monitor_has_a_result() {
     fixture.put_monitor("fast", |_| {}).await;
     fixture.put_monitor("slow", |spec| spec.port = Some(9)).await;
     fixture.put_pool("pool", &["fast", "slow"], 1..=1).await;
-    fixture.prober.inherit("lb-1", &found(&fixture, Health::Down));
+    fixture.prober.inherit(&found(&fixture, Health::Down));
     fixture.pass(100).await;
+    assert!(!fixture.prober.statuses()[0].reason.contains("reported by"));
     let mut events = fixture.prober.events();
     fixture.members.silent_from.store(9, SeqCst);
     fixture.members.not_tried.store(false, SeqCst);
@@ -31,7 +32,7 @@ async fn old_process_passes_on_what_it_adopted_but_not_an_ejection() {
     known.iter_mut().for_each(|status| status.last_probe_us = None);
     let ejected = MemberProblem::Ejected { error: String::new(), until_ms: 0 };
     known[1].diagnostic = Some(Box::new(ejected.into()));
-    fixture.prober.inherit("lb-1", &known);
+    fixture.prober.inherit(&known);
     fixture.pass(100).await;
     assert_eq!([0, 1].map(|it| fixture.health("pool", it)), [Health::Down, Health::Checking]);
 }

@@ -18,6 +18,12 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::writer::MakeWriterExt;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use self::raft_repeats::RaftRepeats;
+
+mod raft_repeats;
 
 /// Lines that wait for a slow reader.
 const WAITING_MAX_COUNT: usize = 16 * 1024;
@@ -107,8 +113,8 @@ pub fn start(level: &str, format: LogFormat) -> Result<LogEnd> {
         .log_internal_errors(false)
         .with_ansi(stderr().is_terminal());
     match format {
-        LogFormat::Json => log.json().init(),
-        LogFormat::Text => log.with_target(false).init(),
+        LogFormat::Json => log.json().finish().with(RaftRepeats::default()).init(),
+        LogFormat::Text => log.with_target(false).finish().with(RaftRepeats::default()).init(),
     }
     Ok(LogEnd(Some(end)))
 }

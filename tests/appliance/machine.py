@@ -9,6 +9,12 @@ from pathlib import Path
 from lab import Api, run, wait_for
 
 
+def has_kvm() -> bool:
+    """Some cloud hosts provide /dev/kvm without hardware virtualization, and a stock kernel does not boot there."""
+    flags = Path("/proc/cpuinfo").read_text().split()
+    return os.access("/dev/kvm", os.W_OK) and ("vmx" in flags or "svm" in flags)
+
+
 class Machine:
     """Odd machines boot with BIOS, and even ones with UEFI."""
 
@@ -18,7 +24,7 @@ class Machine:
         run("qemu-img", "create", "-f", "qcow2", "-F", image.suffix[1:], "-b", image.resolve(), f"{self.name}.qcow2")
         run("ip", "-batch", "-", stdin=f"tuntap add {self.name} mode tap\nlink set {self.name} master lab up\n")
         self.options = [
-            *("-accel kvm -cpu host" if os.access("/dev/kvm", os.W_OK) else "-accel tcg -cpu Westmere").split(),
+            *("-accel kvm -cpu host" if has_kvm() else "-accel tcg -cpu Westmere").split(),
             *f"-m 1G -nodefaults -vga std -display none -drive file={self.name}.qcow2,if=virtio".split(),
             *["-chardev", "stdio,id=tty,signal=off", "-serial", "chardev:tty"],
             *f"-monitor unix:{self.name}.sock,server,nowait".split(),

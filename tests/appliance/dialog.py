@@ -44,6 +44,20 @@ def check_reload(machine: Machine) -> None:
     say("the node stops in order after a reload, and a failed upgrade is reported")
 
 
+def check_crash_during_reload(machine: Machine) -> None:
+    """The reload command must not wait for a dead process, because systemd restarts the node only after it exits."""
+    script = (
+        "p=$(systemctl show -P MainPID ballast); systemctl reload ballast & "
+        "until systemctl show -P StatusText ballast | grep -q upgrading; do :; done; "
+        "kill -9 $p; wait $!; echo Exit=$?; journalctl -b -u ballast | grep -c Reload.operation.timed.out"
+    )
+    machine.answer((PROMPT, f"sudo sh -c '{script}'"))
+    output = machine.expect(r"Exit=(\d+)\s+(\d+)\s")
+    assert output.groups() == ("1", "0"), output[0]
+    machine.answer((PROMPT, "until systemctl is-active -q ballast; do sleep 1; done"))
+    say("the node restarts after a crash during a reload")
+
+
 def main() -> None:
     """Runs the test."""
     create_network()
@@ -86,6 +100,7 @@ def main() -> None:
     first.answer(("lb1 login: ", "admin"), ("Password: ", PASSWORD), (PROMPT, "sudo sshd -T | grep ^passw"))
     first.answer(("password for admin: ", PASSWORD))
     first.expect("passwordauthentication no")
+    check_crash_during_reload(first)
     check_reload(first)
     assert PASSWORD not in first.log.read_text(errors="replace") + second.log.read_text(errors="replace")
 

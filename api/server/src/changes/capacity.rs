@@ -1,6 +1,5 @@
 //! Refuses listeners that a node has no file descriptors for. Otherwise they would starve all its other virtual servers.
 
-use ballast_model::status::NodeStatus;
 use ballast_model::{Config, FieldErrors, Kind, ResourceRef, message};
 
 use crate::base::failure::{Answer, Failure};
@@ -12,25 +11,17 @@ const SAFE_COUNT: u64 = 64;
 
 /// Refuses a change that adds listeners beyond the limit of a node that responds.
 pub(crate) async fn check(app: &App, before: &Config, after: &Config) -> Answer<()> {
-    if before.virtual_servers.is_same(&after.virtual_servers)
-        || count(after) <= count(before).max(SAFE_COUNT)
-    {
+    if before.virtual_servers.is_same(&after.virtual_servers) {
+        return Ok(());
+    }
+    let count = count(after);
+    if count <= self::count(before).max(SAFE_COUNT) {
         return Ok(());
     }
     let nodes = reports(app, before).await;
-    check_against(nodes.iter().filter_map(|node| node.status.as_ref()), before, after)
-}
-
-/// The same with the statuses of the nodes at hand.
-pub(crate) fn check_against<'a>(
-    nodes: impl Iterator<Item = &'a NodeStatus>,
-    before: &Config,
-    after: &Config,
-) -> Answer<()> {
-    let count = count(after);
+    let nodes = nodes.iter().filter_map(|node| node.status.as_ref());
     let smallest = nodes.filter_map(|node| Some((node.listener_max_count?, &node.name))).min();
-    let Some((max, node)) = smallest.filter(|(max, _)| count > *max && count > self::count(before))
-    else {
+    let Some((max, node)) = smallest.filter(|(max, _)| count > *max) else {
         return Ok(());
     };
     let listeners = |config: &Config, name: &str| {

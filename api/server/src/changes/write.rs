@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderName, HeaderValue, Method};
+use axum::http::{HeaderName, HeaderValue};
 use axum::response::Response;
 use ballast_model::limits::{CONFIRM_WITHIN_MAX_MS, CONFIRM_WITHIN_MIN_MS};
 use ballast_model::pem::holds_private_key;
@@ -21,17 +21,15 @@ use ballast_raft_store::Proposal;
 
 use crate::base::blocking::{INLINE_MAX_BYTES, heavy};
 use crate::base::constants::INDEX_HEADER;
-use crate::base::controlled;
 use crate::base::failure::{Answer, Failure};
-use crate::changes::capacity;
 use crate::changes::contention::Retries;
-use crate::changes::released;
 use crate::context::app::App;
 use crate::context::call::Call;
 use crate::peers::reports::reports;
 use crate::peers::wait;
 use crate::scope;
 
+pub(crate) mod checks;
 mod owners;
 pub(crate) mod pending;
 
@@ -65,11 +63,12 @@ pub struct Done {
 
 /// What a command would come to.
 enum Rehearsal {
-    Changes(State),
+    Changes(Box<State>),
     Nothing,
-    Refused(Rejection),
     Replayed(u64),
 }
+
+type Rehearsed = Result<Rehearsal, Rejection>;
 
 /// Makes edits, all or none. `faults` are those that were found already: nothing is made if there
 /// are any, and they are reported together with all others.
@@ -146,36 +145,10 @@ async fn attempt(
     let (rehearsed, prepared) = tokio::join!(rehearse(app, bytes, command), preparing);
     let (snapshot, rehearsal) = rehearsed?;
     let (scope, config, edits) = (call.scope(), &snapshot.state.config, command.body.edits());
-    let after = match &rehearsal {
-        Rehearsal::Changes(state) => Some(&state.config),
-        Rehearsal::Nothing | Rehearsal::Refused(_) | Rehearsal::Replayed(_) => None,
-    };
-    scope::check_command(scope, &snapshot.state, &command.body, after)?;
-    if let Some(maker) = call.caller.as_ref().and_then(|caller| caller.token.as_ref()) {
-        scope::check_no_escalation(maker, config, &command.body, after)?;
-    }
-    if let Some(after) = after {
-        capacity::check(app, config, after).await?;
-        released::check_write(call, command.body.edits(), config, after)?;
-        app.features.check_change(&snapshot.state, after)?;
-        // These bring back what an earlier version may have accepted.
-        if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
-            if call.route.method != Method::PATCH {
-                controlled::check_label_kept(config, edits)?;
-            }
-            after
-                .check_newer_rules(config, edits)
-                .map_err(|it| refused_for(scope, config, edits, it, faults))?;
-        }
-    }
-    let done = match rehearsal {
-        Rehearsal::Refused(rejection) => {
-            return Err(refused_for(scope, config, edits, rejection, faults));
-        }
-        _ if !faults.is_empty() => return Err(Problem::invalid(faults.to_vec()).into()),
+    let done = match checks::run(call, &snapshot.state, &command.body, rehearsal, faults).await? {
         Rehearsal::Changes(state) if dry_run => {
             let index = snapshot.index;
-            Done { compared_with: Some(snapshot), ..Done::unwritten(state, index) }
+            Done { compared_with: Some(snapshot), ..Done::unwritten(*state, index) }
         }
         Rehearsal::Nothing => Done::unwritten(snapshot.state.clone(), snapshot.index),
         Rehearsal::Replayed(index) => {
@@ -285,17 +258,17 @@ impl Wishes {
 /// Whether the call was carried out before, under its idempotency key.
 pub(crate) fn is_repetition(call: &Call, snapshot: &Snapshot) -> Answer<bool> {
     let command = call.command(CommandBody::Edit { edits: Vec::new() })?;
-    Ok(matches!(rehearsed(snapshot, &command), Rehearsal::Replayed(_)))
+    Ok(matches!(rehearsed(snapshot, &command), Ok(Rehearsal::Replayed(_))))
 }
 
 async fn rehearse(
     app: &App,
     bytes: usize,
     command: &Arc<Command>,
-) -> Answer<(Arc<Snapshot>, Rehearsal)> {
+) -> Answer<(Arc<Snapshot>, Rehearsed)> {
     let snapshot = app.snapshot();
     let rehearsal = rehearse_on(&snapshot, bytes, command).await?;
-    if matches!(rehearsal, Rehearsal::Changes(_) | Rehearsal::Replayed(_)) {
+    if matches!(rehearsal, Ok(Rehearsal::Changes(_) | Rehearsal::Replayed(_))) {
         return Ok((snapshot, rehearsal));
     }
     // This node may not have applied yet what another one acknowledged.
@@ -309,9 +282,7 @@ async fn rehearse(
             Err(error.into())
         }
         // What is wrong with the input is worth more than that nothing could be written anyway.
-        (Err(_), Rehearsal::Refused(rejection)) if !is_precondition(&rejection) => {
-            Ok((snapshot, Rehearsal::Refused(rejection)))
-        }
+        (Err(_), Err(rejection)) if !is_precondition(&rejection) => Ok((snapshot, Err(rejection))),
         (Err(error), _) => Err(error.into()),
     }
 }
@@ -325,26 +296,26 @@ async fn rehearse_on(
     snapshot: &Arc<Snapshot>,
     bytes: usize,
     command: &Arc<Command>,
-) -> Answer<Rehearsal> {
+) -> Answer<Rehearsed> {
     let (snapshot, command) = (Arc::clone(snapshot), Arc::clone(command));
     heavy(bytes, move || rehearsed(&snapshot, &command)).await
 }
 
-fn rehearsed(snapshot: &Snapshot, command: &Command) -> Rehearsal {
+fn rehearsed(snapshot: &Snapshot, command: &Command) -> Rehearsed {
     let mut state = snapshot.state.clone();
     match state.rehearse(snapshot.index + 1, command) {
-        Outcome::Rejected { rejection } => Rehearsal::Refused(rejection),
-        Outcome::Replayed { index } => Rehearsal::Replayed(index),
+        Outcome::Rejected { rejection } => Err(rejection),
+        Outcome::Replayed { index } => Ok(Rehearsal::Replayed(index)),
         Outcome::Applied { changed, .. } => {
             let is_edit = matches!(
                 command.body,
                 CommandBody::Edit { .. } | CommandBody::ProvisionalEdit { .. }
             );
-            if is_edit && changed.is_empty() {
+            Ok(if is_edit && changed.is_empty() {
                 Rehearsal::Nothing
             } else {
-                Rehearsal::Changes(state)
-            }
+                Rehearsal::Changes(Box::new(state))
+            })
         }
     }
 }

@@ -9,9 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use ballast_clock::now_ms;
 use ballast_model::api::ApplyReport;
-use ballast_model::format::ADDED;
 use ballast_model::json::read_draft_fully;
 use ballast_model::limits::{EDIT_MAX_COUNT, FAULT_MAX_COUNT};
 use ballast_model::plan::{self, Plan, PlanAction};
@@ -50,46 +48,20 @@ pub(crate) async fn plan(call: &Call) -> Answer {
     let (drafts, found) = declared.take_prepared(call, &snapshot.state).await?;
     let outside = std::mem::take(&mut declared.warnings);
     check_unchanged(call, &snapshot, &declared)?;
-    let (app, kinds) = (Arc::clone(&call.app), declared.kinds.clone());
-    let reports = outlook::observed(call, &snapshot.state.config, true).await;
-    let scope = call.scope().clone();
-    // However small the declaration is: every virtual server is looked at.
-    let planned = heavy(usize::MAX, move || {
-        let config = &snapshot.state.config;
-        let mut plan = plan_for(&scope, &snapshot, &drafts, &pruning, &kinds);
+    let (kinds, scope, before) =
+        (declared.kinds.clone(), call.scope().clone(), Arc::clone(&snapshot));
+    let planned = heavy(call.body.len(), move || {
+        let mut plan = plan_for(&scope, &before, &drafts, &pruning, &kinds);
         plan.warn(outside);
-        let owned = scope::owned_config(&scope, config);
+        let owned = scope::owned_config(&scope, &before.state.config);
         plan.warn(pruning.excess(&owned, &plan, &kinds).map(pruning::warning));
         let edits = plan::edits(&plan, drafts, random_id);
-        let known = snapshot.state.check_known(&edits, ADDED);
-        let next = known.and_then(|()| config.edited(&edits, snapshot.index + 1, now_ms()));
-        let next = next
-            .and_then(|next| snapshot.state.check_disabled_listeners(&next, &edits).map(|()| next));
-        let body = CommandBody::Edit { edits };
-        scope::check_command(&scope, &snapshot.state, &body, next.as_ref().ok())?;
-        let checked = match next {
-            Ok(next) => {
-                app.features.check_change(&snapshot.state, &next)?;
-                controlled::check_label_kept(config, body.edits())?;
-                let nodes = reports.iter().filter_map(|node| node.status.as_ref());
-                crate::changes::capacity::check_against(nodes, config, &next)?;
-                next.check_newer_rules(config, body.edits()).map(|()| next)
-            }
-            refused => refused,
-        };
-        let next =
-            checked.map_err(|it| write::refused_for(&scope, config, body.edits(), it, &found))?;
-        outlook::add_warnings(&mut plan, config, &next, &reports);
-        plan.warn(warnings(&app, &next, &plan));
-        plan.warn(reverts::warnings(&app, [config, &next], &plan));
-        plan.warn(unconfirmed::warnings(&snapshot.state.cluster, &plan));
-        scope::limit_plan(&scope, config, &next, &mut plan);
-        Ok((plan, found))
+        (plan, CommandBody::Edit { edits })
     });
-    let (plan, faults) = planned.await?.map_err(|failure| declared.locate(failure))?;
-    if !faults.is_empty() {
-        return Err(declared.locate(Problem::invalid(faults).into()));
-    }
+    let (plan, body) = planned.await?;
+    let next = write::checks::planned(call, &snapshot, body, &found).await;
+    let next = next.map_err(|failure| declared.locate(failure))?;
+    let plan = with_warnings(call, plan, snapshot.state.clone(), next, true).await?;
     failure::json(StatusCode::OK, &plan)
 }
 
@@ -115,7 +87,7 @@ async fn apply_once(call: &Call, declared: &mut Declared, pruning: &Pruning) -> 
     let outside = std::mem::take(&mut declared.warnings);
     let (pruning, kinds) = (pruning.clone(), declared.kinds.clone());
     let is_dry_run = call.flag("dry_run")?;
-    let State { config: before, cluster, .. } = snapshot.state.clone();
+    let before = snapshot.state.clone();
     let scope = call.scope().clone();
     let planned = heavy(call.body.len(), move || {
         let mut plan = plan_for(&scope, &snapshot, &drafts, &pruning, &kinds);
@@ -129,24 +101,35 @@ async fn apply_once(call: &Call, declared: &mut Declared, pruning: &Pruning) -> 
         let edits = planned_edits(&config, &plan, drafts);
         Ok((plan, edits))
     });
-    let (mut plan, edits) = planned.await??;
+    let (plan, edits) = planned.await??;
     let declared = plan.items.iter().map(|item| item.resource.clone()).collect();
     let body = CommandBody::Edit { edits };
     let done = write::commit_declared(call, body, faults, &declared).await?;
-    let (app, config) = (Arc::clone(&call.app), done.state.config.clone());
-    let reports = outlook::observed(call, &before, is_dry_run).await;
-    let scope = call.scope().clone();
-    let warned = heavy(usize::MAX, move || {
-        outlook::add_warnings(&mut plan, &before, &config, &reports);
-        plan.warn(warnings(&app, &config, &plan));
-        plan.warn(reverts::warnings(&app, [&before, &config], &plan));
-        plan.warn(unconfirmed::warnings(&cluster, &plan));
-        scope::limit_plan(&scope, &before, &config, &mut plan);
-        plan
-    });
-    let plan = warned.await?;
+    let plan = with_warnings(call, plan, before, done.state.config.clone(), is_dry_run).await?;
     let report = ApplyReport { applied: done.written, index: done.index, plan };
     Ok(done.note(failure::json(StatusCode::OK, &report)?))
+}
+
+/// Adds the warnings about the change from `before` to `next`, and removes what the caller may not see.
+async fn with_warnings(
+    call: &Call,
+    mut plan: Plan,
+    before: State,
+    next: Config,
+    is_dry_run: bool,
+) -> Answer<Plan> {
+    let reports = outlook::observed(call, &before.config, is_dry_run).await;
+    let (app, scope) = (Arc::clone(&call.app), call.scope().clone());
+    // Even a small declaration needs a pass over every virtual server.
+    heavy(usize::MAX, move || {
+        outlook::add_warnings(&mut plan, &before.config, &next, &reports);
+        plan.warn(warnings(&app, &next, &plan));
+        plan.warn(reverts::warnings(&app, [&before.config, &next], &plan));
+        plan.warn(unconfirmed::warnings(&before.cluster, &plan));
+        scope::limit_plan(&scope, &before.config, &next, &mut plan);
+        plan
+    })
+    .await
 }
 
 /// The edits that carry out `plan`, which was made for `config`. What is made is what was planned, or nothing: the plan

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use ballast_model::PlanOptions;
 use ballast_model::mesh::WorkloadState;
 use ballast_test_support::{Cluster, Lab, Load, LoadOptions, process, programs, wait_for};
 use serde_json::json;
@@ -170,5 +171,15 @@ async fn a_revoked_workload_is_cut_off_without_its_cooperation() -> Result<()> {
     shop.db.resume()?;
     ensure!(!shop.db.process()?.wait(LIMIT).await?.success());
     ensure!(shop.db.log().contains("the enrollment token is unknown"), "{}", shop.db.log());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_refuses_to_prune_a_service_with_a_running_workload() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let prune = PlanOptions { prune: true, label: None };
+    let declared = json!({ "mesh_services": [{ "name": "intruder", "spec": {} }] });
+    let planned = shop.cluster.client().plan(&declared, &prune).await;
+    ensure!(planned.as_ref().is_err_and(|it| it.code() == Some("not_able")), "{planned:?}");
     Ok(())
 }

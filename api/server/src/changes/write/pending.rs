@@ -54,20 +54,17 @@ pub(super) async fn edit(call: &Call, edits: &[Edit]) -> Answer<Option<Done>> {
     let rehearsal = rehearsed(&snapshot, &command);
     let (scope, config) = (call.scope(), &snapshot.state.config);
     let after = match &rehearsal {
-        Rehearsal::Changes(state) => Some(&state.config),
-        Rehearsal::Nothing | Rehearsal::Refused(_) | Rehearsal::Replayed(_) => None,
+        Ok(Rehearsal::Changes(state)) => Some(&state.config),
+        _ => None,
     };
     scope::check(scope, config, &command.body, after)?;
     let own = app.node.status();
     if let Some((pool, ..)) = member
-        && matches!(rehearsal, Rehearsal::Changes(_) | Rehearsal::Nothing)
+        && matches!(rehearsal, Ok(Rehearsal::Changes(_) | Rehearsal::Nothing))
     {
         owners::check_serves(config, pool, &own)?;
     }
-    match rehearsal {
-        Rehearsal::Refused(rejection) => {
-            return Err(super::refused_for(scope, config, edits, rejection, &[]));
-        }
+    match rehearsal.map_err(|rejection| super::refused_for(scope, config, edits, rejection, &[]))? {
         Rehearsal::Replayed(index) => {
             return Ok(Some(Done {
                 replayed: true,
@@ -75,7 +72,7 @@ pub(super) async fn edit(call: &Call, edits: &[Edit]) -> Answer<Option<Done>> {
             }));
         }
         Rehearsal::Changes(state) if wishes.dry_run => {
-            let done = Done::unwritten(state, snapshot.index);
+            let done = Done::unwritten(*state, snapshot.index);
             return Ok(Some(Done { compared_with: Some(Arc::clone(&snapshot)), ..done }));
         }
         Rehearsal::Nothing if wishes.dry_run || member.is_none() => {

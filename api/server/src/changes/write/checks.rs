@@ -1,0 +1,67 @@
+//! The checks that follow a rehearsal. Writes, dry runs and plans share them, so a plan is refused if its apply would be.
+
+use std::sync::Arc;
+
+use axum::http::Method;
+use ballast_model::{Command, CommandBody, Config, FieldError, Problem, Snapshot, State};
+
+use super::{Rehearsal, Rehearsed, refused_for, rehearse_on};
+use crate::base::controlled;
+use crate::base::failure::Answer;
+use crate::changes::{capacity, released};
+use crate::context::call::Call;
+use crate::scope;
+
+/// Returns the configuration that `body` would produce from `snapshot`. It does not need a quorum.
+pub(crate) async fn planned(
+    call: &Call,
+    snapshot: &Arc<Snapshot>,
+    body: CommandBody,
+    faults: &[FieldError],
+) -> Answer<Config> {
+    let command = Arc::new(Command { idempotency: None, ..call.command(body)? });
+    let rehearsed = rehearse_on(snapshot, usize::MAX, &command).await?;
+    Ok(match run(call, &snapshot.state, &command.body, rehearsed, faults).await? {
+        Rehearsal::Changes(state) => state.config,
+        Rehearsal::Nothing | Rehearsal::Replayed(_) => snapshot.state.config.clone(),
+    })
+}
+
+/// Returns the rehearsal if the caller may make the change. Otherwise, the error includes the earlier `faults`.
+pub(super) async fn run(
+    call: &Call,
+    before: &State,
+    body: &CommandBody,
+    rehearsed: Rehearsed,
+    faults: &[FieldError],
+) -> Answer<Rehearsal> {
+    let (scope, config, edits) = (call.scope(), &before.config, body.edits());
+    let refused = |rejection| refused_for(scope, config, edits, rejection, faults);
+    let after = match &rehearsed {
+        Ok(Rehearsal::Changes(state)) => Some(&state.config),
+        _ => None,
+    };
+    scope::check_command(scope, before, body, after)?;
+    // A read-only token may make a plan that another token applies.
+    let token = call.caller.as_ref().and_then(|caller| caller.token.as_ref());
+    if let Some(token) = token.filter(|_| call.route.id != "plan") {
+        scope::check_no_escalation(token, config, body, after)?;
+    }
+    if let Some(after) = after {
+        capacity::check(&call.app, config, after).await?;
+        released::check_write(call, edits, config, after)?;
+        call.app.features.check_change(before, after)?;
+        // These bring back what an earlier version may have accepted.
+        if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
+            if call.route.method != Method::PATCH {
+                controlled::check_label_kept(config, edits)?;
+            }
+            after.check_newer_rules(config, edits).map_err(refused)?;
+        }
+    }
+    let rehearsal = rehearsed.map_err(refused)?;
+    if !faults.is_empty() {
+        return Err(Problem::invalid(faults.to_vec()).into());
+    }
+    Ok(rehearsal)
+}

@@ -20,6 +20,7 @@ mod check;
 mod created;
 mod external;
 mod files;
+mod lists;
 mod places;
 mod strings;
 mod tagged;
@@ -49,6 +50,8 @@ pub(crate) struct Declaration {
     declared: BTreeMap<(String, String), String>,
     /// External values, by resource. Their pointers are relative to the resource.
     taken: Vec<(Option<ResourceRef>, ExternalValue)>,
+    /// The file that filled a list and the line of each entry, by the list's pointer into `lists`.
+    list_files: BTreeMap<String, (String, Vec<usize>)>,
     /// The display names of the files.
     names: Vec<String>,
     /// Pointers into `lists`, to the placeholders for values that are not available on this machine.
@@ -282,7 +285,7 @@ impl Declaration {
     fn add_resource(
         &mut self,
         key: &str,
-        resource: Value,
+        mut resource: Value,
         origin: Origin,
         references: &References,
     ) -> Result<(), Failure> {
@@ -303,8 +306,29 @@ impl Declaration {
                 .filter(|rest| rest.starts_with('/'))
                 .map(str::to_owned)
         };
+        let position = self.origins.get(key).map_or(0, Vec::len);
         for it in &references.taken {
             let Some(pointer) = within(&it.pointer) else { continue };
+            let line = origin.places.nearest(pointer.split('/').skip(1)).line;
+            if let Some((file, kind)) = it.file.as_ref().zip(Kind::from_noun(key))
+                && lists::takes_list(kind, &resource, &pointer)
+                && let Some(field) = resource.pointer_mut(&pointer)
+            {
+                let (lines, entries): (Vec<_>, Vec<_>) = lists::entries(&it.text).unzip();
+                // An empty allow list would admit everyone.
+                if entries.is_empty() {
+                    return Err(self.fault(origin.file, line, &format!("{file} has no entries")));
+                }
+                let others = entries.iter().enumerate().filter(|(_, it)| !lists::is_network(it));
+                self.taken.extend(others.map(|(i, entry)| {
+                    let (pointer, text) = (format!("{pointer}/{i}"), (*entry).to_owned());
+                    (resource_ref.clone(), ExternalValue { pointer, text, file: None })
+                }));
+                *field = entries.into();
+                self.list_files
+                    .insert(format!("/{key}/{position}{pointer}"), (file.clone(), lines));
+                continue;
+            }
             // Code is not a secret, and a change to it must be reviewable.
             let is_script = key == Kind::Script.field()
                 && pointer == "/spec/source"
@@ -313,17 +337,14 @@ impl Declaration {
                 continue;
             }
             if pointer.contains("/request_headers/") && it.text.len() >= SECRET_MIN_BYTES {
-                let line = origin.places.nearest(pointer.split('/').skip(1)).line;
                 self.notes.push(format!(
                     "{}:{line}: every viewer can read this header value; if it is a secret, put it in spec.secrets \
                      and write ${{secret.NAME}} here",
                     self.names[origin.file]
                 ));
             }
-            self.taken
-                .push((resource_ref.clone(), ExternalValue { pointer, text: it.text.clone() }));
+            self.taken.push((resource_ref.clone(), ExternalValue { pointer, ..it.clone() }));
         }
-        let position = self.origins.get(key).map_or(0, Vec::len);
         let unresolved = references.missing.iter().filter_map(|it| within(&it.pointer));
         self.unresolved.extend(unresolved.map(|pointer| format!("/{key}/{position}{pointer}")));
         let list = self.lists.entry(key.to_owned()).or_insert_with(|| Value::Array(Vec::new()));
@@ -411,9 +432,16 @@ impl Declaration {
             .iter()
             .map(|segment| format!("/{}", segment.replace('~', "~0").replace('/', "~1")))
             .collect();
-        let file = self.names[origin.file].clone();
-        let pointer = format!("{}{rest}", origin.pointer);
-        Some((Place { file, line: place.line }, pointer, place.hint.as_deref()))
+        let declared = || Place { file: self.names[origin.file].clone(), line: place.line };
+        let source = self.list_entry(pointer).unwrap_or_else(declared);
+        Some((source, format!("{}{rest}", origin.pointer), place.hint.as_deref()))
+    }
+
+    /// The file and line of the entry at `pointer`, if a file filled its list.
+    fn list_entry(&self, pointer: &str) -> Option<Place> {
+        let (list, index) = pointer.rsplit_once('/')?;
+        let (file, lines) = self.list_files.get(list)?;
+        Some(Place { file: file.clone(), line: *lines.get(index.parse::<usize>().ok()?)? })
     }
 
     /// Prepares the report for display. Adds the fields of new resources, and redacts external values and the values

@@ -16,7 +16,7 @@ use super::yaml;
 use crate::rule_files;
 
 /// Maximum size of a file that is used as a value, in bytes. No field accepts this much.
-const FILE_MAX_BYTES: u64 = 1024 * 1024;
+const FILE_MAX_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The sources of external values.
 #[derive(Clone, Copy)]
@@ -28,11 +28,14 @@ pub(super) struct Resolver<'a> {
 }
 
 /// A resolved external value.
+#[derive(Clone)]
 pub(super) struct ExternalValue {
     /// JSON pointer to the value in the document (RFC 6901).
     pub(super) pointer: String,
     /// The value.
     pub(super) text: String,
+    /// The file that it was read from, if any.
+    pub(super) file: Option<String>,
 }
 
 /// A reference that could not be resolved.
@@ -93,7 +96,9 @@ impl Resolver<'_> {
             *value = match found {
                 Ok(found) => {
                     let text = found.as_str().map_or_else(|| found.to_string(), ToOwned::to_owned);
-                    all.taken.push(ExternalValue { pointer: pointer.clone(), text });
+                    let file =
+                        (key == FILE).then(|| self.directory.join(argument).display().to_string());
+                    all.taken.push(ExternalValue { pointer: pointer.clone(), text, file });
                     found
                 }
                 Err(why) => {

@@ -43,7 +43,9 @@ fn dashboard_has_no_fixed_data_source_and_its_queries_parse() {
     let variables = list(&dashboard["templating"]["list"]);
     let variables: BTreeSet<_> = variables.iter().filter_map(|it| it["name"].as_str()).collect();
     let (mut ids, mut rules) = (BTreeSet::new(), String::from("groups:\n- name: a\n  rules:\n"));
-    for panel in list(&dashboard["panels"]) {
+    let panels = list(&dashboard["panels"]);
+    let collapsed: Vec<_> = panels.iter().flat_map(|row| list(&row["panels"])).collect();
+    for panel in panels.into_iter().chain(collapsed) {
         assert!(ids.insert(panel["id"].to_string()), "two panels have the id {}", panel["id"]);
         for target in list(&panel["targets"]) {
             assert_eq!(target["datasource"]["uid"], "${datasource}", "{panel}");
@@ -62,4 +64,18 @@ fn dashboard_has_no_fixed_data_source_and_its_queries_parse() {
     let file = folder.path().join("queries.yaml");
     fs::write(&file, rules).unwrap();
     promtool("check", &file);
+}
+
+#[test]
+fn every_feature_with_an_alert_has_a_panel() {
+    let features = |file: &str| -> BTreeSet<String> {
+        let text = fs::read_to_string(repository(file)).unwrap();
+        let words = text.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
+        let names = words.filter_map(|word| word.strip_prefix("ballast_"));
+        names.filter_map(|name| name.split('_').next()).map(str::to_owned).collect()
+    };
+    let shown = features("packaging/monitoring/dashboard.json");
+    let alerted = features("packaging/monitoring/alerts.yaml");
+    assert!(alerted.contains("mesh"));
+    assert_eq!(alerted.difference(&shown).collect::<Vec<_>>(), [""; 0]);
 }

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use crate::panels::{Panel, PanelKind, ROWS, Threshold};
+use crate::panels::{Panel, PanelKind, ROWS, Threshold, features};
 use crate::query::QueryRefs;
 use crate::rules::{checked, record_names};
 
@@ -22,27 +22,38 @@ const HEIGHT: u32 = 8;
 /// If a query refers to an unknown metric or label.
 pub(crate) fn file() -> Result<String, String> {
     let mut panels = Vec::new();
-    let mut top = 0;
-    for row in ROWS {
+    let (mut top, mut id) = (0, 0);
+    let optional = features::ROWS.iter().map(|row| (row, true));
+    for (row, is_collapsed) in ROWS.iter().map(|row| (row, false)).chain(optional) {
+        id += 1;
         let place = json!({ "h": 1, "w": COLUMN_COUNT, "x": 0, "y": top });
-        panels.push(json!({
-            "collapsed": false, "gridPos": place, "id": panels.len() + 1, "panels": [], "title": row.title, "type": "row",
-        }));
+        let mut heading = json!({
+            "collapsed": is_collapsed, "gridPos": place, "id": id, "panels": [], "title": row.title, "type": "row",
+        });
         top += 1;
         let (mut x, mut y, mut start) = (0, top, 0);
+        let mut content = Vec::new();
         for panel in row.panels {
             let height = if panel.kind == PanelKind::Number { NUMBER_HEIGHT } else { HEIGHT };
             if x + panel.width > COLUMN_COUNT {
                 (x, y) = (start, y + height);
             }
-            panels.push(panel_json(panel, panels.len() + 1, [x, y, height])?);
+            id += 1;
+            content.push(panel_json(panel, id, [x, y, height])?);
             x += panel.width;
             if panel.kind == PanelKind::Table {
                 // Stat panels are placed next to the table, in two rows.
                 start = x;
             }
         }
-        top = y + if start > 0 { NUMBER_HEIGHT } else { HEIGHT };
+        // Grafana expects the panels of a collapsed row inside it, and those of an open row after it.
+        if is_collapsed {
+            heading["panels"] = std::mem::take(&mut content).into();
+        } else {
+            top = y + if start > 0 { NUMBER_HEIGHT } else { HEIGHT };
+        }
+        panels.push(heading);
+        panels.append(&mut content);
     }
     let document = json!({
         "annotations": { "list": [] },

@@ -1,5 +1,7 @@
 //! The dashboard's panels, in the order an operator needs them: problems, their impact on clients, and then causes.
 
+pub(crate) mod features;
+
 /// How a panel shows its results.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PanelKind {
@@ -58,7 +60,7 @@ const fn lines(
     Panel { title, kind: PanelKind::Lines, width: 8, unit, threshold: Threshold::Never, queries }
 }
 
-/// All rows of the dashboard.
+/// The rows that every cluster needs.
 pub(crate) const ROWS: &[Row] = &[
     Row {
         title: "Problems",
@@ -282,6 +284,16 @@ pub(crate) const ROWS: &[Row] = &[
                     r#"-(ballast_raft_applied_index{cluster=~"$cluster"} - on (job, cluster) group_left () max by (job, cluster) (ballast_raft_applied_index))"#,
                     "{{instance}}",
                 )],
+            ),
+            lines(
+                "Member changes that wait for a quorum",
+                "none",
+                &[(r#"ballast_pending_member_changes{cluster=~"$cluster"}"#, "{{instance}}")],
+            ),
+            lines(
+                "Failed listeners",
+                "none",
+                &[(r#"ballast_listeners{cluster=~"$cluster", state="failed"}"#, "{{instance}}")],
             ),
             lines(
                 "Clock offset from Prometheus",

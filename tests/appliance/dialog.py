@@ -58,6 +58,17 @@ def check_crash_during_reload(machine: Machine) -> None:
     say("the node restarts after a crash during a reload")
 
 
+def check_slow_reload(machine: Machine) -> None:
+    """A reload must wait for a process that is slow to react, here until it is thawed."""
+    script = (
+        "p=$(systemctl show -P MainPID ballast); kill -STOP $p; (sleep 5; kill -CONT $p) & "
+        "systemctl reload ballast && [ $p != $(systemctl show -P MainPID ballast) ]; echo Exit=$?"
+    )
+    machine.answer((PROMPT, f"sudo sh -c '{script}'"))
+    assert machine.expect(r"Exit=(\d+)\s")[1] == "0"
+    say("a reload waits for a stalled process")
+
+
 def main() -> None:
     """Runs the test."""
     create_network()
@@ -101,6 +112,7 @@ def main() -> None:
     first.answer(("password for admin: ", PASSWORD))
     first.expect("passwordauthentication no")
     check_crash_during_reload(first)
+    check_slow_reload(first)
     check_reload(first)
     assert PASSWORD not in first.log.read_text(errors="replace") + second.log.read_text(errors="replace")
 

@@ -54,6 +54,16 @@ impl<'a> Obstacles<'a> {
         self.faults.extend(faults);
     }
 
+    /// Notes interfaces that `kernel.interfaces` omits. In mode `nat`, the responses of members would bypass the program.
+    pub(crate) fn note_unlisted(&mut self, interfaces: &[u32], why: &'a Message) {
+        for link in self.network.links.iter().filter(|link| interfaces.contains(&link.index)) {
+            self.faults.insert(
+                link.index,
+                Fault { device: &link.name, why, sends: true, misleads: false },
+            );
+        }
+    }
+
     /// Notes VLANs whose tags the program does not see, with the reasons.
     pub(crate) fn note_hidden(&mut self, vlans: &'a HashMap<u32, Message>) {
         let faults = self.network.links.iter().filter_map(|link| {

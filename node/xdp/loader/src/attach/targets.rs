@@ -76,6 +76,17 @@ impl Network<'_> {
         wanted
     }
 
+    /// The interfaces on the routes to members that `interfaces` lists neither directly, nor by a device below them.
+    pub(crate) fn unlisted(self, interfaces: &Interfaces) -> Vec<u32> {
+        let Interfaces::Named(names) = interfaces else { return Vec::new() };
+        let base = |index| below(index, self.links).filter(|it| !it.is_loopback).map(|it| it.index);
+        let listed = self.links.iter().filter(|link| names.contains(&link.name));
+        let covered: Vec<_> =
+            listed.flat_map(|link| [base(link.index), link.master]).flatten().collect();
+        let is_unlisted = |index: &u32| base(*index).is_some_and(|it| !covered.contains(&it));
+        self.used.iter().copied().filter(is_unlisted).collect()
+    }
+
     /// The VLANs that carry the traffic of virtual servers, each with its lower device.
     pub(crate) fn vlans(self) -> Vec<(u32, u32)> {
         let mut frames = frames(self.links);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ballast_model::Message;
+use ballast_model::{Message, message};
 use ballast_netlink::Netlink;
 
 use super::{ApplyContext, Forwarding, POLL_INTERVAL, POLL_SHARE};
@@ -84,7 +84,10 @@ impl Forwarding {
         let missing = self.attachments.missing();
         // The process before may hold the interfaces for a moment still.
         let is_waiting = options.is_successor && missing.len() > targets.refused.len();
+        let unlisted =
+            message!("kernel.unlisted", "this interface is not listed in kernel.interfaces");
         let mut obstacles = Obstacles::new(network, &self.network.routes);
+        obstacles.note_unlisted(&network.unlisted(&options.interfaces), &unlisted);
         obstacles.note_hidden(&hidden);
         obstacles.note_missing(missing, self.attachments.has(Hook::Native));
         let changes = self.image.obstruct(&obstacles);

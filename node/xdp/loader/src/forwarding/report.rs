@@ -73,6 +73,13 @@ impl Forwarding {
             let is_queued = self.attachments.is_queued();
             let why = if is_queued {
                 queued()
+            } else if let Some(missing) = self.attachments.missing().first() {
+                message!(
+                    "kernel.not_attached_to",
+                    "the XDP program is not attached to {name}: {why}",
+                    name = missing.name,
+                    why = &missing.why
+                )
             } else {
                 message!("kernel.not_attached", "the XDP program is not attached to any interface")
             };

@@ -150,3 +150,29 @@ fn nics_with_an_address_get_the_program_in_advance() {
     assert_eq!(spare(Interfaces::Auto, false), Spare { keeps_native: true, ..Spare::default() });
     assert_eq!(spare(Interfaces::Named(vec!["eth1".to_owned()]), true), Spare::default());
 }
+
+#[test]
+fn an_interface_to_members_is_unlisted_unless_it_or_a_device_below_it_is_named() {
+    let links = [
+        Link { is_loopback: true, ..link(1, "lo", "", None) },
+        link(2, "eth0", "", None),
+        link(3, "eth0.10", "vlan", Some(2)),
+        link(4, "eth1", "", None),
+        link(5, "bond0", "bond", None),
+        Link { master: Some(5), ..link(6, "eth2", "", None) },
+    ];
+    let network = Network {
+        links: &links,
+        devices: &[],
+        served: &[],
+        used: &[1, 3, 4, 5],
+        default_interfaces: &[],
+    };
+    let unlisted = |names: &[&str]| {
+        network.unlisted(&Interfaces::Named(names.iter().map(|it| (*it).to_owned()).collect()))
+    };
+    assert_eq!(unlisted(&["eth0", "eth9", "eth2"]), [4]);
+    assert_eq!(unlisted(&["eth1", "bond0"]), [3]);
+    assert!(unlisted(&["eth0.10", "eth1", "bond0"]).is_empty());
+    assert!(network.unlisted(&Interfaces::Auto).is_empty());
+}

@@ -33,6 +33,7 @@ use crate::control_plane::ControlPlane;
 use crate::upkeep::backups;
 
 mod chain;
+mod kernel_settings;
 mod lingering;
 mod moved;
 mod past;
@@ -189,6 +190,10 @@ impl Node {
             other => return Err(unexpected(&other)),
         };
         hello.accepts(&other).map_err(Broken::Failed)?;
+        if let Some(new) = other.kernel.as_ref().filter(|_| self.shared.traffic.is_some()) {
+            kernel_settings::check(&kernel_settings::of(&self.shared.config.kernel), new)
+                .map_err(Broken::Failed)?;
+        }
         if let Some(timeout_ms) = other.upgrade_timeout_ms {
             // Otherwise a timeout that is too short could be raised only with a restart.
             talk.until = talk.until.max(Instant::now() + Duration::from_millis(timeout_ms));

@@ -67,8 +67,7 @@ fn run_with(path: &Path, predecessor: Option<OwnedFd>, given: Vec<OwnedFd>) -> R
     let channel = match predecessor {
         None => None,
         Some(end) => {
-            let greeting =
-                PredecessorChannel::greet(end, identity.node_id(), config.upgrade_timeout);
+            let greeting = PredecessorChannel::greet(end, identity.node_id(), &config);
             let (channel, left) = runtime.block_on(greeting)?;
             sockets = Inherited::of(left);
             Some(Arc::new(channel))

@@ -66,10 +66,11 @@ impl PredecessorChannel {
     pub(crate) async fn greet(
         end: OwnedFd,
         node_id: u64,
-        upgrade_timeout: Duration,
+        config: &ballastd_config::NodeConfig,
     ) -> Result<(Self, Vec<OwnedFd>)> {
-        let upgrade_timeout_ms = upgrade_timeout.as_millis().try_into().ok();
-        let own = Hello { upgrade_timeout_ms, ..super::hello(node_id) };
+        let upgrade_timeout_ms = config.upgrade_timeout.as_millis().try_into().ok();
+        let kernel = Some(super::kernel_settings::of(&config.kernel));
+        let own = Hello { upgrade_timeout_ms, kernel, ..super::hello(node_id) };
         let channel = Channel::new(end)?;
         let hello = match channel.receive().await? {
             (ToNew::Hello(hello), _) => hello,

@@ -21,6 +21,7 @@ mod packet_clients;
 mod packet_cookies;
 mod packet_gate;
 mod packet_guard;
+mod packet_interfaces;
 mod packet_member_down;
 mod packet_modes;
 mod packet_operations;

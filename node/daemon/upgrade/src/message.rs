@@ -35,6 +35,18 @@ pub struct Hello {
     /// The upgrade timeout in the file that a new process has just read, in ms. It can extend that of the old process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade_timeout_ms: Option<u64>,
+    /// The `[kernel]` settings in that file, which the old process checks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kernel: Option<KernelSettings>,
+}
+
+/// The settings of the XDP program that a reload cannot change freely.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KernelSettings {
+    /// The interfaces that are listed by name.
+    pub interfaces: Vec<String>,
+    /// Where the XDP program is pinned, if anywhere.
+    pub pin_dir: Option<String>,
 }
 
 impl Hello {
@@ -49,6 +61,7 @@ impl Hello {
             format: None,
             shares_channels: false,
             upgrade_timeout_ms: None,
+            kernel: None,
         }
     }
 

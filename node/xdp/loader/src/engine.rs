@@ -201,13 +201,17 @@ impl Engine {
     fn stay_idle(&mut self) {
         self.state = State::Idle;
         self.local.clear();
-        if !std::mem::replace(&mut self.has_swept, true) {
-            self.options.pin_dir.iter().for_each(|directory| sweep(directory));
-        }
+        self.sweep();
+    }
+
+    /// Removes the XDP program of an earlier process, which would keep forwarding with its last configuration.
+    fn sweep(&mut self) {
+        self.has_swept = self.has_swept || self.options.pin_dir.as_deref().is_none_or(sweep);
     }
 
     fn load(&mut self, snapshot: &Snapshot, pools: &PoolMap) {
         if self.options.interfaces == Interfaces::Off {
+            self.sweep();
             let why = message!(
                 "kernel.disabled",
                 "kernel modes are disabled in node.toml (kernel.interfaces)"
@@ -252,7 +256,7 @@ impl Engine {
             if *again > Instant::now() {
                 return Some(*again);
             }
-            if self.options.interfaces == Interfaces::Off {
+            if self.options.interfaces == Interfaces::Off && self.has_swept {
                 return None;
             }
             self.follow();

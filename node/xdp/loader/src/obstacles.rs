@@ -26,6 +26,8 @@ struct Fault<'a> {
     sends: bool,
     /// Whether the program gets packets of clients there, and would answer them into another VLAN.
     misleads: bool,
+    /// Whether the XDP program will never get the packets of clients there.
+    is_unlisted: bool,
 }
 
 /// The devices that are in the way.
@@ -49,17 +51,20 @@ impl<'a> Obstacles<'a> {
             let below = below(link.index, links)?;
             let why = &missing.iter().find(|it| it.name == below.name)?.why;
             let sends = !below.lacks_ethernet && (!is_native || below.xdp_program.is_some());
-            Some((link.index, Fault { device: &below.name, why, sends, misleads: false }))
+            Some((
+                link.index,
+                Fault { device: &below.name, why, sends, misleads: false, is_unlisted: false },
+            ))
         });
         self.faults.extend(faults);
     }
 
-    /// Notes interfaces that `kernel.interfaces` omits. In mode `nat`, the responses of members would bypass the program.
+    /// Notes interfaces that `kernel.interfaces` omits. Requests on them bypass the program, and so do the responses in mode `nat`.
     pub(crate) fn note_unlisted(&mut self, interfaces: &[u32], why: &'a Message) {
         for link in self.network.links.iter().filter(|link| interfaces.contains(&link.index)) {
             self.faults.insert(
                 link.index,
-                Fault { device: &link.name, why, sends: true, misleads: false },
+                Fault { device: &link.name, why, sends: true, misleads: false, is_unlisted: true },
             );
         }
     }
@@ -68,7 +73,10 @@ impl<'a> Obstacles<'a> {
     pub(crate) fn note_hidden(&mut self, vlans: &'a HashMap<u32, Message>) {
         let faults = self.network.links.iter().filter_map(|link| {
             let why = vlans.get(&link.index)?;
-            Some((link.index, Fault { device: &link.name, why, sends: true, misleads: true }))
+            Some((
+                link.index,
+                Fault { device: &link.name, why, sends: true, misleads: true, is_unlisted: false },
+            ))
         });
         self.faults.extend(faults);
     }
@@ -85,9 +93,9 @@ impl<'a> Obstacles<'a> {
         }
         let is_nat = spec.mode == Mode::Nat;
         let of_address = |address: &IpAddr| {
-            let &Fault { device, why, misleads, .. } =
+            let &Fault { device, why, misleads, is_unlisted, .. } =
                 self.faults.get(&self.network.device_for(*address)?)?;
-            (is_nat && misleads).then(|| {
+            (is_unlisted || is_nat && misleads).then(|| {
                 message!(
                     "kernel.address_interface",
                     "{address} is on {device}: {why}",

@@ -76,7 +76,7 @@ impl Network<'_> {
         wanted
     }
 
-    /// The interfaces on the routes to members that `interfaces` lists neither directly, nor by a device below them.
+    /// The interfaces of members and virtual IP addresses that `interfaces` lists neither directly, nor by a device below them.
     pub(crate) fn unlisted(self, interfaces: &Interfaces) -> Vec<u32> {
         let Interfaces::Named(names) = interfaces else { return Vec::new() };
         let base = |index| below(index, self.links).filter(|it| !it.is_loopback).map(|it| it.index);
@@ -84,7 +84,8 @@ impl Network<'_> {
         let covered: Vec<_> =
             listed.flat_map(|link| [base(link.index), link.master]).flatten().collect();
         let is_unlisted = |index: &u32| base(*index).is_some_and(|it| !covered.contains(&it));
-        self.used.iter().copied().filter(is_unlisted).collect()
+        let of_clients = self.served.iter().filter_map(|address| self.device_for(*address));
+        self.used.iter().copied().chain(of_clients).filter(is_unlisted).collect()
     }
 
     /// The VLANs that carry the traffic of virtual servers, each with its lower device.

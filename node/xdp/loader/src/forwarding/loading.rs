@@ -190,11 +190,13 @@ impl Drop for Forwarding {
 }
 
 /// Removes the pins that a killed process left behind, when no virtual server needs the XDP program any more.
-pub(crate) fn sweep(directory: &Path) {
+/// Returns false if another process still holds them.
+pub(crate) fn sweep(directory: &Path) -> bool {
     if !pins::is_there(directory) {
-        return;
+        return true;
     }
-    if let Ok(pins) = Pins::open(directory) {
+    let pins = Pins::open(directory);
+    if let Ok(pins) = &pins {
         for (interface, hook) in pins.linked() {
             if let Err(error) = fs::remove_file(pins.link(interface, hook)) {
                 tracing::warn!(interface, %error, "cannot detach the previous process's XDP program");
@@ -202,6 +204,7 @@ pub(crate) fn sweep(directory: &Path) {
         }
         pins.remove_maps(true);
     }
+    !matches!(pins, Err(NoPins::Taken))
 }
 
 fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), LoadError> {

@@ -9,11 +9,11 @@ const ON_CARD: [u8; 4] = [10, 0, 2, 10];
 const ROUTED: [u8; 4] = [198, 51, 100, 10];
 
 /// Whether workers serve instead, where there is an obstacle. Members are given by the interfaces that they are behind:
-/// the VLAN 3 hides its tags, and 4 has no program.
+/// the VLAN 3 hides its tags, 4 has no program, and 5 is not listed.
 fn left(mode: Mode, address: [u8; 4], behind: &[u8], is_native: bool) -> Option<bool> {
     let links =
-        [2, 3, 4].map(|index| Link { index, name: format!("eth{index}"), ..Link::default() });
-    let devices = [2, 3].map(|index: u8| Device {
+        [2, 3, 4, 5].map(|index| Link { index, name: format!("eth{index}"), ..Link::default() });
+    let devices = [2, 3, 5].map(|index: u8| Device {
         index: index.into(),
         name: format!("eth{index}"),
         mac: [0; 6],
@@ -42,7 +42,9 @@ fn left(mode: Mode, address: [u8; 4], behind: &[u8], is_native: bool) -> Option<
         used: &[],
         default_interfaces: &[],
     };
+    let unlisted = "not listed".into();
     let mut obstacles = Obstacles::new(network, &routes);
+    obstacles.note_unlisted(&[5], &unlisted);
     obstacles.note_hidden(&hidden);
     obstacles.note_missing(&missing, is_native);
     let spec = VirtualServerSpec {
@@ -71,4 +73,12 @@ fn members_that_answer_directly_only_have_to_be_reached() {
     assert_eq!(left(Mode::Dr, ON_VLAN, &[3], true), None);
     assert_eq!(left(Mode::Dr, ON_CARD, &[4], false), None);
     assert_eq!(left(Mode::Dr, ON_CARD, &[4], true), Some(false));
+}
+
+#[test]
+fn an_address_on_an_unlisted_interface_is_an_obstacle_in_every_mode() {
+    assert_eq!(left(Mode::Nat, [10, 0, 5, 10], &[2], true), Some(true));
+    assert_eq!(left(Mode::Dr, [10, 0, 5, 10], &[2], true), Some(false));
+    assert_eq!(left(Mode::Nat, ON_CARD, &[2, 5], true), Some(true));
+    assert_eq!(left(Mode::Dr, ON_CARD, &[5], true), None);
 }

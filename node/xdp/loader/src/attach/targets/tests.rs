@@ -152,7 +152,7 @@ fn nics_with_an_address_get_the_program_in_advance() {
 }
 
 #[test]
-fn an_interface_to_members_is_unlisted_unless_it_or_a_device_below_it_is_named() {
+fn an_interface_is_unlisted_unless_it_or_a_device_below_it_is_named() {
     let links = [
         Link { is_loopback: true, ..link(1, "lo", "", None) },
         link(2, "eth0", "", None),
@@ -175,4 +175,7 @@ fn an_interface_to_members_is_unlisted_unless_it_or_a_device_below_it_is_named()
     assert_eq!(unlisted(&["eth1", "bond0"]), [3]);
     assert!(unlisted(&["eth0.10", "eth1", "bond0"]).is_empty());
     assert!(network.unlisted(&Interfaces::Auto).is_empty());
+    let (devices, served) = ([device(4, "192.0.2.1", 24)], ["192.0.2.10".parse().unwrap()]);
+    let of_clients = Network { devices: &devices, served: &served, used: &[], ..network };
+    assert_eq!(of_clients.unlisted(&Interfaces::Named(vec!["eth0".to_owned()])), [4]);
 }

@@ -19,6 +19,7 @@ mod locations;
 mod nodes;
 pub(crate) mod reverts;
 pub(crate) mod sites;
+pub(crate) mod snat;
 mod tls;
 
 /// The fields that say where a virtual server listens.
@@ -78,6 +79,7 @@ pub(crate) fn of_write(
     let node = &*app.node;
     let (mut plan, one, none) = (Plan::default(), BTreeSet::from([name]), BTreeSet::new());
     plan.warn(controlled::overwritten(after, kind, name));
+    plan.warn(snat::removed_addresses(before, after));
     if kind == Kind::IdentityProvider
         && let Some(provider) = after.identity_providers.get(name)
     {

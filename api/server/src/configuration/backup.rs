@@ -30,7 +30,7 @@ use crate::base::controlled;
 use crate::base::failure::{self, Answer, Failure, chain};
 use crate::base::schema::schema;
 use crate::changes::prepare::{prepare, seal_if_changed};
-use crate::changes::warnings::warnings;
+use crate::changes::warnings::{snat, warnings};
 use crate::changes::write;
 use crate::configuration::declaration::planned_edits;
 use crate::configuration::history;
@@ -347,6 +347,7 @@ async fn restore(call: &Call) -> Answer {
         (done.written, done.index) = (true, done.index.max(index));
     }
     plan.warn(warnings(&call.app, &done.state.config, &plan));
+    plan.warn(snat::removed_addresses(&before.state.config, &done.state.config));
     let report = ApplyReport { applied: done.written, index: done.index, plan };
     Ok(done.note(failure::json(StatusCode::OK, &report)?))
 }

@@ -39,6 +39,7 @@ action_groups:
     - region
     - request_info
     - resource_info
+    - rollout
     - script
     - server
     - server_info

@@ -486,3 +486,26 @@ test("a canary is finished in one step", async () => {
   await expect.poll(async () => (await api.get("sites/shop")).spec.pool).toBe("shop-next");
   await expect(row(page, "canary")).toHaveCount(0);
 });
+
+test("a rollout shows how the pools compare, and can be aborted", async () => {
+  const { spec } = await api.get("sites/shop");
+  await api.put("sites/shop", { spec: { domains: spec.domains, virtual_servers: spec.virtual_servers, pool: "shop" } });
+  await openShop();
+  await button("Start rollout…").click();
+  await dialog().getByLabel("Pool with the new version").selectOption({ label: "shop-next" });
+  await dialog().getByLabel("Steps (%)").fill("50, 20");
+  await button("Start rollout").press("Enter");
+  await expect(dialog()).toContainText("ascending order");
+  await dialog().getByLabel("Steps (%)").fill("50, 80");
+  await look("site-rollout-start");
+  await button("Start rollout").press("Enter");
+  const card = page.getByRole("region", { name: "Automatic rollout" });
+  await expect(card).toContainText("Pool shop-next gets 50%");
+  await expect.poll(canaryShare).toBeGreaterThan(0);
+  await expect(card.getByRole("row", { name: /^shop-next/ }).getByRole("cell").first()).toHaveText(/^[1-9]/);
+  await card.scrollIntoViewIfNeeded();
+  await look("site-rollout");
+  await button("Abort rollout").click();
+  await expect(card).toContainText("Pool shop gets all traffic");
+  await expect.poll(canaryShare).toBe(0);
+});

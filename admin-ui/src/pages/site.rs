@@ -3,6 +3,7 @@
 mod canary;
 mod features;
 mod protect;
+mod rollout;
 mod rules;
 
 use ballast_model::spec::site;
@@ -67,6 +68,7 @@ pub(super) fn cards(name: String, document: Memo<Value>, past: MetricsHistory) -
         <div class="columns">{domains(page, listed, hosts)} {features::card(page)}</div>
         {rules::routes(page)}
         {rules::protections(page)}
+        {rollout::card(page)}
         {change.dialog()}
     }
     .into_any()

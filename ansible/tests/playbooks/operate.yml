@@ -186,6 +186,18 @@
       register: ban
       failed_when: ban is failed or ban.changed != item.1
 
+    - name: Create a pool for a new version
+      ballast.lb.pool: {name: blog-v2}
+
+    - name: Start, abort and finish a rollout, twice each
+      ballast.lb.rollout: {site: blog, pool: blog-v2, steps: [20], state: "{{ item.0 }}"}
+      loop: [[running, true], [running, false], [aborted, true], [aborted, false], [finished, true], [finished, false]]
+      register: release
+      failed_when: release is failed or release.changed != item.1 or release.rollout.settings.steps != [20]
+
+    - name: Delete the pool of the new version
+      ballast.lb.pool: {name: blog-v2, state: absent}
+
     - name: Create a deny list
       ballast.lb.region: {name: blocked}
 

@@ -37,6 +37,7 @@ mod notifier;
 mod region;
 mod requests;
 mod restore;
+mod rollout;
 mod schema;
 mod script;
 mod security;
@@ -177,6 +178,8 @@ enum Command {
     Schema(schema::Schema),
     Simulate(Box<simulate::Simulate>),
     #[command(subcommand)]
+    Rollout(rollout::Rollout),
+    #[command(subcommand)]
     Site(site::Site),
     Status(status::Status),
     SupportBundle(support_bundle::SupportBundle),
@@ -311,6 +314,7 @@ impl Command {
             Self::Region(command) => command.run(context).await,
             Self::Restore(command) => command.run(context).await,
             Self::Rollback(command) => command.run(context).await.map_err(history::advised),
+            Self::Rollout(command) => command.run(context).await,
             Self::Schema(command) => command.run(context),
             Self::Site(command) => command.run(context).await,
             Self::Status(command) => command.run(context).await,

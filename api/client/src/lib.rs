@@ -50,6 +50,7 @@ mod packets;
 mod preserve;
 mod requests;
 mod resources;
+mod rollout;
 mod script;
 mod security;
 mod server_test;

@@ -33,6 +33,7 @@ mod mesh;
 mod notifier;
 mod packets;
 mod phrase;
+mod rollout;
 mod routing;
 #[cfg(any(test, feature = "testing"))]
 pub mod samples;
@@ -55,6 +56,7 @@ pub use issuance::IssuanceProblem;
 pub use mesh::MeshProblem;
 pub use notifier::NotifierProblem;
 pub use packets::PacketProblem;
+pub use rollout::RolloutProblem;
 pub use routing::RoutingProblem;
 pub use serving::{Clients, ServingProblem, Shortage, Withheld};
 pub use site::SiteProblem;

@@ -37,6 +37,7 @@ mod pools;
 mod priorities;
 mod quic;
 mod regions;
+mod rollout;
 mod routing;
 mod rules;
 mod scripts;
@@ -49,6 +50,7 @@ mod wildcards;
 
 pub use conversion::{SiteConversion, convert_to_sites};
 pub use declaration::Declaration;
+pub use rollout::rollout_warning;
 pub use rules::{unreachable_across_policies, unreachable_in_policy};
 pub use sites::site_warnings;
 pub use warning::Warning;
@@ -121,6 +123,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
         warnings.extend(wildcards::warnings(&complete));
         warnings.extend(ignored::warnings(&complete));
         warnings.extend(incident::warning(config, &complete));
+        warnings.extend(rollout_warning(config, draft));
         warnings.extend(monitors::warnings(&complete));
         warnings.extend(pages::warning(&complete));
     }

@@ -33,6 +33,7 @@ mod quorum;
 mod recent_requests;
 mod recovery;
 mod released_clients;
+mod rollouts;
 mod rule_hits;
 mod scripts;
 mod security;

@@ -26,6 +26,7 @@ impl AnyDraft {
     pub fn forget_undeclared_in(&mut self, config: &Config) {
         match (config.pools.get(self.name()), self) {
             (Some(present), Self::Pool(draft)) => draft.spec.remove_states_within(&present.spec),
+            (_, Self::Site(draft)) => draft.spec.rollout = None,
             (_, other) => other.forget_undeclared(),
         }
     }

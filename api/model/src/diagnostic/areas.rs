@@ -5,8 +5,8 @@ use super::{
     AdaptiveProblem, AuditProblem, BackupProblem, CacheProblem, CertificateFault,
     CertificateProblem, CheckFailure, ClusterProblem, Code, Declared, Diagnostic, HaFault,
     HaProblem, Hindrance, IdentityProblem, IssuanceProblem, MemberProblem, MeshProblem,
-    NotifierProblem, PacketProblem, RoutingProblem, ServingProblem, Shortage, SiteProblem,
-    TransitionReason,
+    NotifierProblem, PacketProblem, RolloutProblem, RoutingProblem, ServingProblem, Shortage,
+    SiteProblem, TransitionReason,
 };
 
 /// Codes that are about the same.
@@ -60,7 +60,7 @@ pub const AREAS: &[Area] = &[
         title: "Virtual servers and pools",
         codes: &[Codes::of::<ServingProblem>(), Codes::of::<Shortage>()],
     },
-    Area { title: "Sites", codes: &[Codes::of::<SiteProblem>()] },
+    Area { title: "Sites", codes: &[Codes::of::<SiteProblem>(), Codes::of::<RolloutProblem>()] },
     Area { title: "Cache", codes: &[Codes::of::<CacheProblem>()] },
     Area { title: "Kernel modes", codes: &[Codes::of::<PacketProblem>()] },
     Area { title: "Certificates", codes: &[CERTIFICATES, Codes::of::<IssuanceProblem>()] },

@@ -54,6 +54,7 @@ macro_rules! declaration {
                 declaration.certificates.retain(|it| !crate::config::is_derived(Kind::Certificate, &it.labels));
                 declaration.certificates.iter_mut().for_each(|draft| draft.spec.forget_obtained());
                 declaration.regions.iter_mut().for_each(|draft| draft.spec.loaded = None);
+                declaration.sites.iter_mut().for_each(|draft| draft.spec.rollout = None);
                 declaration
             }
 

@@ -122,7 +122,7 @@ fn taken_offline(old: &SiteSpec, site: &Resource<SiteSpec>) -> Option<Warning> {
 
 /// The warnings for policies and virtual servers that also hold for a site.
 fn of_rules(config: &Config, site: &Resource<SiteSpec>) -> Vec<Warning> {
-    let site::SiteRules { policy, roles } = site.spec.rules();
+    let site::SiteRules { policy, roles, .. } = site.spec.rules();
     let secure_first =
         config.servers_of(&site.spec).min_by_key(|it| it.spec.protocol != Protocol::Https);
     let Some(server) = secure_first.filter(|_| !roles.is_empty()) else { return Vec::new() };

@@ -23,6 +23,7 @@ use crate::base::validate::FieldErrors;
 use crate::message;
 
 mod protection;
+pub mod rollout;
 mod route;
 mod rules;
 
@@ -122,6 +123,8 @@ pub struct SiteSpec {
     pub auto_ban: Option<Box<AutoBan>>,
     /// Puts the site into maintenance: its requests get 503. Operators can set this with `ballastctl site maintenance`.
     pub maintenance: Option<Maintenance>,
+    /// The latest automatic canary release. Set by the server only. A document that omits it keeps it.
+    pub rollout: Option<Box<rollout::Rollout>>,
     /// Named secrets that the request headers of routes can reference as `${secret.NAME}`. Write-only, and encrypted at
     /// rest. An omitted secret keeps its stored value.
     #[field(default)]
@@ -257,6 +260,7 @@ impl SiteSpec {
             waf_exclusions: Vec::new(),
             auto_ban: None,
             maintenance: None,
+            rollout: None,
             secrets: Secrets::default(),
             secrets_sealed: None,
         }
@@ -364,6 +368,11 @@ impl Spec for SiteSpec {
             errors.within("access_log", |errors| access_log.validate(errors));
         }
         super::security::validate(&self.waf_exclusions, self.auto_ban.as_deref(), errors);
+        if let Some(rollout) = &self.rollout {
+            errors.within("rollout", |errors| {
+                errors.within("settings", |errors| rollout.settings.check_rules(errors));
+            });
+        }
     }
 
     fn references(&self) -> Vec<Reference> {
@@ -392,7 +401,18 @@ impl Spec for SiteSpec {
                 add(format!("/spec/routes/{i}{at}"), kind, name);
             });
         }
+        for (at, pool) in self.rollout.iter().flat_map(|it| it.pools()) {
+            add(format!("/spec/rollout{at}"), Kind::Pool, pool);
+        }
         all
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        self.inherit_rollout(previous.rollout.as_deref());
+    }
+
+    fn inherit_nothing(&mut self) {
+        self.inherit_rollout(None);
     }
 
     fn redact(&mut self) {

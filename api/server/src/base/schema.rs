@@ -9,6 +9,6 @@ pub fn schema(name: &str) -> Value {
 }
 
 /// The schema of `wrapper<spec of kind>`.
-pub(crate) fn schema_of(wrapper: &str, kind: Kind) -> Value {
+pub fn schema_of(wrapper: &str, kind: Kind) -> Value {
     schema(&format!("{wrapper}_{}", kind.spec_name()))
 }

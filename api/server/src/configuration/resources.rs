@@ -118,7 +118,7 @@ pub(crate) async fn delete(call: &Call, kind: Kind) -> Answer {
 
 /// Replaces a resource by what `change` makes of it; again from the start if somebody else was
 /// quicker, unless the caller said which revision it must be.
-pub(crate) async fn change(
+pub async fn change(
     call: &Call,
     kind: Kind,
     change: impl Fn(&AnyResource) -> Answer<AnyDraft>,
@@ -256,6 +256,7 @@ async fn put_once(
     before.state.omit_dropped_nodes(&mut draft);
     let mut own = ballast_model::Plan::default();
     own.warn(crate::changes::prepare::skipped(&draft));
+    own.warn(ballast_model::plan::rollout_warning(&before.state.config, &draft));
     let secret = prepare(call, &before.state.config, &mut draft, &mut errors).await?;
     let uid = random_id();
     let edit = Edit::put(draft, &uid).only_if(precondition);

@@ -135,6 +135,10 @@ impl CompiledPolicy {
     ) -> Result<Self, CompileError> {
         let mut policy =
             Self::compile_after(base.as_deref(), &rules.policy, &rules.roles, regions)?;
+        let promoted = rules.promoted.and_then(|position| policy.rules.get_mut(position));
+        if let Some(RuleAction::Split(split)) = promoted.map(|rule| &mut rule.action) {
+            split.keeps_sessions = true;
+        }
         let protections = rules.roles.iter().map_while(|role| match role {
             RuleRole::Protection { has_exception } => Some(*has_exception),
             _ => None,

@@ -17,6 +17,8 @@ pub struct Split {
     shares: Box<[(PoolIndex, u8)]>,
     stable_by: Option<StableBy>,
     id: u64,
+    /// Whether pools without a share keep their persistent clients.
+    pub(crate) keeps_sessions: bool,
 }
 
 impl Split {
@@ -31,7 +33,7 @@ impl Split {
             (pool(&share.pool), sum)
         });
         let (stable_by, id) = (split.stable_by.clone(), hash::stable([rule.as_bytes(), b"split"]));
-        Self { salt: rule.into(), shares: shares.collect(), stable_by, id }
+        Self { salt: rule.into(), shares: shares.collect(), stable_by, id, keeps_sessions: false }
     }
 
     /// Identifies the split on every node, for as long as its rule keeps its name.
@@ -39,9 +41,11 @@ impl Split {
         self.id
     }
 
-    /// The pools that have a share. Persistent clients stay in these.
+    /// The pools that persistent clients stay in.
     pub fn pools(&self) -> impl Iterator<Item = PoolIndex> {
-        self.shares().filter(|(_, percent)| *percent > 0).map(|(pool, _)| pool)
+        self.shares()
+            .filter(|(_, percent)| *percent > 0 || self.keeps_sessions)
+            .map(|(pool, _)| pool)
     }
 
     /// The pool for a request; `random` is drawn evenly from all numbers.

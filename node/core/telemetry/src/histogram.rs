@@ -17,7 +17,8 @@ pub fn upper_bound_us(bucket: usize) -> Option<u64> {
     (bucket + 1 < BUCKET_COUNT).then(|| 1 << (FIRST_BOUND_LOG2_US as usize + bucket))
 }
 
-fn bucket_of(value_us: u64) -> usize {
+/// The bucket that counts `value_us`.
+pub fn bucket_of(value_us: u64) -> usize {
     // The smallest k with value <= 2^k.
     let log2 = u64::BITS - value_us.saturating_sub(1).leading_zeros();
     (log2.saturating_sub(FIRST_BOUND_LOG2_US) as usize).min(BUCKET_COUNT - 1)

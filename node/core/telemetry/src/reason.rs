@@ -401,7 +401,8 @@ impl FailureReason {
         }
     }
 
-    pub(crate) fn index(self) -> usize {
+    /// Its position in [`Self::ALL`].
+    pub fn index(self) -> usize {
         self as usize
     }
 }

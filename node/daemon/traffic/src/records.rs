@@ -18,7 +18,8 @@ pub struct Records {
     pub access_log: AccessLog,
     /// What is served, as it is served.
     pub tail: Tail,
-    pub(super) counters: Arc<CounterRegistry>,
+    /// The counters of virtual servers, sites and pools.
+    pub counters: Arc<CounterRegistry>,
     pub(super) mirrors: Arc<MirrorTotals>,
     pub(super) buffering: Arc<BufferingTotals>,
     pub(super) quic: Arc<QuicNode>,

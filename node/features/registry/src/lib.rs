@@ -14,6 +14,7 @@ use ballastd_controllers::Controllers;
 use ballastd_mesh::{ServiceMesh, TrafficNode};
 use ballastd_notify::Notify;
 use ballastd_regions::Regions;
+use ballastd_rollouts::Rollouts;
 use ballastd_routing::{GlobalRouting, Routing};
 use ballastd_scripts::Scripts;
 use ballastd_security::Security;
@@ -58,6 +59,9 @@ pub fn features(
             deliveries,
         }),
         Box::new(Backups::new(config.map(|it| &*it.state_dir))),
+        Box::new(Rollouts::new(
+            traffic.map(|it| (Arc::clone(&it.records.counters), it.plane.pools())),
+        )),
         Box::new(Notify::new(config.map(|it| &*it.state_dir))),
     ])
 }

@@ -158,12 +158,19 @@ impl Split {
         errors.require(sum == 100, "pools", "not_100_percent", || {
             message!("policy.split_not_100_percent", "must add up to 100 percent (got {sum})", sum)
         });
-        match &self.stable_by {
-            None | Some(StableBy::Source) => {}
-            Some(StableBy::Cookie(name)) => {
+        StableBy::validate(self.stable_by.as_ref(), errors);
+    }
+}
+
+impl StableBy {
+    /// Validates the field `stable_by`.
+    pub(crate) fn validate(key: Option<&Self>, errors: &mut FieldErrors) {
+        match key {
+            None | Some(Self::Source) => {}
+            Some(Self::Cookie(name)) => {
                 errors.within("stable_by", |errors| syntax::cookie_name(errors, "cookie", name));
             }
-            Some(StableBy::Header(name)) => {
+            Some(Self::Header(name)) => {
                 errors.within("stable_by", |errors| syntax::field_name(errors, "header", name));
             }
         }

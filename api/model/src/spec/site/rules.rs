@@ -2,12 +2,15 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::rollout::{Rollout, RolloutState};
 use super::{Protection, Route, SiteSpec};
 use crate::spec::policy::{Action, KeyPart, PolicyRule, PolicySpec};
 use crate::spec::pool::cgi::FastCgiSettings;
 
 /// The name of the rules that stand for a site's own `filters`. It is not valid as the name of a route.
 const FILTERS_RULE: &str = "(filters)";
+/// The same for the rule that splits the requests of the site's own pool during a rollout.
+const ROLLOUT_RULE: &str = "(rollout)";
 
 /// The rules of a site: first its protections, and then its routes, each after the protections that name it.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +20,8 @@ pub struct SiteRules {
     pub policy: PolicySpec,
     /// What each of them stands for.
     pub roles: Vec<RuleRole>,
+    /// The position of a promoted rollout's split. Its stable pool keeps its sessions, although it has no share.
+    pub promoted: Option<usize>,
 }
 
 /// What a rule of a site stands for.
@@ -87,7 +92,27 @@ impl SiteSpec {
             Vec::from_iter(protections).into_iter().chain([(rule, role)])
         });
         let (rules, roles) = protections.chain(own).chain(routes).chain(last).unzip();
-        SiteRules { policy: PolicySpec::new(rules), roles }
+        let mut rules = SiteRules { policy: PolicySpec::new(rules), roles, promoted: None };
+        self.rollout.iter().for_each(|rollout| rules.add_rollout(rollout));
+        rules
+    }
+}
+
+impl SiteRules {
+    fn add_rollout(&mut self, rollout: &Rollout) {
+        let (Some(split), rules) = (rollout.split(), &mut self.policy.rules) else { return };
+        if rollout.settings.route.is_none() {
+            rules.push(PolicyRule::new(ROLLOUT_RULE, None));
+            self.roles.push(RuleRole::Route { fastcgi: None });
+        }
+        let name = rollout.settings.route.as_deref().unwrap_or(ROLLOUT_RULE);
+        let mut all = rules.iter().zip(&self.roles);
+        let target = all
+            .position(|(rule, role)| rule.name == name && matches!(role, RuleRole::Route { .. }));
+        if let Some(position) = target {
+            rules[position].action = split;
+            self.promoted = (rollout.state == RolloutState::Promoted).then_some(position);
+        }
     }
 }
 

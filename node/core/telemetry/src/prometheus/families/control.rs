@@ -232,6 +232,11 @@ families! {
         BACKUP_FAILING = Gauge "ballast_backup_failing" ["schedule", "destination"];
     }
 
+    "Rollouts" {
+        /// The share of a site's or route's new clients that its rollout sends to the canary `pool`, in percent.
+        ROLLOUT_PERCENT = Gauge "ballast_rollout_percent" ["site", "pool", "state"];
+    }
+
     "Notifications" {
         /// Attempts by this node to deliver a notification, including tests, by result: `sent` or `failed`.
         NOTIFICATIONS = Counter "ballast_notifications_total" ["notifier", "result"];

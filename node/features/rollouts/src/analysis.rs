@@ -1,0 +1,160 @@
+//! Decides whether a canary is within its limits. It has no clock and does no I/O.
+//!
+//! Each limit is compared with a confidence interval of the difference between the pools. A canary passes if the whole
+//! interval is below the limit, and fails if the whole interval is above it. Otherwise, more traffic is needed.
+
+use ballast_model::spec::site::rollout::{PoolComparison, PoolMeasurement, RolloutSettings};
+use ballast_telemetry::histogram::{BUCKET_COUNT, upper_bound_us};
+use serde::{Deserialize, Serialize};
+
+/// Half the width of the intervals, in standard errors. The test for a failure is repeated from the first request on, so
+/// it needs the wider one.
+const PASS_Z: f64 = 2.0;
+const FAIL_Z: f64 = 3.5;
+/// Fewer errors than this never cause a rollback.
+const ERROR_MIN_COUNT: u64 = 5;
+/// Each pool must have served this many requests before the canary passes, or before its response time fails it.
+const SERVED_MIN_COUNT: u64 = 100;
+/// A canary may be slow for this long at the start of a step, while its caches and connections warm up.
+const WARM_UP_S: u64 = 60;
+/// Added to the limit of the response time, so that differences that no client notices cause no rollback.
+const SLACK_US: f64 = 1_000.0;
+
+/// What a pool has served.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Counts {
+    pub(crate) request_count: u64,
+    pub(crate) error_count: u64,
+    /// A histogram of the response times.
+    pub(crate) buckets: [u64; BUCKET_COUNT],
+    pub(crate) sum_us: u64,
+}
+
+/// What both pools have served in the current step.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Sample {
+    pub(crate) duration_s: u64,
+    pub(crate) stable: Counts,
+    pub(crate) canary: Counts,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Pass,
+    Wait,
+    TooManyErrors,
+    TooSlow,
+}
+
+pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
+    let (error_limit, step_s) =
+        (settings.max_error_increase_percent / 100.0, u64::from(settings.step_s));
+    if sample.canary.error_count >= ERROR_MIN_COUNT && sample.error_increase(FAIL_Z).0 > error_limit
+    {
+        return Verdict::TooManyErrors;
+    }
+    if sample.canary.served_count().min(sample.stable.served_count()) < SERVED_MIN_COUNT {
+        return Verdict::Wait;
+    }
+    let (excess_us, error_us) = sample.time_excess(settings.max_latency_increase_percent);
+    if sample.duration_s >= WARM_UP_S.min(step_s) && excess_us > FAIL_Z * error_us {
+        return Verdict::TooSlow;
+    }
+    let is_within_limits =
+        sample.error_increase(PASS_Z).1 < error_limit && excess_us < -PASS_Z * error_us;
+    if is_within_limits && sample.duration_s >= step_s { Verdict::Pass } else { Verdict::Wait }
+}
+
+impl Sample {
+    /// Adds what another node has counted.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.duration_s = self.duration_s.max(other.duration_s);
+        self.stable = self.stable.combine(&other.stable, u64::saturating_add);
+        self.canary = self.canary.combine(&other.canary, u64::saturating_add);
+    }
+
+    pub(crate) fn comparison(&self) -> PoolComparison {
+        let mut comparison = PoolComparison::default();
+        comparison.duration_s = self.duration_s;
+        (comparison.stable, comparison.canary) =
+            (self.stable.measurement(), self.canary.measurement());
+        comparison
+    }
+
+    /// The interval of the canary's error rate minus the stable pool's (Newcombe 1998, method 10).
+    fn error_increase(&self, z: f64) -> (f64, f64) {
+        let [canary_low, canary, canary_high] = self.canary.error_rate(z);
+        let [stable_low, stable, stable_high] = self.stable.error_rate(z);
+        (
+            canary - stable - (canary - canary_low).hypot(stable_high - stable),
+            canary - stable + (canary_high - canary).hypot(stable - stable_low),
+        )
+    }
+
+    /// How far the canary's average response time is above its limit, and the standard error of that, in µs.
+    fn time_excess(&self, increase_percent: u32) -> (f64, f64) {
+        let (stable, canary) = (&self.stable, &self.canary);
+        let limit_us = stable.average_us() * (1.0 + f64::from(increase_percent) / 100.0);
+        // A small sample often lacks the rare slow responses, so the canary's spread counts as at least the stable pool's.
+        let canary_us = canary.average_us() * canary.spread().max(stable.spread())
+            / canary.timed_count().sqrt();
+        let stable_us = limit_us * stable.spread() / stable.timed_count().sqrt();
+        (canary.average_us() - limit_us - SLACK_US, canary_us.hypot(stable_us))
+    }
+}
+
+impl Counts {
+    /// Applies `operation` to each pair of counters.
+    pub(crate) fn combine(&self, other: &Self, operation: fn(u64, u64) -> u64) -> Self {
+        Self {
+            request_count: operation(self.request_count, other.request_count),
+            error_count: operation(self.error_count, other.error_count),
+            buckets: std::array::from_fn(|i| operation(self.buckets[i], other.buckets[i])),
+            sum_us: operation(self.sum_us, other.sum_us),
+        }
+    }
+
+    fn measurement(&self) -> PoolMeasurement {
+        let mut measurement = PoolMeasurement::default();
+        (measurement.request_count, measurement.error_count) =
+            (self.request_count, self.error_count);
+        measurement.average_us = self.average_us() as u64;
+        measurement
+    }
+
+    fn served_count(&self) -> u64 {
+        self.request_count.saturating_sub(self.error_count)
+    }
+
+    /// The error rate, between the bounds of its Wilson score interval.
+    fn error_rate(&self, z: f64) -> [f64; 3] {
+        let count = self.request_count.max(1) as f64;
+        let rate = (self.error_count as f64 / count).min(1.0);
+        let center = rate * count + z * z / 2.0;
+        let margin = z * (count * rate * (1.0 - rate) + z * z / 4.0).sqrt();
+        [(center - margin) / (count + z * z), rate, (center + margin) / (count + z * z)]
+    }
+
+    fn timed_count(&self) -> f64 {
+        self.buckets.iter().map(|it| *it as f64).sum::<f64>().max(1.0)
+    }
+
+    fn average_us(&self) -> f64 {
+        self.sum_us as f64 / self.timed_count()
+    }
+
+    /// The coefficient of variation of the response times, assuming that they are evenly distributed within each bucket.
+    fn spread(&self) -> f64 {
+        let (mut sum, mut squares, mut upper) = (0.0, 0.0, 0.0);
+        for (bucket, count) in self.buckets.iter().enumerate() {
+            let (lower, count) = (upper, *count as f64);
+            upper = upper_bound_us(bucket).map_or(2.0 * lower, |it| it as f64);
+            sum += count * (lower + upper) / 2.0;
+            squares += count * (lower * lower + lower * upper + upper * upper) / 3.0;
+        }
+        (squares * self.timed_count() / (sum * sum).max(1.0) - 1.0).max(0.0).sqrt()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,96 @@
+//! Seeded simulations of whole rollouts with the default settings, which check once a second as the controller does.
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+
+/// A simulated rollout that is undecided after this long counts as neither promoted nor rolled back.
+const RUN_MAX_S: u64 = 12 * 3_600;
+
+/// A service whose response times are log-normal.
+#[derive(Clone, Copy, Debug)]
+struct Service {
+    error_rate: f64,
+    median_us: f64,
+    sigma: f64,
+}
+
+const STEADY: Service = Service { error_rate: 0.0, median_us: 20_000.0, sigma: 0.3 };
+const NOISY: Service = Service { error_rate: 0.02, median_us: 50_000.0, sigma: 1.2 };
+
+impl Service {
+    fn serve(self, counts: &mut Counts, random: &mut StdRng) {
+        let (radius, angle) = (1.0 - random.random::<f64>(), random.random::<f64>());
+        let normal = (-2.0 * radius.ln()).sqrt() * (std::f64::consts::TAU * angle).cos();
+        let took_us = (self.median_us * (self.sigma * normal).exp()) as u64;
+        counts.request_count += 1;
+        counts.error_count += u64::from(random.random::<f64>() < self.error_rate);
+        counts.buckets[ballast_telemetry::histogram::bucket_of(took_us)] += 1;
+        counts.sum_us += took_us;
+    }
+}
+
+/// Returns `Pass` for a promotion.
+fn roll_out(stable: Service, canary: Service, rate_per_s: u32, seed: u64) -> Verdict {
+    let (mut settings, mut random) = (RolloutSettings::new("canary"), StdRng::seed_from_u64(seed));
+    // Short steps keep the busy runs quick. They give the decision less evidence than the default does.
+    if rate_per_s > 100 {
+        settings.step_s = 10;
+    }
+    let (mut steps, mut sample) = (&settings.steps[..], Sample::default());
+    for _ in 0..RUN_MAX_S {
+        let Some((percent, rest)) = steps.split_first() else { return Verdict::Pass };
+        for _ in 0..rate_per_s {
+            match random.random_range(0..100) < *percent {
+                true => canary.serve(&mut sample.canary, &mut random),
+                false => stable.serve(&mut sample.stable, &mut random),
+            }
+        }
+        sample.duration_s += 1;
+        match decide(&settings, &sample) {
+            Verdict::Wait => {}
+            Verdict::Pass => (steps, sample) = (rest, Sample::default()),
+            failed => return failed,
+        }
+    }
+    Verdict::Wait
+}
+
+/// Requires `expected` in at least 99% of the runs, for each service and request rate.
+fn check(canary: impl Fn(Service) -> Service, expected: Verdict) {
+    for stable in [STEADY, NOISY] {
+        for rate_per_s in [10, 1_000] {
+            let runs = (0..200).map(|seed| roll_out(stable, canary(stable), rate_per_s, seed));
+            let wrong: Vec<_> = runs.filter(|verdict| *verdict != expected).collect();
+            assert!(wrong.len() <= 2, "{stable:?} at {rate_per_s}/s: {wrong:?}");
+        }
+    }
+}
+
+#[test]
+fn an_identical_canary_is_promoted() {
+    check(|stable| stable, Verdict::Pass);
+}
+
+#[test]
+fn a_canary_with_5_percent_more_errors_is_rolled_back() {
+    check(|it| Service { error_rate: it.error_rate + 0.05, ..it }, Verdict::TooManyErrors);
+}
+
+#[test]
+fn a_canary_with_twice_the_latency_is_rolled_back() {
+    check(|it| Service { median_us: 2.0 * it.median_us, ..it }, Verdict::TooSlow);
+}
+
+#[test]
+fn nothing_is_decided_without_traffic_or_while_both_pools_fail() {
+    let settings = RolloutSettings::new("canary");
+    assert_eq!(
+        decide(&settings, &Sample { duration_s: 3_600, ..Sample::default() }),
+        Verdict::Wait
+    );
+    let failing = Counts { request_count: 100_000, error_count: 100_000, ..Counts::default() };
+    let sample = Sample { duration_s: 3_600, stable: failing, canary: failing };
+    assert_eq!(decide(&settings, &sample), Verdict::Wait);
+}

@@ -1,0 +1,186 @@
+//! The routes that start, show and control the rollout of a site.
+
+use axum::http::{Method, StatusCode};
+use ballast_api::base::failure::{self, Answer, Failure};
+use ballast_api::base::schema::{schema, schema_of};
+use ballast_api::configuration::resources;
+use ballast_api::context::call::Call;
+use ballast_api::context::route::{Access, Route};
+use ballast_clock::now_ms;
+use ballast_model::spec::policy::Action;
+use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
+use ballast_model::{AnyDraft, AnyResource, FieldErrors, Kind, Message, Role, SiteSpec, message};
+
+use crate::windows::gather;
+
+const PATH: &str = "/api/v1/sites/{name}/rollout";
+const PARAMETERS: &[&str] = &["dry_run", "note", "wait", "wait_timeout_ms"];
+const BODY_MAX_BYTES: usize = 4_096;
+
+pub(crate) fn routes() -> impl Iterator<Item = Route> {
+    let show = Route::new(Method::GET, PATH, Access::AtLeast(Role::Viewer), async |call| {
+        show(&call).await
+    })
+    .described(
+        "get_rollout",
+        "Returns the site's rollout, with the measurements of its current step",
+    )
+    .answers("200", "The rollout", schema("Rollout"));
+    let start = Route::new(Method::POST, PATH, Access::AtLeast(Role::Editor), async |call| {
+        start(&call).await
+    })
+    .described(
+        "start_rollout",
+        "Starts to move the site, or one of its routes, to another pool in steps",
+    )
+    .reads(BODY_MAX_BYTES)
+    .takes(schema("RolloutSettings"));
+    let actions = RolloutAction::ALL.map(|action| {
+        // Operators can stop a rollout. Only editors can send more traffic to a canary that was not checked.
+        let (role, summary) = match action {
+            RolloutAction::Pause => (Role::Operator, "Keeps the rollout at its current step"),
+            RolloutAction::Resume => {
+                (Role::Operator, "Starts the current step of a paused rollout again")
+            }
+            RolloutAction::Abort => {
+                (Role::Operator, "Returns all traffic to the stable pool, even after a promotion")
+            }
+            RolloutAction::Advance => {
+                (Role::Editor, "Goes to the next step without comparing the pools")
+            }
+            RolloutAction::Finish => {
+                (Role::Editor, "Closes a rollout that has ended; the site keeps its current pool")
+            }
+        };
+        let path = format!("{PATH}/{}", action.as_str());
+        Route::new(Method::POST, &path, Access::AtLeast(role), move |call| async move {
+            change(&call, |site| control(site, action)).await
+        })
+        .described(format!("{}_rollout", action.as_str()), summary)
+    });
+    let writes = [start].into_iter().chain(actions).map(|route| {
+        route.with_parameters(PARAMETERS).answers(
+            "200",
+            "The site",
+            schema_of("Resource", Kind::Site),
+        )
+    });
+    [show].into_iter().chain(writes).map(Route::for_limited)
+}
+
+async fn show(call: &Call) -> Answer {
+    let snapshot = call.snapshot();
+    let site =
+        snapshot.state.config.sites.get(call.name()).filter(|it| call.scope().owns(&it.labels));
+    let site = site.ok_or_else(|| Failure::missing(Kind::Site, call.name()))?;
+    let mut rollout = stored(&site.spec)?;
+    if rollout.state.is_active() {
+        let report = gather(&call.app, site, &rollout).await;
+        rollout.comparison = report.map(|it| it.sample.comparison());
+    }
+    failure::json(StatusCode::OK, &rollout)
+}
+
+async fn start(call: &Call) -> Answer {
+    let settings: RolloutSettings = call.json()?;
+    let snapshot = call.fresh_snapshot().await?;
+    change(call, |site| {
+        if let Some(other) =
+            site.rollout.as_ref().filter(|it| RolloutAction::Abort.applies_to(it.state))
+        {
+            return Err(conflict(message!(
+                "rollout.exists",
+                "the site has a rollout to pool {pool}; abort or finish it first",
+                pool = other.settings.pool
+            )));
+        }
+        let mut errors = FieldErrors::default();
+        settings.validate(&mut errors);
+        errors.require(
+            snapshot.state.config.pools.get(&settings.pool).is_some(),
+            "pool",
+            "unknown_reference",
+            || ballast_model::validate::unknown_reference(Kind::Pool, &settings.pool),
+        );
+        let stable_pool = stable_pool(site, &settings, &mut errors);
+        match stable_pool.filter(|_| errors.is_empty()) {
+            Some(pool) => site.set_rollout(Rollout::new(settings.clone(), pool), now_ms()),
+            None => return Err(Failure::invalid(errors)),
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// The pool that `settings` would replace. Reports an error if there is none, or if no request can reach it.
+fn stable_pool(
+    site: &SiteSpec,
+    settings: &RolloutSettings,
+    errors: &mut FieldErrors,
+) -> Option<String> {
+    let route = settings.route.as_deref();
+    let mut enabled = site.routes.iter().filter(|it| it.enabled);
+    let is_reachable = match route {
+        Some(name) => enabled.any(|it| it.name == name),
+        None => !enabled.any(|it| it.when.is_none() && it.action != Action::Continue),
+    };
+    let pool = site.pool_of(route).filter(|_| is_reachable);
+    errors.require(pool.is_some(), "route", "not_allowed", || match route {
+        Some(_) => {
+            message!("rollout.invalid_route", "must name an enabled route whose action is one pool")
+        }
+        None => message!(
+            "rollout.route_required",
+            "is required, because no request goes to the site's own pool"
+        ),
+    });
+    errors.require(pool != Some(&settings.pool), "pool", "not_allowed", || {
+        message!("rollout.same_pool", "must differ from the current pool")
+    });
+    pool.cloned()
+}
+
+fn control(site: &mut SiteSpec, action: RolloutAction) -> Answer<()> {
+    let rollout = stored(site)?;
+    let state = rollout.state;
+    let next = match action {
+        RolloutAction::Pause => rollout.with_state(RolloutState::Paused),
+        RolloutAction::Resume => rollout.with_state(RolloutState::Running),
+        RolloutAction::Advance => rollout.advanced(),
+        RolloutAction::Abort => rollout.with_state(RolloutState::Aborted),
+        RolloutAction::Finish => rollout.with_state(RolloutState::Finished),
+    };
+    if action.applies_to(state) {
+        site.set_rollout(next, now_ms());
+    } else if next.state != state || action == RolloutAction::Advance {
+        return Err(conflict(message!(
+            "rollout.wrong_state",
+            "cannot {action} a rollout in the state {state}",
+            action = action.as_str(),
+            state = state.as_str()
+        )));
+    }
+    Ok(())
+}
+
+/// Applies `edit` to the latest revision of the site in the path.
+async fn change(call: &Call, edit: impl Fn(&mut SiteSpec) -> Answer<()> + Sync) -> Answer {
+    resources::change(call, Kind::Site, |resource| {
+        let AnyResource::Site(site) = resource else {
+            return Err(Failure::missing(Kind::Site, call.name()));
+        };
+        let mut draft = site.redacted().to_draft();
+        edit(&mut draft.spec)?;
+        Ok(AnyDraft::Site(draft))
+    })
+    .await
+}
+
+fn stored(site: &SiteSpec) -> Answer<Rollout> {
+    let rollout = site.rollout.as_deref().cloned();
+    rollout.ok_or_else(|| Failure::not_found(message!("rollout.none", "the site has no rollout")))
+}
+
+fn conflict(detail: Message) -> Failure {
+    Failure::new(409, "not_able", "Cannot change the rollout", detail)
+}

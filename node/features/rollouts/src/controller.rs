@@ -1,0 +1,84 @@
+//! Advances rollouts and rolls them back, on the leader.
+//!
+//! Invariant: a decision is stored only if its site has not changed since the measurement began.
+
+use std::time::Duration;
+
+use ballast_api::context::app::App;
+use ballast_clock::now_ms;
+use ballast_model::spec::site::rollout::{Rollout, RolloutState};
+use ballast_model::{
+    AnyDraft, Command, CommandBody, Edit, Origin, Outcome, Precondition, Rejection,
+};
+use futures_util::future::join_all;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::analysis::{Verdict, decide};
+use crate::windows::{Report, gather};
+use crate::{Rollouts, Site, rollouts};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Follows the steps on every node. It sleeps while no rollout is active.
+pub(crate) async fn run(app: &App) {
+    let (mut snapshots, mut checks) = (app.store.watch(), interval(CHECK_INTERVAL));
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let snapshot = snapshots.borrow_and_update().clone();
+        let config = &snapshot.state.config;
+        app.features.get::<Rollouts>().windows.iter().for_each(|it| it.follow(config));
+        let active: Vec<_> = rollouts(config).filter(|(_, it)| it.state.is_active()).collect();
+        // Cancel-safe: both branches only wait. The timer comes first, so that frequent writes cannot starve it.
+        tokio::select! {
+            biased;
+            _ = checks.tick(), if !active.is_empty() => {}
+            changed = snapshots.changed() => if changed.is_ok() { continue } else { return },
+        }
+        if app.store.status().leader_id == Some(app.store.node_id()) {
+            join_all(active.into_iter().map(|(site, rollout)| check(app, site, rollout))).await;
+        }
+    }
+}
+
+async fn check(app: &App, site: &Site, rollout: &Rollout) {
+    let Some(report) = gather(app, site, rollout).await else { return };
+    let Some((next, reason)) = next(rollout, &report) else { return };
+    let (pool, state, percent) = (&rollout.settings.pool, next.state.as_str(), next.percent());
+    let mut draft = site.to_draft();
+    draft.spec.set_rollout(next, now_ms());
+    let edit =
+        Edit::put(AnyDraft::Site(draft), &site.uid).only_if(Precondition::Revision(site.revision));
+    let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
+    let mut command = Command::new(origin, now_ms(), CommandBody::Edit { edits: vec![edit] });
+    command.note = Some(format!("rollout to {pool} is at {percent}%: {reason}"));
+    let site = &site.name;
+    // The next check tries again.
+    match app.store.propose(command).await {
+        Ok(Outcome::Rejected { rejection: Rejection::RevisionMismatch { .. } }) => {}
+        Ok(Outcome::Rejected { rejection }) => {
+            tracing::warn!(site, %rejection, "cannot change a rollout");
+        }
+        Ok(_) => tracing::info!(site, pool, state, percent, reason, "changed a rollout"),
+        Err(error) => tracing::warn!(site, %error, "cannot change a rollout"),
+    }
+}
+
+/// The next state of `rollout` and the reason for it, unless it stays as it is.
+fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
+    let mut next = rollout.clone();
+    if rollout.state == RolloutState::Preparing {
+        // By then, every node that responds has seen the rollout and reports on the canary.
+        let is_ready = report.is_ready && report.sample.duration_s >= 1;
+        return is_ready.then(|| (next.advanced(), "the canary has an available member"));
+    }
+    next.comparison = Some(report.sample.comparison());
+    let rolled_back = next.clone().with_state(RolloutState::RolledBack);
+    match decide(&rollout.settings, &report.sample) {
+        Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),
+        Verdict::TooSlow => Some((rolled_back, "the canary was too slow")),
+        Verdict::Pass if rollout.state == RolloutState::Running && report.is_ready => {
+            Some((next.advanced(), "the canary was within its limits"))
+        }
+        Verdict::Pass | Verdict::Wait => None,
+    }
+}

@@ -1,0 +1,100 @@
+//! Automatic canary releases (ADR 43).
+//!
+//! A rollout is stored in its site. Each traffic node counts what the two pools have served since the rollout last
+//! changed. The leader adds up these counts, and advances the rollout or rolls it back.
+
+#![forbid(unsafe_code)]
+
+mod analysis;
+mod api;
+mod controller;
+mod problems;
+mod windows;
+
+use std::sync::Arc;
+
+use axum::Router;
+use ballast_api::context::app::App;
+use ballast_api::context::feature::Problems;
+use ballast_api::context::route::Route;
+use ballast_api::{Feature, TaskGroup};
+use ballast_balance::PoolMap;
+use ballast_clock::now_ms;
+use ballast_model::spec::site::rollout::{Rollout, RolloutSettings, RolloutState};
+use ballast_model::status::{NodeReport, NodeStatus};
+use ballast_model::{Config, Kind, Resource, SiteSpec, State};
+use ballast_telemetry::prometheus::families;
+use ballast_telemetry::{CounterRegistry, Metrics};
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+use utoipa::OpenApi;
+
+use crate::windows::Windows;
+
+type Site = Resource<SiteSpec>;
+
+/// Automatic canary releases.
+pub struct Rollouts {
+    /// None on a witness.
+    windows: Option<Arc<Windows>>,
+}
+
+impl Rollouts {
+    /// A witness has no pools to measure, but as the leader it still controls the rollouts.
+    pub fn new(traffic: Option<(Arc<CounterRegistry>, watch::Receiver<PoolMap>)>) -> Self {
+        Self { windows: traffic.map(|(counters, pools)| Arc::new(Windows::new(counters, pools))) }
+    }
+}
+
+/// The sites that have a rollout, in any state.
+fn rollouts(config: &Config) -> impl Iterator<Item = (&Site, &Rollout)> {
+    config.sites.iter().filter_map(|site| Some((&**site, site.spec.rollout.as_deref()?)))
+}
+
+impl Feature for Rollouts {
+    fn routes(&self) -> Vec<Route> {
+        api::routes().map(|route| route.tagged(Kind::Site.plural())).collect()
+    }
+
+    fn schemas(&self) -> utoipa::openapi::OpenApi {
+        #[derive(OpenApi)]
+        #[openapi(components(schemas(Rollout, RolloutSettings)))]
+        struct Schemas;
+        Schemas::openapi()
+    }
+
+    fn peer_routes(&self) -> Router {
+        windows::peer_router(self.windows.clone())
+    }
+
+    fn spawn(&self, app: &Arc<App>, tasks: &mut TaskGroup) {
+        let app = Arc::clone(app);
+        tasks.spawn("rollouts", |stop| async move {
+            stop.run_until_cancelled(controller::run(&app)).await;
+        });
+    }
+
+    fn problems<'a>(
+        &'a self,
+        _app: &'a App,
+        state: &'a State,
+        _nodes: &'a [NodeReport],
+    ) -> BoxFuture<'a, Problems> {
+        let problem = |(site, rollout): (&Site, _)| problems::of(&site.name, rollout, now_ms());
+        let faults = rollouts(&state.config).filter_map(problem).collect();
+        Box::pin(async { Problems { faults, ..Problems::default() } })
+    }
+
+    fn write_metrics(&self, metrics: &mut Metrics, state: &State, _status: &NodeStatus) {
+        let mut family = metrics.family(families::ROLLOUT_PERCENT);
+        for (site, rollout) in
+            rollouts(&state.config).filter(|(_, it)| it.state != RolloutState::Finished)
+        {
+            let (pool, state) = (rollout.settings.pool.as_str(), rollout.state.as_str());
+            family.sample(
+                &[("site", &site.name), ("pool", pool), ("state", state)],
+                rollout.percent(),
+            );
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! The status problem of a rollout. Notifiers send it like any other.
+
+use ballast_model::Diagnostic;
+use ballast_model::diagnostic::RolloutProblem;
+use ballast_model::spec::site::rollout::{Rollout, RolloutState};
+
+const MINUTE_MS: u64 = 60_000;
+const ROLLED_BACK_MS: u64 = 24 * 60 * MINUTE_MS;
+const UNREADY_MS: u64 = 5 * MINUTE_MS;
+const UNDECIDED_MS: u64 = 30 * MINUTE_MS;
+
+pub(crate) fn of(site: &str, rollout: &Rollout, now_ms: u64) -> Option<Diagnostic> {
+    let age_ms = now_ms.saturating_sub(rollout.changed_at_ms);
+    let step_ms = u64::from(rollout.settings.step_s) * 1_000;
+    let (site, pool) = (site.to_owned(), rollout.settings.pool.clone());
+    let problem = match rollout.state {
+        RolloutState::RolledBack if age_ms < ROLLED_BACK_MS => {
+            let comparison = rollout.comparison?;
+            RolloutProblem::RolledBack {
+                site,
+                pool,
+                request_count: comparison.canary.request_count,
+                error_count: comparison.canary.error_count,
+                average_ms: comparison.canary.average_us / 1_000,
+                stable_request_count: comparison.stable.request_count,
+                stable_error_count: comparison.stable.error_count,
+                stable_average_ms: comparison.stable.average_us / 1_000,
+            }
+        }
+        RolloutState::Preparing if age_ms > UNREADY_MS => RolloutProblem::Unready { site, pool },
+        RolloutState::Running if age_ms > step_ms + UNDECIDED_MS => {
+            RolloutProblem::Undecided { site, pool }
+        }
+        _ => return None,
+    };
+    Some(problem.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use ballast_model::spec::site::rollout::{PoolComparison, RolloutSettings};
+
+    use super::*;
+
+    #[test]
+    fn a_rollout_is_a_problem_when_it_is_late_or_was_rolled_back() {
+        let code = |state, minutes| {
+            let mut rollout = Rollout::new(RolloutSettings::new("v2"), "v1").with_state(state);
+            rollout.comparison = Some(PoolComparison::default());
+            of("shop", &rollout, minutes * MINUTE_MS).map(|it| it.code).unwrap_or_default()
+        };
+        assert_eq!(code(RolloutState::Preparing, 5), "");
+        assert_eq!(code(RolloutState::Preparing, 6), "rollout_unready");
+        assert_eq!(code(RolloutState::Running, 35), "");
+        assert_eq!(code(RolloutState::Running, 36), "rollout_undecided");
+        assert_eq!(code(RolloutState::Paused, 600), "");
+        assert_eq!(code(RolloutState::RolledBack, 0), "rollout_rolled_back");
+        assert_eq!(code(RolloutState::RolledBack, 24 * 60), "");
+    }
+}

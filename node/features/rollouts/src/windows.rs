@@ -1,0 +1,136 @@
+//! Counts on each traffic node what the pools of a rollout have served in the current step, and adds up all nodes.
+//!
+//! Invariant: a node counts both pools over the same period. The leader keeps no counts, so a new leader loses none.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::routing::post;
+use axum::{Json, Router};
+use ballast_api::context::app::App;
+use ballast_balance::PoolMap;
+use ballast_clock::now_ms;
+use ballast_model::spec::site::rollout::Rollout;
+use ballast_model::{Config, NodeRole};
+use ballast_telemetry::{CounterRegistry, FailureReason};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::analysis::{Counts, Sample};
+use crate::{Rollouts, Site, rollouts};
+
+/// Path below `/peer/v1/`.
+const PEER_REPORT: &str = "rollouts/report";
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Identifies a step: the UID of its site, and when it began.
+type Step = (String, u64);
+
+pub(crate) struct Windows {
+    counters: Arc<CounterRegistry>,
+    pools: watch::Receiver<PoolMap>,
+    open: Mutex<BTreeMap<Step, Window>>,
+}
+
+struct Window {
+    opened_at: Instant,
+    /// The name of each pool, and its counts when the window was opened.
+    stable: (String, Counts),
+    canary: (String, Counts),
+}
+
+/// What one node, or all of them, have seen of a step.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) sample: Sample,
+    /// Whether the canary has an available member.
+    pub(crate) is_ready: bool,
+}
+
+impl Windows {
+    pub(crate) fn new(counters: Arc<CounterRegistry>, pools: watch::Receiver<PoolMap>) -> Self {
+        Self { counters, pools, open: Mutex::default() }
+    }
+
+    /// Opens a window for each step that has begun, and closes the others.
+    pub(crate) fn follow(&self, config: &Config) {
+        let mut open = self.lock();
+        let mut previous = std::mem::take(&mut *open);
+        for (site, rollout) in rollouts(config).filter(|(_, it)| it.state.is_active()) {
+            let step = step(site, rollout);
+            let start = |pool: &String| (pool.clone(), self.counts(pool));
+            let window = previous.remove(&step).unwrap_or_else(|| Window {
+                opened_at: Instant::now(),
+                stable: start(&rollout.stable_pool),
+                canary: start(&rollout.settings.pool),
+            });
+            open.insert(step, window);
+        }
+    }
+
+    /// None if this node has not seen the step begin.
+    fn report(&self, step: &Step) -> Option<Report> {
+        let open = self.lock();
+        let Window { opened_at, stable, canary } = open.get(step)?;
+        let since = |(pool, start): &(String, Counts)| {
+            self.counts(pool).combine(start, u64::saturating_sub)
+        };
+        let duration_s = opened_at.elapsed().as_secs();
+        Some(Report {
+            sample: Sample { duration_s, stable: since(stable), canary: since(canary) },
+            is_ready: self
+                .pools
+                .borrow()
+                .get(&canary.0)
+                .is_some_and(|it| it.has_available(1, now_ms())),
+        })
+    }
+
+    fn counts(&self, pool: &str) -> Counts {
+        let counters = self.counters.pool(pool);
+        let (outcomes, totals) = (counters.outcomes(), counters.totals());
+        // Outcomes leave these out, because the status reports a pool without members in another way.
+        let unserved = totals.failures[FailureReason::NoMember.index()];
+        Counts {
+            request_count: outcomes.count + unserved,
+            error_count: outcomes.failed_count + unserved,
+            buckets: totals.response.buckets,
+            sum_us: totals.response.sum_us,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Step, Window>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn step(site: &Site, rollout: &Rollout) -> Step {
+    (site.uid.clone(), rollout.changed_at_ms)
+}
+
+pub(crate) fn peer_router(windows: Option<Arc<Windows>>) -> Router {
+    let report = async move |Json(step): Json<Step>| Json(windows.and_then(|it| it.report(&step)));
+    Router::new().route(&format!("/{PEER_REPORT}"), post(report))
+}
+
+/// Adds up the reports of the traffic nodes that respond. None if no node has seen the step begin.
+pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<Report> {
+    let (snapshot, step) = (app.snapshot(), step(site, rollout));
+    let nodes = snapshot.state.config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic);
+    let reports = join_all(nodes.map(|node| fetch(app, node.spec.node_id, &step))).await;
+    reports.into_iter().flatten().reduce(|mut all, other| {
+        all.sample.add(&other.sample);
+        all.is_ready &= other.is_ready;
+        all
+    })
+}
+
+async fn fetch(app: &App, node_id: u64, step: &Step) -> Option<Report> {
+    if node_id == app.store.node_id() {
+        return app.features.get::<Rollouts>().windows.as_ref()?.report(step);
+    }
+    app.store.peers().call(node_id, PEER_REPORT, step, PEER_TIMEOUT).await.ok()?
+}

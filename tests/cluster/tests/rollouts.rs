@@ -1,0 +1,219 @@
+//! Automatic canary releases, with real nodes and members.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ballast_client::WriteOptions;
+use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
+use ballast_test_support::queueing::{Behavior, Generator, QueueingOrigin};
+use ballast_test_support::wait::wait_for_some;
+use ballast_test_support::{Cluster, Lab};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// The site `shop` on pool `v1`, and the unused pool `v2`.
+struct Shop {
+    cluster: Cluster,
+    origins: [QueueingOrigin; 2],
+    file: Value,
+    port: u16,
+}
+
+impl Shop {
+    async fn start(cluster: Cluster, canary: impl FnOnce(&mut Behavior)) -> Result<Self> {
+        let origin = |version: &str| {
+            let header = Some(format!("X-Version: {version}"));
+            let behavior = Behavior { variation: 0.1, header, ..Behavior::new(64, 30.0) };
+            QueueingOrigin::start(([127, 0, 0, 1], 0).into(), behavior)
+        };
+        let (origins, port) =
+            ([origin("v1")?, origin("v2")?], cluster.nodes[0].host().free_port()?);
+        origins[1].change(canary);
+        let pool = |name: &str, origin: &QueueingOrigin| {
+            let members = [
+                json!({ "name": "a", "address": origin.address.ip(), "port": origin.address.port() }),
+            ];
+            json!({ "name": name, "spec": { "members": members } })
+        };
+        let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "sites_only": true });
+        let site = json!({
+            "domains": ["*"], "virtual_servers": ["http"], "pool": "v1", "persistence": { "type": "cookie", "name": "lb" },
+        });
+        let file = json!({
+            "pools": [pool("v1", &origins[0]), pool("v2", &origins[1])],
+            "virtual_servers": [{ "name": "http", "spec": server }],
+            "sites": [{ "name": "shop", "spec": site }],
+        });
+        cluster.apply(&file).await?;
+        Ok(Self { cluster, origins, file, port })
+    }
+
+    fn load(&self, node: usize) -> Generator {
+        Generator::start(self.cluster.nodes[node].host().socket(self.port), 150.0, true, 1)
+    }
+
+    async fn roll_out(&self) -> Result<()> {
+        let mut settings = RolloutSettings::new("v2");
+        (settings.steps, settings.step_s, settings.max_error_increase_percent) =
+            (vec![30, 60], 1, 3.0);
+        self.cluster.client().start_rollout("shop", &settings, &WriteOptions::new()).await?;
+        Ok(())
+    }
+
+    async fn control(&self, action: RolloutAction) -> Result<()> {
+        self.cluster
+            .client()
+            .control_rollout("shop", action, &WriteOptions::new().wait_applied())
+            .await?;
+        Ok(())
+    }
+
+    async fn wait_until(&self, is_reached: impl Fn(&Rollout) -> bool) -> Result<Rollout> {
+        let read = async || self.cluster.client().rollout("shop").await.ok().filter(&is_reached);
+        wait_for_some("the rollout's next state", LIMIT, read).await
+    }
+
+    /// Requires that `version` serves every request with `cookie`.
+    async fn expect(&self, cookie: &str, version: &str) -> Result<()> {
+        for _ in 0..15 {
+            let (found, _) = self.get(cookie).await?;
+            ensure!(found == version, "{found} served the request with {cookie}");
+        }
+        Ok(())
+    }
+
+    /// Returns the version that responds, and the persistence cookie if one was set.
+    async fn get(&self, cookie: &str) -> Result<(String, String)> {
+        let mut stream = TcpStream::connect(self.cluster.nodes[0].host().socket(self.port)).await?;
+        let request = format!(
+            "GET / HTTP/1.1\r\nHost: shop.test\r\nCookie: {cookie}\r\nConnection: close\r\n\r\n"
+        );
+        stream.write_all(request.as_bytes()).await?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        let header = |name: &str| {
+            let mut fields = response.lines().filter_map(|line| line.split_once(": "));
+            Some(fields.find(|it| it.0.eq_ignore_ascii_case(name))?.1.split(';').next()?.to_owned())
+        };
+        Ok((
+            header("x-version").context(response.clone())?,
+            header("set-cookie").unwrap_or_default(),
+        ))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_good_canary_is_promoted_across_a_leader_change() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, |_| {}).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    ensure!(!shop.cluster.apply(&shop.file).await?.applied);
+
+    let leader = shop.cluster.leader().await?;
+    shop.cluster.nodes[leader].sigkill()?;
+    let load = shop.load((leader + 1) % 2);
+    let rollout = shop.wait_until(|it| !it.state.is_active()).await?;
+    ensure!(rollout.state == RolloutState::Promoted && rollout.step == 1, "{rollout:?}");
+    ensure!(rollout.comparison.is_some_and(|it| it.canary.request_count >= 100), "{rollout:?}");
+    ensure!(load.take().error_percent() == 0.0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_canary_that_fails_or_is_slow_is_rolled_back_with_the_evidence() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let shop = Shop::start(Cluster::one_node(&lab).await?, |it| it.failure_percent = 20.0).await?;
+    shop.cluster.use_node(0).await?;
+    let _load = shop.load(0);
+    let arguments = ["rollout", "start", "shop", "v2", "--steps", "30", "--watch"];
+    let error = shop.cluster.ctl().run(arguments).await.err().context("the command succeeded")?;
+    ensure!(format!("{error:#}").contains("pool v2 was not promoted"), "{error:#}");
+    let text = shop.cluster.ctl().run(["rollout", "status", "shop"]).await?;
+    ensure!(text.starts_with("rolled back at step 1 of 1") && text.contains("0 (0.00%)"), "{text}");
+    let status = shop.cluster.status().await?;
+    ensure!(
+        status.diagnostics.iter().any(|it| it.code == "rollout_rolled_back"),
+        "{:?}",
+        status.problems
+    );
+
+    shop.origins[1].change(|it| (it.failure_percent, it.service_ms) = (0.0, 300.0));
+    shop.roll_out().await?;
+    let rollout = shop.wait_until(|it| !it.state.is_active()).await?;
+    let comparison = rollout.comparison.context("no evidence")?;
+    ensure!(rollout.state == RolloutState::RolledBack, "{rollout:?}");
+    ensure!(
+        comparison.canary.error_count == 0
+            && comparison.canary.average_us > comparison.stable.average_us
+    );
+
+    shop.control(RolloutAction::Finish).await?;
+    shop.expect("a=b", "v1").await?;
+    let status = shop.cluster.status().await?;
+    ensure!(
+        status.diagnostics.iter().all(|it| it.code != "rollout_rolled_back"),
+        "{:?}",
+        status.problems
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_promotion_keeps_sessions_and_outlasts_a_routine_apply() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let (_, session) = shop.get("a=b").await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    for action in [RolloutAction::Pause, RolloutAction::Advance, RolloutAction::Advance] {
+        shop.expect(&session, "v1").await?;
+        shop.control(action).await?;
+    }
+    let report = shop.cluster.apply(&shop.file).await?;
+    ensure!(
+        !report.applied && report.plan.diagnostics.iter().any(|it| it.code == "rollout_kept"),
+        "{report:?}"
+    );
+    shop.expect(&session, "v1").await?;
+    shop.expect("a=b", "v2").await?;
+    let metric = r#"ballast_rollout_percent{site="shop",pool="v2",state="promoted"} 100"#;
+    ensure!(shop.cluster.client().metrics().await?.contains(metric));
+
+    let (_, new_session) = shop.get("a=b").await?;
+    shop.file["sites"][0]["spec"]["pool"] = "v2".into();
+    shop.cluster.apply(&shop.file).await?;
+    ensure!(
+        shop.cluster.client().rollout("shop").await.is_err_and(|it| it.code() == Some("not_found"))
+    );
+    shop.expect(&session, "v2").await?;
+    shop.expect(&new_session, "v2").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_canary_without_an_available_member_gets_no_traffic() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let working = shop.file.clone();
+    shop.file["monitors"] = json!([{ "name": "tcp", "spec": { "type": "tcp" } }]);
+    let canary = &mut shop.file["pools"][1]["spec"];
+    canary["monitors"] = json!(["tcp"]);
+    canary["members"][0]["port"] = shop.cluster.nodes[0].host().free_port()?.into();
+    shop.cluster.apply(&shop.file).await?;
+    let load = shop.load(0);
+    shop.roll_out().await?;
+    let checked = |it: &Rollout| it.comparison.is_some_and(|it| it.duration_s >= 3);
+    let rollout = shop.wait_until(|it| it.state != RolloutState::Preparing || checked(it)).await?;
+    ensure!(rollout.state == RolloutState::Preparing, "{rollout:?}");
+    ensure!(shop.roll_out().await.is_err());
+
+    shop.cluster.apply(&working).await?;
+    shop.wait_until(|it| it.state != RolloutState::Preparing).await?;
+    shop.control(RolloutAction::Abort).await?;
+    shop.expect("a=b", "v1").await?;
+    ensure!(load.take().error_percent() == 0.0);
+    Ok(())
+}

@@ -503,7 +503,8 @@ test("a rollout shows how the pools compare, and can be aborted", async () => {
   await expect(card).toContainText("Pool shop-next gets 50%");
   await expect.poll(canaryShare).toBeGreaterThan(0);
   await expect(card.getByRole("row", { name: /^shop-next/ }).getByRole("cell").first()).toHaveText(/^[1-9]/);
-  await card.scrollIntoViewIfNeeded();
+  // Opening the dialog has scrolled the page, and axe refuses buttons that are half under the top bar.
+  await page.evaluate(() => window.scrollTo(0, 0));
   await look("site-rollout");
   await button("Abort rollout").click();
   await expect(card).toContainText("Pool shop gets all traffic");

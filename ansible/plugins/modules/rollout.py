@@ -42,10 +42,10 @@ options:
     description: The minimum duration of a step, in seconds. If omitted, it is 300.
     type: int
   max_error_increase_percent:
-    description: How far the canary's error rate may exceed the stable pool's, in percentage points. If omitted, it is 1.
+    description: How far the canary's error rate may exceed the stable pool's, in percentage points (default 1).
     type: float
   max_latency_increase_percent:
-    description: How far the canary's average response time may exceed the stable pool's, in percent. If omitted, it is 50.
+    description: How far the canary's average response time may exceed the stable pool's, in percent (default 50).
     type: int
   stable_by:
     description: The key that keeps a client on one pool. It is C(source), or a dictionary with C(cookie) or C(header).
@@ -130,7 +130,7 @@ def wait_for_promotion(api: Client, site: str, wait_s: int, changed: bool) -> di
         if rollout["state"] == "promoted":
             return rollout
         if rollout["state"] not in ACTIVE or time.monotonic() >= deadline:
-            message = f"the canary was not promoted: the rollout is {rollout['state']}, with {rollout.get('comparison')}"
+            message = f"the canary was not promoted (state {rollout['state']}): {rollout.get('comparison')}"
             raise ClientError(message, changed=changed)
         time.sleep(1)
 

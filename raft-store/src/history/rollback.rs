@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::plan::{PlanAction, PlanItem, compare};
-use ballast_model::{AnyDraft, Edit, Message, Precondition, ResourceRef, Snapshot, message};
+use ballast_model::spec::site::rollout::RolloutState;
+use ballast_model::{
+    AnyDraft, Config, Edit, Message, Precondition, ResourceRef, Snapshot, message,
+};
 
 use super::record::Document;
 use super::{Changed, History};
@@ -76,9 +79,11 @@ impl History {
                     let is_lost =
                         draft.sealed().is_some_and(|sealed| now.state.is_seal_lost(sealed));
                     if present.is_some() {
+                        let had_rollout = has_unpromoted_rollout(&draft);
                         if is_lost || !config.is_awaited_by_site(&draft) {
                             draft.forget_undeclared_in(config);
                         }
+                        abort_later_rollout(&mut draft, had_rollout, config);
                         draft.refresh_seal(config);
                         draft.keep_actions(config);
                         let mut complete = draft.clone();
@@ -169,5 +174,25 @@ impl History {
             }
         }
         Ok(found)
+    }
+}
+
+fn has_unpromoted_rollout(draft: &AnyDraft) -> bool {
+    matches!(draft, AnyDraft::Site(site) if site.spec.rollout.as_ref().is_some_and(|it| it.state.is_active()))
+}
+
+/// Makes an earlier version of a site abort a rollout that has started or was promoted since. It would otherwise inherit it.
+fn abort_later_rollout(draft: &mut AnyDraft, had_rollout: bool, config: &Config) {
+    let AnyDraft::Site(site) = draft else { return };
+    let Some(rollout) = config.sites.get(&site.name).and_then(|it| it.spec.rollout.clone()) else {
+        return;
+    };
+    let is_later =
+        rollout.state == RolloutState::Promoted || (rollout.state.is_active() && !had_rollout);
+    if is_later
+        && site.spec.pool_of(rollout.settings.route.as_deref()) == Some(&rollout.stable_pool)
+    {
+        let changed_at_ms = rollout.changed_at_ms.saturating_add(1);
+        site.spec.set_rollout(rollout.with_state(RolloutState::Aborted), changed_at_ms);
     }
 }

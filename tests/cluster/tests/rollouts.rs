@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
+use ballast_model::history::RollbackRequest;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
 use ballast_test_support::queueing::{Behavior, Generator, QueueingOrigin};
 use ballast_test_support::wait::wait_for_some;
@@ -216,4 +217,44 @@ async fn a_canary_without_an_available_member_gets_no_traffic() -> Result<()> {
     shop.expect("a=b", "v1").await?;
     ensure!(load.take().error_percent() == 0.0);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_to_an_earlier_configuration_aborts_the_rollout() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let to = shop.cluster.apply(&shop.file).await?.index;
+    for advance_count in [0, 2] {
+        shop.roll_out().await?;
+        shop.wait_until(|it| it.state == RolloutState::Running).await?;
+        for _ in 0..advance_count {
+            shop.control(RolloutAction::Advance).await?;
+        }
+        let (wanted, client) =
+            (RollbackRequest { to, ..RollbackRequest::default() }, shop.cluster.client());
+        client.roll_back(&wanted, None, &WriteOptions::new().wait_applied()).await?;
+        ensure!(client.rollout("shop").await?.state == RolloutState::Aborted);
+        shop.expect("a=b", "v1").await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_abort_does_not_return_to_a_pool_without_members() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    shop.control(RolloutAction::Advance).await?;
+    shop.control(RolloutAction::Advance).await?;
+    shop.file["pools"][0]["spec"]["members"] = json!([]);
+    shop.cluster.apply(&shop.file).await?;
+    wait_for_some("the status to report the empty pool", LIMIT, async || {
+        let nodes = shop.cluster.status().await.ok()?.nodes.into_iter();
+        nodes.filter_map(|it| it.status).flat_map(|it| it.pool_outages).find(|it| it.pool == "v1")
+    })
+    .await?;
+    let error = shop.control(RolloutAction::Abort).await.err().context("the abort succeeded")?;
+    ensure!(error.to_string().contains("no member is available"), "{error}");
+    shop.expect("a=b", "v2").await
 }

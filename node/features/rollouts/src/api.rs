@@ -6,6 +6,7 @@ use ballast_api::base::schema::{schema, schema_of};
 use ballast_api::configuration::resources;
 use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
+use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::spec::policy::Action;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
@@ -54,6 +55,7 @@ pub(crate) fn routes() -> impl Iterator<Item = Route> {
         };
         let path = format!("{PATH}/{}", action.as_str());
         Route::new(Method::POST, &path, Access::AtLeast(role), move |call| async move {
+            check_destination(&call, action).await?;
             change(&call, |site| control(site, action)).await
         })
         .described(format!("{}_rollout", action.as_str()), summary)
@@ -138,6 +140,31 @@ fn stable_pool(
         message!("rollout.same_pool", "must differ from the current pool")
     });
     pool.cloned()
+}
+
+/// Refuses an action that would send more traffic to a pool without an available member. The servers of the stable pool
+/// are often stopped after a promotion.
+async fn check_destination(call: &Call, action: RolloutAction) -> Answer<()> {
+    let snapshot = call.snapshot();
+    let site =
+        snapshot.state.config.sites.get(call.name()).filter(|it| call.scope().owns(&it.labels));
+    let rollout =
+        site.and_then(|it| it.spec.rollout.as_ref()).filter(|it| action.applies_to(it.state));
+    let pool = match (action, rollout) {
+        (RolloutAction::Advance, Some(rollout)) => &rollout.settings.pool,
+        (RolloutAction::Abort, Some(rollout)) if rollout.percent() > 0 => &rollout.stable_pool,
+        _ => return Ok(()),
+    };
+    let nodes = reports(&call.app, &call.app.snapshot().state.config).await;
+    let mut outages = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.pool_outages);
+    if !outages.any(|it| it.pool == *pool) {
+        return Ok(());
+    }
+    let (resource, warning) = (
+        Message::resource(Kind::Pool, pool),
+        message!("explain.no_member", "no member is available"),
+    );
+    Err(conflict(message!("plan.about", "{resource}: {warning}", resource, warning)))
 }
 
 fn control(site: &mut SiteSpec, action: RolloutAction) -> Answer<()> {

@@ -61,6 +61,19 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_security_blocked_total", "no request was refused"),
     ("ballast_waf_requests_total", "there is no WAF"),
     ("ballast_virtual_server_failures_total", "no request has failed"),
+    ("ballast_adaptive_member_weight_ratio", "no pool is adaptive"),
+    ("ballast_adaptive_p99_seconds", "no pool is adaptive"),
+    ("ballast_cache_bytes", "there is no cache"),
+    ("ballast_cache_disk_bytes", "there is no cache"),
+    ("ballast_cache_requests_total", "there is no cache"),
+    ("ballast_gslb_responses_total", "there are no DNS zones"),
+    ("ballast_gslb_selections_total", "there are no global names"),
+    ("ballast_packet_forwarded_total", "no virtual server is in a kernel mode"),
+    ("ballast_script_calls_total", "there are no scripts"),
+    ("ballast_script_seconds_total", "there are no scripts"),
+    ("ballast_security_bans", "nobody is banned"),
+    ("ballast_site_failures_total", "there are no sites"),
+    ("ballast_site_request_duration_seconds_bucket", "there are no sites"),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

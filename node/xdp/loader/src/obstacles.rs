@@ -59,7 +59,7 @@ impl<'a> Obstacles<'a> {
         self.faults.extend(faults);
     }
 
-    /// Notes interfaces that `kernel.interfaces` omits. Requests on them bypass the program, and so do the responses in mode `nat`.
+    /// Notes interfaces that `kernel.interfaces` omits. Requests on them bypass XDP, and so do the responses in mode `nat`.
     pub(crate) fn note_unlisted(&mut self, interfaces: &[u32], why: &'a Message) {
         for link in self.network.links.iter().filter(|link| interfaces.contains(&link.index)) {
             self.faults.insert(

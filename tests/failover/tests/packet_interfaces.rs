@@ -1,15 +1,16 @@
-//! Reloads that change the `[kernel]` settings while a virtual server uses mode `nat`.
+//! Reloads and restarts that change the `[kernel]` settings while a virtual server uses mode `nat`.
 
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
-use ballast_model::Mode;
 use ballast_model::status::KernelDriver;
+use ballast_model::{Failback, Mode, NodeRole, TrafficGroupSpec};
 use ballast_test_support::wait_for;
-use ballast_tests_failover::LIMIT;
-use ballast_tests_failover::packets::{GATEWAY, PacketWorld};
+use ballast_tests_failover::packets::{GATEWAY, PacketWorld, expect_connections_survive};
+use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 
 const PORT: u16 = 8_200;
+const CLIENT_COUNT: u16 = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reload_is_refused_or_leaves_the_clients_to_workers() -> Result<()> {
@@ -45,6 +46,51 @@ async fn a_reload_is_refused_or_leaves_the_clients_to_workers() -> Result<()> {
             world.client_ip_seen_by_shop(Mode::Nat, shop).await.is_ok_and(|it| it == seen)
         })
         .await?;
+    }
+    let reloaded = &mut world.world.cluster.nodes[0];
+    std::fs::write(reloaded.config(), complete.replace(r#""generic""#, r#""native""#))?;
+    reloaded.upgrade(LIMIT).await?;
+    let problem = world.kernel_status(0).await?.problem.unwrap_or_default();
+    ensure!(problem.contains("still uses generic XDP; restart the node"), "{problem}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_falls_back_to_workers_leaves_its_group_to_the_other() -> Result<()> {
+    let nodes = [
+        ("node-1", NodeRole::Traffic),
+        ("node-2", NodeRole::Traffic),
+        ("witness", NodeRole::Witness),
+    ];
+    let group = TrafficGroupSpec {
+        nodes: vec!["node-1".to_owned(), "node-2".to_owned()],
+        failback: Failback { enabled: true, delay_s: 0 },
+        ..TrafficGroupSpec::new(VRID, [])
+    };
+    let mut world = PacketWorld::start(&nodes, KernelDriver::Generic, group).await?;
+    let shop = SocketAddr::from((world.world.address(GATEWAY), PORT));
+    world.world.wait_for_holder(shop.ip(), 0).await?;
+    world.declare_shop().await?;
+    world.declare("shop", world.shop(Mode::Nat, GATEWAY, PORT)).await?;
+    world.world.wait_for_standby(1).await?;
+    let mut load = world.start_persistent_clients(Mode::Nat, shop, CLIENT_COUNT).await?;
+    let complete = std::fs::read_to_string(world.world.cluster.nodes[0].config())?;
+    let line = complete.lines().find(|it| it.starts_with("interfaces = ")).context("no list")?;
+    for list in [r#"interfaces = ["lo"]"#, "interfaces = []", line] {
+        let node = &mut world.world.cluster.nodes[0];
+        node.sigterm(RETURN_LIMIT).await?;
+        std::fs::write(node.config(), complete.replace(line, list))?;
+        world.world.bring_back(0).await?;
+        if list != line {
+            let cause = "the kernel does not forward virtual server shop";
+            wait_for(&format!("a problem with {list}"), LIMIT, async || {
+                let status = world.world.cluster.client_of(0).node_status().await;
+                status.is_ok_and(|status| format!("{:?}", status.ha).contains(cause))
+            })
+            .await?;
+        }
+        world.world.wait_for_holder(shop.ip(), usize::from(list != line)).await?;
+        expect_connections_survive(&mut load, CLIENT_COUNT).await.context(list.to_owned())?;
     }
     Ok(())
 }

@@ -53,22 +53,12 @@ enum Loss {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_survive_failover_and_failback() -> Result<()> {
-    let group = TrafficGroupSpec {
-        nodes: vec!["node-1".to_owned(), "node-2".to_owned()],
-        failback: Failback { enabled: true, delay_s: 0 },
-        ..TrafficGroupSpec::new(VRID, [])
-    };
-    let mut world = PacketWorld::start(&NODES, KernelDriver::Native, group).await?;
+    let mut world = PacketWorld::start(&NODES, KernelDriver::Native, prefer_first()).await?;
     let vip = world.world.address(GATEWAY);
     world.world.wait_for_holder(vip, 0).await?;
     world.declare_shop().await?;
     let _tunnel_endpoints = tunnel_endpoints(&world).await?;
-    let mut loads = Vec::new();
-    for (name, mode, spec) in servers(&world)? {
-        let shop = SocketAddr::new(spec.addresses[0], spec.ports[0]);
-        world.declare(name, spec).await?;
-        loads.push((name, world.start_persistent_clients(mode, shop, CLIENT_COUNT).await?));
-    }
+    let mut loads = start_loads(&world).await?;
     expect_equal_tables(&world).await?;
     for (loss, port) in [Loss::Process, Loss::Power].into_iter().zip(WAITING_PORTS) {
         expect_all_survive(&mut loads).await.context("before")?;
@@ -163,6 +153,55 @@ async fn idle_connections_survive_member_changes_and_a_move_and_are_counted_once
     ensure!(status.success(), "a connection was lost: {status}");
     expect_established(&world, true, [0, 0]).await?;
     expect_in_flight(&world, [0, 0]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connections_to_a_removed_member_survive_a_rolling_restart() -> Result<()> {
+    let mut world = PacketWorld::start(&NODES, KernelDriver::Native, prefer_first()).await?;
+    let vip = world.world.address(GATEWAY);
+    world.world.wait_for_holder(vip, 0).await?;
+    world.declare_shop().await?;
+    let _tunnel_endpoints = tunnel_endpoints(&world).await?;
+    let mut loads = start_loads(&world).await?;
+    expect_all_survive(&mut loads).await.context("before")?;
+    let members = vec![MemberSpec::new(world.world.origins[0].http())];
+    let smaller = Draft::new("shop", PoolSpec { members, ..PoolSpec::default() });
+    world.world.cluster.client().put(&smaller, &WriteOptions::new().wait_applied()).await?;
+    for (restarted, other) in [(1, 0), (0, 1)] {
+        if restarted == 0 {
+            // A reloaded process has not seen the removal either, but must pass the connections on.
+            world.world.cluster.nodes[other].upgrade(LIMIT).await?;
+        }
+        world.world.wait_for_standby(1).await?;
+        wait_until_synced(&world).await?;
+        world.world.cluster.nodes[restarted].sigterm(RETURN_LIMIT).await?;
+        world.world.wait_for_holder(vip, other).await?;
+        expect_all_survive(&mut loads).await.with_context(|| format!("without {restarted}"))?;
+        world.world.bring_back(restarted).await?;
+        world.world.wait_for_holder(vip, 0).await?;
+        expect_all_survive(&mut loads).await.with_context(|| format!("with {restarted}"))?;
+    }
+    Ok(())
+}
+
+/// A group that returns to the first node as soon as it can.
+fn prefer_first() -> TrafficGroupSpec {
+    TrafficGroupSpec {
+        nodes: vec!["node-1".to_owned(), "node-2".to_owned()],
+        failback: Failback { enabled: true, delay_s: 0 },
+        ..TrafficGroupSpec::new(VRID, [])
+    }
+}
+
+/// Declares a virtual server for each forwarding mode, and starts clients that keep their connections open.
+async fn start_loads(world: &PacketWorld) -> Result<Vec<(&'static str, Load)>> {
+    let mut loads = Vec::new();
+    for (name, mode, spec) in servers(world)? {
+        let shop = SocketAddr::new(spec.addresses[0], spec.ports[0]);
+        world.declare(name, spec).await?;
+        loads.push((name, world.start_persistent_clients(mode, shop, CLIENT_COUNT).await?));
+    }
+    Ok(loads)
 }
 
 /// Waits until the traffic nodes list `wanted` established connections, including synced copies if `synced`.

@@ -95,6 +95,19 @@ impl AcceptErrors {
     }
 }
 
+impl View {
+    /// Why a node that forwards in the kernel should own the addresses instead of this one.
+    fn kernel_fault(&self) -> Option<String> {
+        let Traffic { kernel, flows, .. } = &*self.traffic;
+        kernel.fault().or_else(|| {
+            let shortfall = kernel.shortfall()?;
+            // Serving through workers is a fault only if a peer has synced connections, and so forwards in the kernel.
+            (!shortfall.is_left_to_workers || flows.heard().heard_count > 0)
+                .then_some(shortfall.why)
+        })
+    }
+}
+
 impl TrafficView for View {
     fn ready(&self) -> Result<(), String> {
         self.traffic.ready_for_addresses()
@@ -121,7 +134,7 @@ impl TrafficView for View {
                     .to_owned(),
             ),
             // Not `Dead`: without a fit standby, the node's other virtual servers should keep working.
-            _ => self.traffic.kernel.fault().map_or(Forwarding::Well, Forwarding::Slow),
+            _ => self.kernel_fault().map_or(Forwarding::Well, Forwarding::Slow),
         }
     }
 

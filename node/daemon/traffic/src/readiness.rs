@@ -37,8 +37,8 @@ impl Traffic {
     /// Whether the other nodes have told of the flows that they have: those of this node's addresses are among them, and
     /// would break here.
     fn knows_flows(&self) -> Result<(), String> {
-        // Workers take over no connection of another node.
-        if !self.flows.is_used() || !self.kernel.status().available {
+        // A node that has only workers waits too: if its peers have flows, it leaves the addresses to them.
+        if !self.flows.is_used() {
             return Ok(());
         }
         let Some(peers) = self.sharing.peers() else {

@@ -319,6 +319,18 @@ impl Attachments {
         &self.missing
     }
 
+    /// Describes a link from an earlier process that does not match `driver`. Replacing it would interrupt traffic.
+    pub(crate) fn mismatch(&self, driver: Driver) -> Option<String> {
+        let (unwanted_is_native, mode) = match driver {
+            Driver::Auto => return None,
+            Driver::Native => (false, "generic"),
+            Driver::Generic => (true, "native"),
+        };
+        let mut attached = self.attached.values();
+        let name = &attached.find(|it| (it.hook == Hook::Native) == unwanted_is_native)?.name;
+        Some(format!("{name} still uses {mode} XDP; restart the node to apply kernel.driver"))
+    }
+
     /// Whether the XDP program is attached to any device.
     pub(crate) fn is_any(&self) -> bool {
         !self.attached.is_empty()

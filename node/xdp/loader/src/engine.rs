@@ -28,6 +28,7 @@ use crate::forwarding::{ApplyContext, Forwarding, LoadError, is_wanted, sweep, u
 use crate::inbox::{Inbox, Pending, Request, Sampled};
 use crate::options::{Interfaces, KernelOptions};
 use crate::pins;
+use crate::shortfall::Shortfall;
 use crate::store::FlowStore;
 
 /// Interval between attempts to load the XDP program.
@@ -56,6 +57,7 @@ pub(crate) struct Vitals {
     pub(crate) is_loaded: bool,
     /// Why another node should own the floating addresses.
     pub(crate) fault: Option<String>,
+    pub(crate) shortfall: Option<Shortfall>,
 }
 
 /// The state of the control thread.
@@ -83,7 +85,7 @@ enum State {
     Idle,
     Working(Box<Forwarding>),
     /// Loading failed. Holds the reason and the time of the next attempt.
-    Failed(Message, Instant),
+    Failed(LoadError, Instant),
     /// Another process may take over. A program that is not pinned is kept here.
     Paused(Option<Box<Forwarding>>),
 }
@@ -139,12 +141,20 @@ impl Engine {
 
     fn publish_vitals(&self) {
         let vitals = if let State::Working(forwarding) = &self.state {
-            Vitals { is_loaded: true, fault: forwarding.fault() }
+            let shortfall = forwarding.shortfall.clone();
+            Vitals { is_loaded: true, fault: forwarding.fault(), shortfall }
         } else {
             self.turn.release();
-            Vitals::default()
+            Vitals { shortfall: self.shortfall_without_program(), ..Vitals::default() }
         };
         *self.vitals.lock().unwrap_or_else(PoisonError::into_inner) = vitals;
+    }
+
+    fn shortfall_without_program(&self) -> Option<Shortfall> {
+        let State::Failed(LoadError { why, is_transient: false }, _) = &self.state else {
+            return None;
+        };
+        Shortfall::without_program(&self.configuration.as_ref()?.0, why)
     }
 
     /// Whether the XDP program is to run even without virtual servers.
@@ -216,7 +226,8 @@ impl Engine {
                 "kernel.disabled",
                 "kernel modes are disabled in node.toml (kernel.interfaces)"
             );
-            self.state = State::Failed(why, Instant::now() + RETRY_INTERVAL);
+            let error = LoadError { why, is_transient: false };
+            self.state = State::Failed(error, Instant::now() + RETRY_INTERVAL);
             return;
         }
         self.has_swept = true;
@@ -240,13 +251,13 @@ impl Engine {
     }
 
     /// Records the failure and schedules a retry.
-    fn fail(&mut self, LoadError { why, is_transient }: LoadError) {
-        let is_known = matches!(&self.state, State::Failed(known, _) if *known == why);
+    fn fail(&mut self, error: LoadError) {
+        let is_known = matches!(&self.state, State::Failed(known, _) if known.why == error.why);
         if !is_known {
-            tracing::warn!("kernel forwarding is unavailable: {why}");
+            tracing::warn!("kernel forwarding is unavailable: {}", error.why);
         }
-        let wait = if is_transient { TAKEOVER_INTERVAL } else { RETRY_INTERVAL };
-        self.state = State::Failed(why, Instant::now() + wait);
+        let wait = if error.is_transient { TAKEOVER_INTERVAL } else { RETRY_INTERVAL };
+        self.state = State::Failed(error, Instant::now() + wait);
     }
 
     /// Runs the periodic work that is due, and returns the next deadline, if any.
@@ -426,7 +437,7 @@ impl Engine {
 
     fn why_not(&self) -> Message {
         match &self.state {
-            State::Failed(why, _) => why.clone(),
+            State::Failed(error, _) => error.why.clone(),
             State::Paused(_) => {
                 message!("kernel.handing_over", "another process on this node is taking over")
             }

@@ -23,6 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ballast_l4_packet::flow::reverse;
 use ballast_l4_packet::layout::{Flow, FlowEvent, FlowKey, flow_flags, flow_state};
+use ballast_l4_packet::packet::protocol::TCP;
 
 mod inbox;
 mod outbox;
@@ -171,6 +172,7 @@ impl FlowExchange {
         })?;
         self.0.outboxes().note_support(node_id, part.has_persistence);
         self.0.inbox().counts.heard_count += part.flows.len() as u64;
+        let names_version = self.0.table.names_version();
         for flow in part.flows {
             self.0.inbox().forget(flow.protocol, &flow.key);
             match self.0.adopt(&flow) {
@@ -178,6 +180,7 @@ impl FlowExchange {
                 adopted => self.0.inbox().count(adopted),
             }
         }
+        self.0.inbox().note_resolved_with(names_version);
         // The progress of a full sync to a previous process does not apply to this one.
         if part.process == process {
             self.0.inbox().note(node_id, part.progress);
@@ -192,8 +195,10 @@ impl FlowExchange {
 
     /// Whether a node has completed a full sync to this process.
     pub fn has_all_of(&self, node_id: u64) -> bool {
-        let names_version = self.0.table.names_version();
-        self.0.inbox().has_all_of(node_id, names_version)
+        // Hold the inbox, so that no flow is queued or retried between these checks.
+        let inbox = self.0.inbox();
+        !self.0.table.has_requested_orphans()
+            && inbox.has_all_of(node_id, self.0.table.names_version())
     }
 
     /// Counters of the flows sent to a node.
@@ -318,6 +323,7 @@ impl Inner {
                 adopted => self.inbox().count(adopted),
             }
         }
+        self.inbox().end_retry();
     }
 
     /// Applies a flow from a peer, unless the local entry takes precedence.
@@ -340,6 +346,10 @@ impl Inner {
         };
         let Some(service) = self.table.service(&live.service) else { return Adopted::Unresolved };
         let Some(member) = self.table.member(service, live.member) else {
+            // Only TCP connections stay with a removed member.
+            if told.protocol == TCP {
+                self.table.request_orphan(service, live.member);
+            }
             return Adopted::Unresolved;
         };
         let flow = heard(told, live, service, member);

@@ -4,7 +4,7 @@
 //! takes to poll the counters, the less often they are polled.
 
 use std::collections::HashSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,6 +28,7 @@ use crate::ownership::Ownership;
 use crate::pins::Pins;
 use crate::program::Program;
 use crate::routes::NextHop;
+use crate::shortfall::Shortfall;
 use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
 use crate::upkeep::Upkeep;
@@ -78,6 +79,7 @@ pub(crate) struct Forwarding {
     recovery: Option<Recovery>,
     /// Why devices that have the XDP program lose packets.
     device_errors: Vec<Message>,
+    pub(crate) shortfall: Option<Shortfall>,
     sysctls: Sysctls,
     needed_sysctls: Needs,
     handshakes: Handshakes,
@@ -138,10 +140,7 @@ pub(crate) struct ApplyContext<'a> {
 impl Forwarding {
     /// Applies a configuration. `local` lists the UDP sessions that stay with user-space workers.
     pub(crate) fn follow(&mut self, context: ApplyContext<'_>, local: &[FiveTuple]) {
-        let members = members(context);
-        if let Err(error) = self.network.add_members(&members) {
-            tracing::warn!(%error, "route lookup for members failed");
-        }
+        self.look_up_routes(&members(context));
         let was_any_deleted = self.image.is_any_deleted();
         let (changes, mut problems) = {
             let inputs = inputs(context, &self.network, &self.watch, self.round_number);
@@ -173,6 +172,25 @@ impl Forwarding {
             self.sweep_scans();
             self.attach(context);
         }
+    }
+
+    fn look_up_routes(&mut self, members: &HashSet<IpAddr>) {
+        if let Err(error) = self.network.add_members(members) {
+            tracing::warn!(%error, "route lookup for members failed");
+        }
+    }
+
+    /// Adds the members that this node does not know, but that peers have connections to.
+    fn add_orphans(&mut self, context: ApplyContext<'_>) {
+        let orphans = context.store.requested_orphans();
+        if orphans.is_empty() {
+            return;
+        }
+        self.look_up_routes(&orphans.keys().map(SocketAddr::ip).collect());
+        let conditions = inputs(context, &self.network, &self.watch, self.round_number).conditions;
+        let changes = self.image.add_orphans(&orphans, conditions);
+        self.write_and_report(&changes);
+        self.note_names(context);
     }
 
     /// Publishes the mapping between map indexes and names. Without virtual servers there are no flows to sync.
@@ -239,6 +257,7 @@ impl Forwarding {
             self.follow(context, &[]);
         }
         let has_route_changes = self.renew_network(context);
+        self.add_orphans(context);
         self.recover(context);
         self.sysctls.check(&self.needed_sysctls);
         let mut full = self.watch_load(now_ms);
@@ -267,7 +286,9 @@ impl Forwarding {
             Ok(true) => {}
             Err(error) => tracing::debug!(%error, "cannot read network change notifications"),
         }
-        let has_route_changes = self.network.renew(&members(context)).unwrap_or_else(|error| {
+        let mut members = members(context);
+        members.extend(self.image.pools().leaving().map(|(_, it)| IpAddr::from(it.address)));
+        let has_route_changes = self.network.renew(&members).unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot read interfaces and routes");
             false
         });

@@ -5,7 +5,7 @@
 //! update, and unchanged entries are not rewritten.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ballast_balance::{PoolMap, hash_bytes};
@@ -118,7 +118,7 @@ impl Image {
             lists: Lists::new(used),
             sources: Sources::new(),
             epochs: before.services.iter().map(|service| service.epoch).collect(),
-            pools: Pools::new(before.pools),
+            pools: Pools::new(&before.pools),
             deleted: HashSet::new(),
             selections: HashMap::new(),
         }
@@ -169,6 +169,19 @@ impl Image {
         }
         self.emit_services(&mut changes);
         self.pools.reclaim(inputs.conditions.now_ms);
+        changes
+    }
+
+    /// Adds [orphans](members), each given with the UID of a pool that it may belong to.
+    pub(crate) fn add_orphans(
+        &mut self,
+        orphans: &HashMap<SocketAddr, Arc<str>>,
+        conditions: Conditions<'_>,
+    ) -> Changes {
+        let mut changes = Changes { has_address_changes: true, ..Changes::default() };
+        for (address, uid) in orphans {
+            self.pools.add_orphan(uid, *address, conditions, &mut changes);
+        }
         changes
     }
 
@@ -239,6 +252,7 @@ impl Image {
         let members = self.pools.all().flat_map(|(_, pool, _)| pool.members());
         let members = members.map(|member| member.address.ip());
         members.chain(self.sources.addresses()).for_each(|it| settings.answer(&Address::from(it)));
+        self.pools.leaving().for_each(|(_, member)| settings.answer(&member.address));
     }
 
     /// Whether anything is draining and may still have flows.

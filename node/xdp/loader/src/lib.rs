@@ -37,6 +37,7 @@ mod program;
 mod requirements;
 mod routes;
 mod scheduling;
+mod shortfall;
 mod signals;
 mod store;
 mod tally;
@@ -63,6 +64,7 @@ use inbox::{Inbox, Request};
 pub use maps::flows::Flows;
 pub use options::{Driver, Interfaces, KernelOptions};
 pub use requirements::{missing as missing_requirement, version as kernel_version};
+pub use shortfall::Shortfall;
 pub use store::FlowStore;
 
 /// Timeout for a reply from the control thread, which may be busy filling the maps.
@@ -167,6 +169,11 @@ impl KernelPlane {
     /// Why another node should own the floating addresses. Returns at once.
     pub fn fault(&self) -> Option<String> {
         self.0.vitals.lock().unwrap_or_else(PoisonError::into_inner).fault.clone()
+    }
+
+    /// The virtual server that suffers most from not being forwarded in the kernel, if any. Returns at once.
+    pub fn shortfall(&self) -> Option<Shortfall> {
+        self.0.vitals.lock().unwrap_or_else(PoisonError::into_inner).shortfall.clone()
     }
 
     /// This node's turn to make changes that reset its NICs.

@@ -162,7 +162,6 @@ impl Maps {
     /// Reads what another process has written.
     pub(crate) fn read_previous(&self) -> io::Result<PreviousState> {
         let Some(names) = &self.names else { return Ok(PreviousState::default()) };
-        let members = self.members.read_array(MEMBER_MAX_COUNT)?;
         let mut listeners = Vec::new();
         read_all(&self.listeners, |key, owner| listeners.push((Entry::Port(key), owner)))?;
         read_all(&self.ranges, |key, owner| {
@@ -174,7 +173,7 @@ impl Maps {
                 pool_names: names.pools.read_array(POOL_MAX_COUNT)?,
                 pools: self.pools.read_array(POOL_MAX_COUNT)?,
                 member_names: names.members.read_array(MEMBER_MAX_COUNT)?,
-                generations: members.iter().map(|member| member.generation).collect(),
+                members: self.members.read_array(MEMBER_MAX_COUNT)?,
             },
             service_names: names.services.read_array(SERVICE_MAX_COUNT)?,
             services: self.services.read_array(SERVICE_MAX_COUNT)?,

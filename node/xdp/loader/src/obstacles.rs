@@ -16,6 +16,8 @@ pub(crate) struct Obstacle {
     pub(crate) why: Message,
     /// Whether workers serve it; else nobody does.
     pub(crate) is_left_to_workers: bool,
+    /// Whether the cause is an interface that `kernel.interfaces` omits.
+    pub(crate) is_unlisted: bool,
 }
 
 /// What is wrong with a device.
@@ -96,39 +98,42 @@ impl<'a> Obstacles<'a> {
             let &Fault { device, why, misleads, is_unlisted, .. } =
                 self.faults.get(&self.network.device_for(*address)?)?;
             (is_unlisted || is_nat && misleads).then(|| {
-                message!(
+                let why = message!(
                     "kernel.address_interface",
                     "{address} is on {device}: {why}",
                     address,
                     device,
                     why
-                )
+                );
+                (why, is_unlisted)
             })
         };
         let of_member = |member: IpAddr| {
             let Reachability::Via(route) = self.routes.to(member) else { return None };
-            let &Fault { device, why, sends, .. } = self.faults.get(&route.interface)?;
+            let &Fault { device, why, sends, is_unlisted, .. } =
+                self.faults.get(&route.interface)?;
             (is_nat || !sends).then(|| {
-                message!(
+                let why = message!(
                     "kernel.member_interface",
                     "member {member} is reached through {device}: {why}",
                     member,
                     device,
                     why
-                )
+                );
+                (why, is_unlisted)
             })
         };
         // The network stack gives workers no packets for an address that is only routed here.
         let is_near = |address: &IpAddr| self.network.near(*address).next().is_some();
         let is_left_to_workers = spec.is_listened_for() && spec.addresses.iter().all(is_near);
-        let why = spec.addresses.iter().find_map(of_address).or_else(|| {
+        let (why, is_unlisted) = spec.addresses.iter().find_map(of_address).or_else(|| {
             if is_left_to_workers {
                 return members.find_map(of_member);
             }
             let first = of_member(members.next()?)?;
             members.all(|member| of_member(member).is_some()).then_some(first)
         })?;
-        Some(Obstacle { why, is_left_to_workers })
+        Some(Obstacle { why, is_left_to_workers, is_unlisted })
     }
 }
 

@@ -8,17 +8,21 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use ballast_l4_packet::layout::{
-    CLIENT_PROTOCOL, Client, ClientKey, Flow, FlowEvent, FlowKey, event, flow_flags, service_flags,
+    CLIENT_PROTOCOL, Client, ClientKey, Flow, FlowEvent, FlowKey, event, flow_flags, member_flags,
+    service_flags,
 };
 use ballast_model::status::PersistenceTableStatus;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::flows::{FlowCursor, FlowTable};
 use crate::image::Image;
+use crate::image::members::address_of;
 use crate::maps::Maps;
 
 /// Capacity of the queue of flow events.
 const EVENT_MAX_COUNT: usize = 64 * 1024;
+/// Maximum number of orphans that are requested at once. Others are requested again once these are added.
+const ORPHAN_MAX_COUNT: usize = 4_096;
 /// The protocols that have flows, in the order of [`FlowCursor::map`].
 const PROTOCOLS: [u8; 2] = [6, 17];
 
@@ -54,6 +58,10 @@ pub(crate) struct Names {
     members: HashMap<u32, (u32, SocketAddr)>,
     /// The index and generation of each member, keyed by pool and address.
     member_indexes: HashMap<(Arc<str>, SocketAddr), (u32, u32)>,
+    /// The same for members that are in no pool, keyed by address.
+    leaving: HashMap<SocketAddr, (u32, u32)>,
+    /// The unknown members that peers have connections to, each with the pool that it may belong to.
+    requested_orphans: HashMap<SocketAddr, Arc<str>>,
 }
 
 impl Names {
@@ -77,30 +85,23 @@ impl Names {
                 }
             }
         }
+        for (index, member) in image.pools().leaving() {
+            let (address, found) = (address_of(member), (index, member.generation));
+            if member.flags & member_flags::SERVES == 0 {
+                // Its connections are being reset. They are not synced, because an orphan would serve them again.
+                names.leaving.entry(address).or_insert(found);
+            } else {
+                names.members.insert(index, (member.generation, address));
+                names.leaving.insert(address, found);
+            }
+        }
         names
     }
 
-    /// Keeps the names that flows may still need: removed members, and the former pools of virtual servers.
-    fn inherit(&mut self, before: &Self, image: &Image) {
-        for (index, member) in &before.members {
-            if image.pools().is_leaving(*index, member.0) {
-                self.members.entry(*index).or_insert(*member);
-            }
-        }
-        for (name, (index, generation)) in &before.member_indexes {
-            if image.pools().is_leaving(*index, *generation) {
-                self.member_indexes.entry(name.clone()).or_insert((*index, *generation));
-            }
-        }
-        let named: HashSet<_> = self.member_indexes.keys().map(|(pool, _)| pool).collect();
-        for (index, pools) in &mut self.pools {
-            let is_same = before.services.get(index) == self.services.get(index);
-            for former in before.pools.get(index).filter(|_| is_same).into_iter().flatten() {
-                if named.contains(former) && !pools.contains(former) {
-                    pools.push(Arc::clone(former));
-                }
-            }
-        }
+    fn member(&self, service: u32, address: SocketAddr) -> Option<(u32, u32)> {
+        let mut pools = self.pools.get(&service)?.iter();
+        let found = pools.find_map(|uid| self.member_indexes.get(&(Arc::clone(uid), address)));
+        found.or_else(|| self.leaving.get(&address)).copied()
     }
 }
 
@@ -113,13 +114,15 @@ impl FlowStore {
     /// Updates the mapping between indexes and names. `image` is `None` if the XDP program serves no virtual server.
     /// `is_wanted` is whether any virtual server uses a kernel mode.
     pub(crate) fn note_names(&self, image: Option<&Image>, is_wanted: bool) {
-        let mut fresh = image.map(Names::of).unwrap_or_default();
-        if let Some(image) = image {
-            self.named(|before| fresh.inherit(before, image));
-        }
+        let fresh = image.map(Names::of).unwrap_or_default();
         let mut names = self.0.names.write().unwrap_or_else(PoisonError::into_inner);
         let version = if is_wanted { names.version + 1 } else { 0 };
         *names = Names { version, ..fresh };
+    }
+
+    /// The orphans that were requested since the names last changed.
+    pub(crate) fn requested_orphans(&self) -> HashMap<SocketAddr, Arc<str>> {
+        self.named(|names| names.requested_orphans.clone())
     }
 
     /// Queues flow events from the XDP program or from ageing.
@@ -282,10 +285,22 @@ impl FlowTable for FlowStore {
     }
 
     fn member(&self, service: u32, address: SocketAddr) -> Option<(u32, u32)> {
-        self.named(|names| {
-            let mut pools = names.pools.get(&service)?.iter();
-            pools.find_map(|uid| names.member_indexes.get(&(Arc::clone(uid), address)).copied())
-        })
+        self.named(|names| names.member(service, address))
+    }
+
+    fn request_orphan(&self, service: u32, address: SocketAddr) {
+        let mut names = self.0.names.write().unwrap_or_else(PoisonError::into_inner);
+        // The member may have appeared since the caller looked for it.
+        if names.member(service, address).is_none()
+            && names.requested_orphans.len() < ORPHAN_MAX_COUNT
+            && let Some(pool) = names.pools.get(&service).and_then(|pools| pools.first()).cloned()
+        {
+            names.requested_orphans.insert(address, pool);
+        }
+    }
+
+    fn has_requested_orphans(&self) -> bool {
+        self.named(|names| !names.requested_orphans.is_empty())
     }
 
     fn now_s(&self) -> u32 {

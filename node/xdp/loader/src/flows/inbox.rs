@@ -29,6 +29,8 @@ pub(crate) struct Inbox {
     waiting: HashMap<(u8, FlowKey), (SyncedFlow, u32)>,
     /// The version of the names against which the queued flows were last resolved.
     names_version: u64,
+    /// Whether queued flows were taken for a retry that has not ended.
+    is_retrying: bool,
     pub(crate) counts: ReceiveCounts,
 }
 
@@ -64,7 +66,7 @@ impl Inbox {
     pub(crate) fn has_all_of(&self, node_id: u64, names_version: u64) -> bool {
         let is_whole = !self.lacking.contains(&node_id) && !self.asked.contains(&node_id);
         let is_looked_up = self.waiting.is_empty() || self.names_version == names_version;
-        self.complete.contains(&node_id) && is_whole && is_looked_up
+        self.complete.contains(&node_id) && is_whole && is_looked_up && !self.is_retrying
     }
 
     /// Whether to request a full sync from a node.
@@ -92,6 +94,11 @@ impl Inbox {
         }
     }
 
+    /// Records the names with which new flows were resolved, so that they are retried if the names changed meanwhile.
+    pub(crate) fn note_resolved_with(&mut self, names_version: u64) {
+        self.names_version = self.names_version.min(names_version);
+    }
+
     /// Removes a queued flow, because a newer update has superseded it.
     pub(crate) fn forget(&mut self, protocol: u8, key: &FlowKey) {
         if !self.waiting.is_empty() {
@@ -113,7 +120,13 @@ impl Inbox {
         }
         self.names_version = names_version;
         self.asked.append(&mut self.lacking);
+        self.is_retrying = !self.waiting.is_empty();
         self.waiting.drain().map(|(_, waiting)| waiting).collect()
+    }
+
+    /// Records that every flow from [`take_waiting`](Self::take_waiting) has been applied or requeued.
+    pub(crate) fn end_retry(&mut self) {
+        self.is_retrying = false;
     }
 
     /// Requeues a flow whose names still cannot be resolved.

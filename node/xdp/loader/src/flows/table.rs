@@ -55,9 +55,15 @@ pub trait FlowTable: Send + Sync + 'static {
     /// The configured address and port of the member at an index of `MEMBERS`, or `None` if the index has been reused.
     fn member_address(&self, member: u32, generation: u32) -> Option<SocketAddr>;
 
-    /// The index in `MEMBERS` and the generation of the member with this configured address and port, in any pool of
-    /// the virtual server.
+    /// The index in `MEMBERS` and the generation of the member with this configured address and port. It is in a pool of
+    /// the virtual server, or was removed and still drains.
     fn member(&self, service: u32, address: SocketAddr) -> Option<(u32, u32)>;
+
+    /// Requests an index for a member that is in no pool here. The names change once the request has been handled.
+    fn request_orphan(&self, service: u32, address: SocketAddr);
+
+    /// Whether such a request has not been handled yet.
+    fn has_requested_orphans(&self) -> bool;
 
     /// The time since boot in seconds, on the clock of [`Flow::seen_s`].
     fn now_s(&self) -> u32;

@@ -7,8 +7,6 @@ use ballast_l4_packet::layout::{Address, CLIENT_PROTOCOL, Client, ClientKey, eve
 
 use super::*;
 
-const TCP: u8 = 6;
-
 /// The flow table of a node whose map indexes start at `first`.
 struct Fake {
     first: u32,
@@ -23,6 +21,7 @@ struct Names {
     version: u64,
     services: Vec<&'static str>,
     members: Vec<SocketAddr>,
+    requested_orphans: Vec<SocketAddr>,
 }
 
 struct Node {
@@ -72,6 +71,7 @@ impl Fake {
         names.version += 1;
         names.services.push(service);
         names.members.push(member);
+        names.requested_orphans.clear();
     }
 
     /// A full NAT flow, as the XDP program creates it.
@@ -194,6 +194,14 @@ impl FlowTable for Fake {
         Some((self.first + at as u32, 1))
     }
 
+    fn request_orphan(&self, _: u32, address: SocketAddr) {
+        self.names.lock().unwrap().requested_orphans.push(address);
+    }
+
+    fn has_requested_orphans(&self) -> bool {
+        !self.names.lock().unwrap().requested_orphans.is_empty()
+    }
+
     fn now_s(&self) -> u32 {
         self.now_s.load(Relaxed)
     }
@@ -239,6 +247,21 @@ fn synced_flow_has_both_directions_and_the_peers_own_indexes() {
         other.table.find(TCP, &heard.translated_key.reversed()).expect("the member's direction");
     assert_eq!(back.translated_key, key(4_000).reversed());
     assert_eq!(back.flags, heard.flags | flow_flags::TO_CLIENT);
+}
+
+#[test]
+fn a_full_sync_is_incomplete_until_unknown_members_have_their_connections() {
+    let (one, restarted) = (node(10), node(500));
+    restarted.table.names.lock().unwrap().members.clear();
+    restarted.exchange.gather(&BTreeSet::new());
+    one.table.carry(4_000, flow_state::OPEN);
+    one.tell(1, &restarted, 2);
+    assert!(restarted.table.names.lock().unwrap().requested_orphans.contains(&member()));
+    assert!(!restarted.exchange.has_all_of(1), "the member has no index yet");
+    restarted.table.learn("u-web", member());
+    assert!(!restarted.exchange.has_all_of(1), "the flow is still queued");
+    restarted.exchange.gather(&BTreeSet::new());
+    assert!(restarted.client_flow(4_000).is_some() && restarted.exchange.has_all_of(1));
 }
 
 #[test]

@@ -11,6 +11,7 @@ use super::{ApplyContext, Forwarding, POLL_INTERVAL, POLL_SHARE};
 use crate::attach::{self, AttachTargets, offloads};
 use crate::obstacles::Obstacles;
 use crate::pins::Hook;
+use crate::shortfall::Shortfall;
 use crate::vlan;
 
 /// How often the XDP program is attached again where it could not be.
@@ -92,6 +93,8 @@ impl Forwarding {
         obstacles.note_missing(missing, self.attachments.has(Hook::Native));
         let changes = self.image.obstruct(&obstacles);
         self.write_and_report(&changes);
+        // A wait for the turn or for the previous process ends by itself, and must not cause a failover.
+        self.shortfall = Shortfall::of(&self.image).filter(|_| !is_queued && !is_waiting);
         self.device_errors = faults.into_values().collect();
         self.device_errors.sort_by(|one, other| one.text.cmp(&other.text));
         self.renew_sysctls();

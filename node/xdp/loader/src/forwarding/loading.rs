@@ -86,6 +86,7 @@ impl Forwarding {
             attachments: Attachments::default(),
             recovery: None,
             device_errors: Vec::new(),
+            shortfall: None,
             sysctls: Sysctls::default(),
             needed_sysctls: Needs::default(),
             handshakes: Handshakes::default(),
@@ -119,6 +120,10 @@ impl Forwarding {
         forwarding.renew_network(context);
         forwarding.set_clock();
         forwarding.take_over();
+        if let Some(note) = forwarding.attachments.mismatch(options.driver) {
+            tracing::warn!("{note}");
+            forwarding.notes.push(note);
+        }
         context.store.set_maps(Some(Arc::clone(&forwarding.maps)));
         Ok(forwarding)
     }

@@ -57,6 +57,14 @@ impl IndexAllocator {
         Some(Taken { index, is_new: true, is_reused })
     }
 
+    /// Moves the index of `old` to `new`. Returns false if `old` has no index, or `new` has one already.
+    pub(crate) fn rename(&mut self, old: u64, new: u64) -> bool {
+        if self.by_name.contains_key(&new) {
+            return false;
+        }
+        self.by_name.remove(&old).map(|index| self.by_name.insert(new, index)).is_some()
+    }
+
     /// Releases the index of a name.
     pub(crate) fn release(&mut self, name: u64) -> Option<u32> {
         let index = self.by_name.remove(&name)?;

@@ -3,8 +3,12 @@
 //! Invariant: all members of a pool are in the same half of the array, so that a 16-bit slot can hold their offset from
 //! its start. A removed member keeps its index while it may have flows. The next member at that index gets a new
 //! generation.
+//!
+//! A node that has restarted does not know the members that were removed before. It adds one as an *orphan* when a peer
+//! syncs a connection to it. If the node's configuration was only behind, the real member takes over the orphan's index.
 
 use std::collections::HashMap;
+use std::net::SocketAddr;
 
 use ballast_balance::{Member as PoolMember, hash_bytes};
 use ballast_l4_packet::layout::{Address, MEMBER_MAX_COUNT, Member, member_flags};
@@ -21,8 +25,17 @@ pub(crate) struct MemberIndexes {
     halves: [IndexAllocator; 2],
     /// The generation of each index.
     generations: Vec<u32>,
-    /// Removed members by index: the name hash, and the last ageing round that began before the removal.
-    leaving: HashMap<u32, (u64, u64)>,
+    /// Removed members and orphans, by index.
+    leaving: HashMap<u32, Leaving>,
+}
+
+/// A member that is in no pool, but may still have flows.
+#[derive(Clone, Copy, Debug)]
+struct Leaving {
+    name: u64,
+    /// The last ageing round that began before the removal.
+    round: u64,
+    element: Member,
 }
 
 /// The index allocated to a member.
@@ -37,8 +50,8 @@ pub(crate) struct MemberIndex {
 }
 
 impl MemberIndexes {
-    /// Restores a previous process's allocations from the name hash and generation at each index.
-    pub(crate) fn new(names: &[u64], generations: Vec<u32>) -> Self {
+    /// Restores a previous process's allocations from the name hash and element at each index.
+    pub(crate) fn new(names: &[u64], elements: &[Member]) -> Self {
         let restored = |first: u32, end: u32| {
             let taken = names.iter().zip(0_u32..).map(|(name, index)| (index, *name));
             IndexAllocator::restored(first..end, taken)
@@ -46,8 +59,12 @@ impl MemberIndexes {
         // Index 0 is reserved.
         let halves = [restored(1, HALF_COUNT), restored(HALF_COUNT, MEMBER_MAX_COUNT)];
         let leaving = halves.iter().flat_map(IndexAllocator::names);
-        let leaving = leaving.map(|(name, index)| (index, (name, 0))).collect();
-        Self { halves, generations, leaving }
+        let leaving = leaving.map(|(name, index)| {
+            let element = elements.get(index as usize).copied().unwrap_or_default();
+            (index, Leaving { name, round: 0, element })
+        });
+        let leaving = leaving.collect();
+        Self { halves, generations: elements.iter().map(|it| it.generation).collect(), leaving }
     }
 
     /// The half that has more free indexes.
@@ -81,16 +98,21 @@ impl MemberIndexes {
         Some(MemberIndex { index, generation, is_new, is_reused })
     }
 
+    /// Gives the index of the orphan at `address` to the member `name`. Returns whether there was such an orphan.
+    pub(crate) fn claim_orphan(&mut self, half: usize, address: SocketAddr, name: u64) -> bool {
+        self.is_any_leaving() && self.halves[half].rename(orphan_name(address), name)
+    }
+
     /// Records that a member was removed during this ageing round.
-    pub(crate) fn leave(&mut self, index: u32, name: u64, round: u64) {
-        self.leaving.insert(index, (name, round));
+    pub(crate) fn leave(&mut self, index: u32, name: u64, round: u64, element: Member) {
+        self.leaving.insert(index, Leaving { name, round, element });
     }
 
     /// Releases and returns the indexes of members that were removed before `round` began and had no flows in it.
     pub(crate) fn release(&mut self, round: u64, has_flows: impl Fn(u32) -> bool) -> Vec<u32> {
         let ended =
-            self.leaving.iter().filter(|(index, (_, left))| *left < round && !has_flows(**index));
-        let ended: Vec<_> = ended.map(|(index, (name, _))| (*index, *name)).collect();
+            self.leaving.iter().filter(|(index, it)| it.round < round && !has_flows(**index));
+        let ended: Vec<_> = ended.map(|(index, it)| (*index, it.name)).collect();
         for (index, name) in &ended {
             self.leaving.remove(index);
             self.halves.iter_mut().for_each(|half| {
@@ -100,10 +122,9 @@ impl MemberIndexes {
         ended.into_iter().map(|(index, _)| index).collect()
     }
 
-    /// Whether this member was removed but still holds its index.
-    pub(crate) fn is_leaving(&self, index: u32, generation: u32) -> bool {
-        self.leaving.contains_key(&index)
-            && self.generations.get(index as usize) == Some(&generation)
+    /// The indexes and elements of the removed members and orphans.
+    pub(crate) fn leaving(&self) -> impl Iterator<Item = (u32, &Member)> {
+        self.leaving.iter().map(|(index, it)| (*index, &it.element))
     }
 
     /// Whether any removed member may still have flows.
@@ -117,6 +138,16 @@ pub(crate) fn name_of(pool_uid: &str, member: &PoolMember) -> u64 {
     hash_bytes(format!("{pool_uid}\0{}\0{}", member.name, member.address).as_bytes())
 }
 
+/// The name hash of the orphan at an address.
+pub(crate) fn orphan_name(address: SocketAddr) -> u64 {
+    hash_bytes(format!("\0\0{address}").as_bytes())
+}
+
+/// The configured address and port of a member.
+pub(crate) fn address_of(element: &Member) -> SocketAddr {
+    SocketAddr::new(element.address.into(), u16::from_be(element.port))
+}
+
 /// Builds a member's element for `MEMBERS`.
 ///
 /// A member that accepts new clients counts as up even if it is down, which happens when its pool fails open.
@@ -127,10 +158,6 @@ pub(crate) fn element(
     routes: &RouteCache,
     now_ms: u64,
 ) -> Member {
-    let route = match routes.to(member.address.ip()) {
-        Reachability::Via(route) => Some(route),
-        Reachability::Unreachable | Reachability::Unknown => None,
-    };
     let state = &member.state;
     let mut flags = 0;
     if !state.admin.is_cut(now_ms) && !state.is_reset(now_ms) {
@@ -139,11 +166,25 @@ pub(crate) fn element(
     if takes_new || state.is_available(now_ms) {
         flags |= member_flags::IS_UP;
     }
+    element_at(member.address, generation, flags, routes)
+}
+
+/// Builds the element of the member at `address`, with these [`member_flags`].
+pub(crate) fn element_at(
+    address: SocketAddr,
+    generation: u32,
+    flags: u16,
+    routes: &RouteCache,
+) -> Member {
+    let route = match routes.to(address.ip()) {
+        Reachability::Via(route) => Some(route),
+        Reachability::Unreachable | Reachability::Unknown => None,
+    };
     Member {
-        address: Address::from(member.address.ip()),
+        address: Address::from(address.ip()),
         node_address: route.and_then(|route| route.source).map(Address::from).unwrap_or_default(),
         generation,
-        port: member.address.port().to_be(),
+        port: address.port().to_be(),
         flags,
         mtu: route.map_or(1_500, |route| route.mtu),
         zero: 0,

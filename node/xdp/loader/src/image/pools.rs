@@ -4,6 +4,7 @@
 //! after a grace period, when no packet can still be reading them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ballast_balance::{LookupTable, Pool, Shares, hash_bytes};
@@ -134,11 +135,11 @@ pub(crate) struct PreviousPools {
     pub(crate) pool_names: Vec<u64>,
     pub(crate) pools: Vec<PoolElement>,
     pub(crate) member_names: Vec<u64>,
-    pub(crate) generations: Vec<u32>,
+    pub(crate) members: Vec<Member>,
 }
 
 impl Pools {
-    pub(crate) fn new(found: PreviousPools) -> Self {
+    pub(crate) fn new(found: &PreviousPools) -> Self {
         let names = found.pool_names.iter().zip(0_u32..).map(|(name, index)| (index, *name));
         let mut chunks = Spans::new(0..CHUNK_MAX_COUNT);
         let mut retired = VecDeque::new();
@@ -152,7 +153,7 @@ impl Pools {
         Self {
             entries: HashMap::new(),
             indexes: IndexAllocator::restored(1..POOL_MAX_COUNT, names),
-            members: MemberIndexes::new(&found.member_names, found.generations),
+            members: MemberIndexes::new(&found.member_names, &found.members),
             chunks,
             retired,
             has_unclaimed: true,
@@ -239,6 +240,8 @@ impl Pools {
         let previous = self.entries.remove(uid);
         let half = previous.as_ref().map(|entry| entry.half);
         let half = half.or_else(|| names.iter().find_map(|name| self.members.half_of(*name)));
+        let orphans = || pool.members().iter().map(|it| members::orphan_name(it.address));
+        let half = half.or_else(|| orphans().find_map(|name| self.members.half_of(name)));
         let half = half.unwrap_or_else(|| self.members.emptier_half());
         let (before, mut tables) =
             previous.map(|entry| (entry.members, entry.tables)).unwrap_or_default();
@@ -246,7 +249,8 @@ impl Pools {
             before.iter().map(|member| (member.index, member.written)).collect();
         let mut without_place = 0;
         let mut placed = Vec::with_capacity(names.len());
-        for name in &names {
+        for (name, member) in names.iter().zip(pool.members()) {
+            let was_orphan = self.members.claim_orphan(half, member.address, *name);
             let Some(taken) = self.members.take(half, *name) else {
                 without_place += 1;
                 placed.push(Placed::default());
@@ -255,7 +259,7 @@ impl Pools {
             if taken.is_reused {
                 changes.new_members.push(taken.index);
             }
-            if taken.is_new {
+            if taken.is_new || was_orphan {
                 changes.names.members.push((taken.index, *name));
             }
             let nothing = Member { generation: taken.generation, ..Member::default() };
@@ -291,9 +295,31 @@ impl Pools {
         if member.index == 0 {
             return;
         }
-        self.members.leave(member.index, member.name, round);
         let flags = member.written.flags & member_flags::SERVES;
-        changes.members.push((member.index, Member { flags, ..member.written }));
+        let element = Member { flags, ..member.written };
+        self.members.leave(member.index, member.name, round, element);
+        changes.members.push((member.index, element));
+    }
+
+    /// Adds an orphan, which drains like a member that was removed from the pool `uid`.
+    pub(crate) fn add_orphan(
+        &mut self,
+        uid: &str,
+        address: SocketAddr,
+        conditions: Conditions<'_>,
+        changes: &mut Changes,
+    ) {
+        let name = members::orphan_name(address);
+        let half = self.members.half_of(name).or_else(|| Some(self.entries.get(uid)?.half));
+        let half = half.unwrap_or_else(|| self.members.emptier_half());
+        let Some(taken) = self.members.take(half, name) else { return };
+        if taken.is_reused {
+            changes.new_members.push(taken.index);
+        }
+        changes.names.members.push((taken.index, name));
+        let written =
+            members::element_at(address, taken.generation, member_flags::SERVES, conditions.routes);
+        self.leave(Placed { index: taken.index, name, written }, conditions.round, changes);
     }
 
     fn refresh_one(
@@ -429,9 +455,9 @@ impl Pools {
         self.members.is_any_leaving()
     }
 
-    /// Whether this member was removed but still holds its index.
-    pub(crate) fn is_leaving(&self, index: u32, generation: u32) -> bool {
-        self.members.is_leaving(index, generation)
+    /// The indexes and elements of the members that are in no pool, but may still have flows.
+    pub(crate) fn leaving(&self) -> impl Iterator<Item = (u32, &Member)> {
+        self.members.leaving()
     }
 
     /// The index of a pool's table in `POOLS`.

@@ -164,10 +164,31 @@ fn removed_member_keeps_its_index_until_it_has_no_flows() {
     assert_ne!(index_of(&changes, 4).unwrap().0, left);
     let seen = Seen { members: [left].into_iter().collect(), ..Seen::default() };
     assert!(image.end_round(2, &seen).names.members.is_empty());
-    assert!(image.pools().is_leaving(left, member.generation));
+    assert_eq!(image.pools().leaving().collect::<Vec<_>>(), [(left, &member)]);
     let just_now = Seen { grace_round: Some(0), ..Seen::default() };
     assert!(image.end_round(3, &just_now).names.members.is_empty(), "flows may be on their way");
     assert_eq!(image.end_round(3, &Seen::default()).names.members, [(left, 0)]);
+}
+
+#[test]
+fn an_orphan_drains_unless_the_configuration_catches_up_with_it() {
+    let (mut site, mut image, _) = site();
+    let [removed, added] = [9, 4].map(|last| SocketAddr::from(([10, 0, 0, last], 8_080)));
+    let orphans = [removed, added].map(|address| (address, Arc::from("uid of pool")));
+    let pools = site.registry.pools();
+    let changes = image.add_orphans(&orphans.into(), site.inputs(&pools).conditions);
+    let find = |changes: &Changes, address: SocketAddr| {
+        *changes.members.iter().find(|(_, it)| members::address_of(it) == address).unwrap()
+    };
+    let (index, orphan) = find(&changes, added);
+    assert_eq!(orphan.flags, member_flags::SERVES, "it takes no new clients");
+    site.pool("pool", 1..=4);
+    let caught_up = site.follow(&mut image);
+    let member = Member { flags: member_flags::SERVES | member_flags::IS_UP, ..orphan };
+    assert_eq!(find(&caught_up, added), (index, member), "its flows stay valid");
+    assert!(caught_up.names.members.iter().any(|(at, _)| *at == index), "for the next process");
+    let released = image.end_round(2, &Seen::default()).names.members;
+    assert_eq!(released, [(find(&changes, removed).0, 0)]);
 }
 
 #[test]
@@ -257,7 +278,8 @@ fn next_process_keeps_the_same_indexes() {
     put(&mut found.service_names, &before.names.services);
     put(&mut found.pools.pool_names, &before.names.pools);
     put(&mut found.pools.member_names, &before.names.members);
-    found.pools.generations = vec![7; found.pools.member_names.len()];
+    found.pools.members =
+        vec![Member { generation: 7, ..Member::default() }; found.pools.member_names.len()];
     found.services = vec![Service { epoch: 9, ..Service::default() }; found.service_names.len()];
     found.listeners = before.listeners.iter().map(|(key, at)| (Entry::Port(*key), *at)).collect();
     let mut image = Image::new(found);
@@ -281,7 +303,7 @@ fn ten_thousand_virtual_servers_fit() {
         let pool = PoolSpec { members: members.collect(), ..PoolSpec::default() };
         let name = format!("p{number}");
         edits.push(Edit::put(AnyDraft::Pool(Draft::new(&name, pool)), &name));
-        let listen = std::net::SocketAddr::from(([172, 16 + a, b, c], 443));
+        let listen = SocketAddr::from(([172, 16 + a, b, c], 443));
         let server = VirtualServerSpec {
             mode: Mode::Nat,
             ..VirtualServerSpec::new(Protocol::Tcp, listen, &name)

@@ -25,7 +25,7 @@ fn direct_routing_reaches_only_on_link_members() {
 
 #[test]
 fn retired_slots_are_freed_after_the_grace_period() {
-    let mut pools = Pools::new(PreviousPools::default());
+    let mut pools = Pools::new(&PreviousPools::default());
     let span = pools.chunks.take(CHUNK_MAX_COUNT).unwrap();
     pools.retired.push_back((5_000, span));
     pools.reclaim(5_999);

@@ -47,7 +47,9 @@ fn add(pointer: String, value: Value, is_element: bool, found: &mut Vec<FieldDif
 /// Goes by parts of names, so that secret fields of newer servers are hidden too.
 fn hide_secrets(value: &mut Value) {
     let is_secret = |name: &str| {
-        ["htpasswd", "password", "private_key", "secret"].iter().any(|part| name.contains(part))
+        ["htpasswd", "passphrase", "password", "private_key", "secret"]
+            .iter()
+            .any(|part| name.contains(part))
             || (name.ends_with("_key") && name != "api_key")
     };
     match value {
@@ -78,6 +80,12 @@ mod tests {
         let fields = super::fields(
             &serde_json::json!({"spec": {"webhook": {"url": "https://hooks.test/T0/B0"}}}),
         );
+        assert_eq!(fields[0].after, Some("(secret)".into()));
+    }
+
+    #[test]
+    fn a_passphrase_is_a_secret() {
+        let fields = super::fields(&serde_json::json!({"spec": {"passphrase": "open sesame"}}));
         assert_eq!(fields[0].after, Some("(secret)".into()));
     }
 }

@@ -13,6 +13,7 @@
 //!   keys.json         all keys, once the cluster has changed them (see `keychain`)
 //!   leaving.json      how far the node is on its way out of the cluster (see `leaving`)
 //!   peers.json, dropped.json    the other nodes, and whether they continued without this one (see `known_peers`)
+//!   removed.json      exists once the node knows that it was removed or replaced
 //!   continue-alone.json    a request to continue alone, and its result (see `alone_request`)
 //! ```
 //!

@@ -196,7 +196,7 @@ impl StoppedNode {
             tracing::warn!("the store's writer thread panicked");
         }
         // The operator has chosen this node over the one that dropped it.
-        self.identity.forget_dropped()?;
+        self.identity.forget_exclusion()?;
         if let Some(salvage) = self.salvage {
             salvage.install()?;
         }

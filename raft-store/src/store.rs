@@ -162,6 +162,9 @@ pub enum OpenError {
     /// The cluster continued alone without this node.
     #[error("{}", StoreFailure::Dropped)]
     Dropped,
+    /// The node was removed from the cluster, or replaced.
+    #[error("{}", StoreFailure::Removed)]
+    Removed,
     /// The store can't be read or written now, is in use, or was written by a newer version.
     #[error(transparent)]
     Storage(StorageError),

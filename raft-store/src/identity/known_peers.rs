@@ -15,6 +15,8 @@ use crate::storage::quarantine;
 const PEERS: &str = "peers.json";
 /// Exists once the node has heard that the cluster continued alone without it.
 const DROPPED: &str = "dropped.json";
+/// Exists once the node has heard that it was removed from the cluster or replaced.
+const REMOVED: &str = "removed.json";
 
 /// Another node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +89,19 @@ impl Identity {
         if self.known_peers().is_none() { self.note_peers(peers) } else { Ok(()) }
     }
 
-    pub(crate) fn forget_dropped(&self) -> Result<(), IdentityError> {
+    pub(crate) fn is_removed(&self) -> bool {
+        self.0.files.read_json(REMOVED) == Some(true)
+    }
+
+    pub(crate) fn note_removed(&self) -> Result<(), IdentityError> {
+        self.0.files.write_json(REMOVED, &true)
+    }
+
+    /// Lets the node start again, although it was dropped or removed.
+    pub(crate) fn forget_exclusion(&self) -> Result<(), IdentityError> {
+        if self.is_removed() {
+            self.0.files.remove(REMOVED)?;
+        }
         if self.is_dropped() { self.0.files.remove(DROPPED) } else { Ok(()) }
     }
 }

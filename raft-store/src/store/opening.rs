@@ -49,6 +49,9 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
     if identity.is_dropped() {
         return Err(OpenError::Dropped);
     }
+    if identity.is_removed() {
+        return Err(OpenError::Removed);
+    }
     let listener = bind(listen)?;
     let listen_address = listener.local_addr().map_err(|source| OpenError::Listen {
         address: "the provided socket".to_owned(),

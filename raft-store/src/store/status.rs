@@ -253,9 +253,12 @@ impl Store {
         why
     }
 
-    /// Why this node is out. That it was dropped is written down, so that it stays out even where it reaches nobody.
+    /// Why this node is out. This is stored, so that it takes no floating address after a restart, even if it reaches nobody.
     fn note_removal(&self) -> StoreFailure {
         if !self.0.contact.is_dropped() {
+            if let Err(error) = self.identity().note_removed() {
+                tracing::warn!(%error, "cannot record that this node was removed");
+            }
             return StoreFailure::Removed;
         }
         let peers = KnownPeer::all_but(&self.snapshot().state, self.node_id());

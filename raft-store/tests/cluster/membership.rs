@@ -97,9 +97,12 @@ async fn removed_node_is_out_for_good() {
         .call::<_, String>(nodes[0].store().node_id(), "echo", &"hello", PATIENCE)
         .await;
     assert!(matches!(refused, Err(PeerError::Refused { status: 403, .. })), "{refused:?}");
-    // Even if it comes back, its campaigns disturb nobody.
     let term = nodes[0].store().status().term;
     nodes[2].stop().await;
+    let again = open(nodes[2].directory.path(), nodes[2].address).await.err();
+    assert!(matches!(again, Some(OpenError::Removed)), "{again:?}");
+    // Even if it comes back without knowing that, its campaigns disturb nobody.
+    std::fs::remove_file(nodes[2].directory.path().join("identity/removed.json")).unwrap();
     nodes[2].start().await;
     timeout(PATIENCE, nodes[2].store().failed()).await.unwrap();
     assert_eq!(nodes[0].store().status().term, term);

@@ -24,11 +24,12 @@ const SENT_BYTES: Field = 7;
 const REQUESTS: Field = 8;
 const FAILED: Field = 9;
 const RESPONSES: Field = 10;
-const LATENCY: Field = RESPONSES + 6;
-const CONNECT: Field = LATENCY + TIME_FIELD_COUNT;
+const CONNECT: Field = RESPONSES + 6;
 const QUEUE: Field = CONNECT + TIME_FIELD_COUNT;
 const CACHE: Field = QUEUE + TIME_FIELD_COUNT;
 const FAILURES: Field = CACHE + CacheResult::ALL.len() as Field;
+/// Comes last, so that the total of all virtual servers can leave it out.
+const LATENCY: Field = FAILURES + FailureReason::ALL.len() as Field;
 /// The fields of a duration histogram: its buckets and its sum.
 const TIME_FIELD_COUNT: Field = BUCKET_COUNT as Field + 1;
 
@@ -48,18 +49,19 @@ pub(crate) fn field_names() -> Vec<String> {
     ];
     let classes = ["1xx", "2xx", "3xx", "4xx", "5xx", "none"];
     let longest_us = (0..BUCKET_COUNT).filter_map(upper_bound_us).max().unwrap_or_default();
-    let times = [names::LATENCY, names::CONNECT, names::QUEUE].into_iter().flat_map(|time| {
+    let times = |time: &'static str| {
         let buckets = (0..BUCKET_COUNT).map(upper_bound_us);
         let buckets = buckets.map(move |bound_us| names::bucket(time, bound_us, longest_us));
         buckets.chain([format!("{time}{}", names::SUM)])
-    });
+    };
     let reasons = FailureReason::ALL.iter().map(|reason| reason.code());
     let single = single.into_iter().map(str::to_owned);
     single
         .chain(classes.map(|class| format!("{}{class}", names::RESPONSES)))
-        .chain(times)
+        .chain([names::CONNECT, names::QUEUE].into_iter().flat_map(times))
         .chain(CacheResult::ALL.map(|result| format!("{}{}", names::CACHE, result.as_str())))
         .chain(reasons.map(|reason| format!("{}{reason}", names::FAILURES)))
+        .chain(times(names::LATENCY))
         .collect()
 }
 
@@ -71,7 +73,11 @@ impl Traffic {
         take(Reading { series: all, part_of: None, levels: &[], totals: &[] });
         let kernel = self.kernel_status().unwrap_or_default().virtual_servers;
         let kernel: HashMap<_, _> = kernel.iter().map(|it| (it.name.as_str(), it)).collect();
+        let snapshot = Arc::clone(&self.snapshot.borrow());
         for server in self.records.counters.all() {
+            // The latency of a layer 4 virtual server is how long its connections lasted, which is no response time.
+            let declared = snapshot.state.config.virtual_servers.get(server.name());
+            let is_http = declared.is_some_and(|it| it.spec.protocol.is_http());
             let mut counted = server.totals_without_phases();
             if let Some(forwarded) = kernel.get(server.name()) {
                 add_forwarded(&mut counted, forwarded);
@@ -79,7 +85,7 @@ impl Traffic {
             totals.begin().add_virtual_server(&counted, &self.filters.cache.results(server.name()));
             take(Reading {
                 series: Series::virtual_server(server.name()),
-                part_of: Some((all, Field::MAX)),
+                part_of: Some((all, if is_http { Field::MAX } else { LATENCY })),
                 levels: &[(CONNECTIONS, counted.connections)],
                 totals: &totals.0,
             });
@@ -173,18 +179,18 @@ impl Totals {
         self.add(RECEIVED_BYTES, [counted.received_bytes_total]);
         self.add(SENT_BYTES, [counted.sent_bytes_total]);
         self.add(RESPONSES, counted.responses.into_iter().chain([counted.unanswered_total]));
-        self.add_times(LATENCY, &counted.latency);
         self.add(CACHE, cache_results.iter().copied());
         self.add(FAILURES, counted.failures);
+        self.add_times(LATENCY, &counted.latency);
     }
 
     fn add_site(&mut self, counted: &ballast_telemetry::site::SiteTotals, cache_results: &[u64]) {
         self.add(RECEIVED_BYTES, [counted.received_bytes_total]);
         self.add(SENT_BYTES, [counted.sent_bytes_total]);
         self.add(RESPONSES, counted.responses);
-        self.add_times(LATENCY, &counted.latency);
         self.add(CACHE, cache_results.iter().copied());
         self.add(FAILURES, counted.failures.iter().copied());
+        self.add_times(LATENCY, &counted.latency);
     }
 
     /// Adds the counters of a pool, or of a member that has its own.
@@ -213,10 +219,10 @@ mod tests {
         assert_eq!(name(FAILED), names::FAILED);
         assert_eq!(name(RESPONSES + 5), "responses.none");
         assert_eq!(name(LATENCY), "latency_us.64");
-        assert_eq!(name(CONNECT - 1), "latency_us.sum");
-        assert_eq!(name(CONNECT - 2), "latency_us.above.67108864");
+        assert_eq!(name(LATENCY + TIME_FIELD_COUNT - 1), "latency_us.sum");
+        assert_eq!(name(LATENCY + TIME_FIELD_COUNT - 2), "latency_us.above.67108864");
         assert_eq!(name(QUEUE), "queue_us.64");
-        let reasons = names[usize::from(FAILURES)..].iter();
+        let reasons = names[usize::from(FAILURES)..usize::from(LATENCY)].iter();
         let expected = FailureReason::ALL.iter().map(|it| format!("failures.{}", it.code()));
         assert!(reasons.eq(&expected.collect::<Vec<_>>()));
     }
@@ -237,12 +243,12 @@ mod tests {
             [
                 ("responses.2xx", 1),
                 ("responses.5xx", 1),
-                ("latency_us.1024", 1),
-                ("latency_us.above.67108864", 1),
-                ("latency_us.sum", 70_001_000),
                 ("cache.hit", 3),
                 ("cache.miss", 1),
                 ("failures.no_member", 1),
+                ("latency_us.1024", 1),
+                ("latency_us.above.67108864", 1),
+                ("latency_us.sum", 70_001_000),
             ]
         );
     }

@@ -23,6 +23,7 @@ use crate::engine::Command;
 use crate::kernel::accepts_syn;
 
 mod clients;
+mod own_routes;
 mod stored;
 
 use clients::Clients;
@@ -352,10 +353,15 @@ pub(crate) async fn respond(
         .take(SERVER_MAX_COUNT * LISTENER_MAX_COUNT)
         .map(async |it| accepts_syn(it, CONNECT_LIMIT).await.then_some(it));
     let passed: BTreeSet<_> = join_all(tests).await.into_iter().flatten().collect();
+    let failed =
+        listeners.difference(&passed).map(SocketAddr::ip).filter(|it| floating.contains(it));
+    let devices = Arc::clone(&inner.published.load().devices);
+    let has_routes = own_routes::lead_to(failed.collect(), &devices).await;
     let is_impaired = inner.published.load().groups.iter().any(|it| it.layout.is_impaired());
     if was_local
         || is_local()
         || is_impaired
+        || !has_routes
         || [false, true].into_iter().any(|it| inner.lost_route(it).is_some())
     {
         return Json(None);

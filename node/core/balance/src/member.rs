@@ -24,6 +24,7 @@ mod admin;
 mod ejection;
 mod health;
 mod in_flight;
+mod inherited;
 mod limit;
 mod notes;
 mod reset;
@@ -34,6 +35,7 @@ pub use admin::AdminControl;
 pub use ejection::MemberEjection;
 pub use health::{HealthReport, MemberHealth};
 pub use in_flight::{InFlight, Slot};
+use inherited::Inherited;
 pub use notes::MemberNotes;
 use reset::ResetPolicy;
 pub use traffic::MemberTraffic;
@@ -119,7 +121,7 @@ impl Member {
             diagnostic,
             since_ms,
             last_probe_us,
-            in_flight: state.traffic.in_flight(),
+            in_flight: state.all_in_flight(),
             requests_total: state.traffic.requests_total(),
             failures_total: state.traffic.failures_total(),
             responses: state.traffic.responses(),
@@ -161,6 +163,7 @@ pub struct MemberState {
     pub(crate) drain: DrainDeadline,
     /// What status reports tell beside that.
     pub notes: MemberNotes,
+    inherited: Inherited,
 }
 
 impl MemberState {
@@ -187,6 +190,7 @@ impl MemberState {
             identity,
             drain: DrainDeadline::default(),
             notes: MemberNotes::default(),
+            inherited: Inherited::default(),
         }
     }
 
@@ -277,6 +281,7 @@ impl MemberState {
     /// Sets what the operator wants of it; see [`AdminControl::set`].
     pub(crate) fn follow(&self, wanted: AdminState, drain_until_ms: Option<u64>) {
         self.admin.set(wanted, drain_until_ms);
+        self.former_members().iter().for_each(|it| it.admin.set(wanted, drain_until_ms));
         self.queue.note_member_change();
     }
 

@@ -26,6 +26,8 @@ use crate::pool::{Attachment, Lasting, Pool};
 use crate::queue::{Clock, PoolQueue};
 use crate::unix_socket::{SocketDirectories, UnixSocket};
 
+mod renames;
+
 /// Every compiled pool, by name.
 pub type PoolMap = Arc<BTreeMap<String, Arc<Pool>>>;
 
@@ -117,12 +119,15 @@ impl PoolRegistry {
         if self.pools.len() > config.pools.len() {
             let gone = self.pools.keys().filter(|name| config.pools.get(name).is_none());
             changes.removed = gone.cloned().collect();
+            let mut deleted = Vec::new();
             for name in &changes.removed {
                 if let Some(pool) = Arc::make_mut(&mut self.pools).remove(name) {
                     pool.members().iter().for_each(|member| member.state.remove());
                     pool.group().inspect(|it| it.set(name, None));
+                    deleted.push(pool);
                 }
             }
+            renames::of_pools(&deleted, &self.pools, now_ms);
         }
         self.groups.retain(|_, group| !group.is_empty());
         self.source = Some(config.pools.clone());
@@ -379,6 +384,7 @@ fn compile(
         })
     });
     let members: Vec<_> = members.collect();
+    renames::of_members(&kept, &members, with.now_ms);
     let mut former_requests = same.map_or(0, Pool::former_requests);
     for state in kept.values() {
         state.remove();

@@ -42,6 +42,11 @@ impl AdminControl {
         let _always_set = self.state.fetch_update(Relaxed, Relaxed, with_holds);
     }
 
+    /// The drain deadline, by this node's clock.
+    pub(super) fn drain_until_ms(&self) -> Option<u64> {
+        Some(self.drain_until_ms.load(Relaxed)).filter(|it| *it != NEVER_MS)
+    }
+
     /// Whether the member was re-enabled and has not passed its health checks since.
     pub fn is_held(&self) -> bool {
         self.state.load(Relaxed) & HOLD_NEW != 0

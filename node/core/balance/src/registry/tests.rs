@@ -247,3 +247,43 @@ fn addresses_that_have_left_a_name_are_no_members_that_are_down() {
     pool.members()[0].state.set_health(report);
     assert_eq!(pool.up_percent(), Some(75));
 }
+
+#[test]
+fn a_drain_covers_the_connections_from_before_a_rename() {
+    let named = |name: &str| MemberSpec { name: Some(name.to_owned()), ..member(1) };
+    let in_flight = |registry: &PoolRegistry, pool: &str| {
+        registry.pool(pool).unwrap().members()[0].status(pool, 0).in_flight
+    };
+    let mut registry = registry();
+    let config = put(&Config::default(), 1, "a", spec([named("old")]));
+    registry.reconcile(&config, 0);
+    let former = state(&registry, "a", 0);
+    let connection = former.begin(0).unwrap();
+    former.set_remaining_kernel_flows(2);
+    let config = put(&config, 2, "a", spec([named("new")]));
+    registry.reconcile(&config, 0);
+    assert_eq!(in_flight(&registry, "a"), 3);
+    let config = delete(&put(&config, 3, "b", spec([named("new")])), 4, "a");
+    registry.reconcile(&config, 0);
+    assert_eq!(in_flight(&registry, "b"), 3);
+    assert!(!former.admin.is_cut(0));
+    let offline = MemberSpec { admin_state: AdminState::ForcedOffline, ..named("new") };
+    registry.reconcile(&put(&config, 5, "b", spec([offline])), 0);
+    assert!(former.admin.is_cut(0));
+    drop((connection, former));
+    assert_eq!(in_flight(&registry, "b"), 0);
+}
+
+#[test]
+fn another_teams_pool_inherits_no_connections() {
+    let mut other = Draft::new("other", spec([member(1)]));
+    other.labels.insert("team".to_owned(), "other".to_owned());
+    let config = put(&Config::default(), 1, "a", spec([member(1)]));
+    let config = config.edited(&[Edit::put(AnyDraft::Pool(other), "uid")], 2, 2).unwrap();
+    let mut registry = registry();
+    registry.reconcile(&config, 0);
+    let former = state(&registry, "a", 0);
+    let _connection = former.begin(0).unwrap();
+    registry.reconcile(&delete(&config, 3, "a"), 0);
+    assert_eq!(registry.pool("other").unwrap().members()[0].status("other", 0).in_flight, 0);
+}

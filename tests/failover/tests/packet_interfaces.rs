@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
+use ballast_client::WriteOptions;
 use ballast_model::status::KernelDriver;
-use ballast_model::{Failback, Mode, NodeRole, TrafficGroupSpec};
+use ballast_model::{Draft, Failback, MemberSpec, Mode, NodeRole, PoolSpec, TrafficGroupSpec};
 use ballast_test_support::wait_for;
-use ballast_tests_failover::packets::{GATEWAY, PacketWorld, expect_connections_survive};
+use ballast_tests_failover::packets::{GATEWAY, GROUP, PacketWorld, expect_connections_survive};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 
 const PORT: u16 = 8_200;
@@ -50,13 +51,14 @@ async fn a_reload_is_refused_or_leaves_the_clients_to_workers() -> Result<()> {
     let reloaded = &mut world.world.cluster.nodes[0];
     std::fs::write(reloaded.config(), complete.replace(r#""generic""#, r#""native""#))?;
     reloaded.upgrade(LIMIT).await?;
-    let problem = world.kernel_status(0).await?.problem.unwrap_or_default();
+    let problem = world.world.wait_for_problem("plane_failed", true).await?;
     ensure!(problem.contains("still uses generic XDP; restart the node"), "{problem}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_falls_back_to_workers_leaves_its_group_to_the_other() -> Result<()> {
+async fn a_node_that_falls_back_to_workers_takes_its_group_only_from_an_owner_that_fails()
+-> Result<()> {
     let nodes = [
         ("node-1", NodeRole::Traffic),
         ("node-2", NodeRole::Traffic),
@@ -70,13 +72,16 @@ async fn a_node_that_falls_back_to_workers_leaves_its_group_to_the_other() -> Re
     let mut world = PacketWorld::start(&nodes, KernelDriver::Generic, group).await?;
     let shop = SocketAddr::from((world.world.address(GATEWAY), PORT));
     world.world.wait_for_holder(shop.ip(), 0).await?;
-    world.declare_shop().await?;
+    // Without monitors, only the kernel data plane can notice that the routes to the members are gone.
+    let members = world.world.origins.iter().map(|it| MemberSpec::new(it.http())).collect();
+    let pool = Draft::new("shop", PoolSpec { members, ..PoolSpec::default() });
+    world.world.cluster.client().put(&pool, &WriteOptions::new().wait_applied()).await?;
     world.declare("shop", world.shop(Mode::Nat, GATEWAY, PORT)).await?;
     world.world.wait_for_standby(1).await?;
     let mut load = world.start_persistent_clients(Mode::Nat, shop, CLIENT_COUNT).await?;
     let complete = std::fs::read_to_string(world.world.cluster.nodes[0].config())?;
     let line = complete.lines().find(|it| it.starts_with("interfaces = ")).context("no list")?;
-    for list in [r#"interfaces = ["lo"]"#, "interfaces = []", line] {
+    for list in [r#"interfaces = ["lo"]"#, line, "interfaces = []"] {
         let node = &mut world.world.cluster.nodes[0];
         node.sigterm(RETURN_LIMIT).await?;
         std::fs::write(node.config(), complete.replace(line, list))?;
@@ -92,5 +97,18 @@ async fn a_node_that_falls_back_to_workers_leaves_its_group_to_the_other() -> Re
         world.world.wait_for_holder(shop.ip(), usize::from(list != line)).await?;
         expect_connections_survive(&mut load, CLIENT_COUNT).await.context(list.to_owned())?;
     }
-    Ok(())
+    world.world.wait_for_standby(0).await?;
+    let moved = world.world.cluster.client_of(1).fail_over(GROUP, Some("node-1")).await;
+    ensure!(format!("{moved:?}").contains("served in user space"), "{moved:?}");
+    expect_connections_survive(&mut load, CLIENT_COUNT).await.context("a refused failover")?;
+    for origin in &world.world.origins {
+        let route = format!("route add unreachable {}", origin.http().ip());
+        world.world.cluster.nodes[1].host().ip_command(&route).await?;
+    }
+    world.world.wait_for_holder(shop.ip(), 0).await?;
+    let node = world.world.cluster.nodes[0].host().ip();
+    wait_for("workers to serve the clients", LIMIT, async || {
+        world.client_ip_seen_by_shop(Mode::Nat, shop).await.is_ok_and(|it| it == node)
+    })
+    .await
 }

@@ -79,7 +79,7 @@ pub(crate) fn of_write(
     let node = &*app.node;
     let (mut plan, one, none) = (Plan::default(), BTreeSet::from([name]), BTreeSet::new());
     plan.warn(controlled::overwritten(after, kind, name));
-    plan.warn(snat::removed_addresses(before, after));
+    plan.warn(snat::warnings(before, after));
     if kind == Kind::IdentityProvider
         && let Some(provider) = after.identity_providers.get(name)
     {

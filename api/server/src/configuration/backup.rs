@@ -347,7 +347,7 @@ async fn restore(call: &Call) -> Answer {
         (done.written, done.index) = (true, done.index.max(index));
     }
     plan.warn(warnings(&call.app, &done.state.config, &plan));
-    plan.warn(snat::removed_addresses(&before.state.config, &done.state.config));
+    plan.warn(snat::warnings(&before.state.config, &done.state.config));
     let report = ApplyReport { applied: done.written, index: done.index, plan };
     Ok(done.note(failure::json(StatusCode::OK, &report)?))
 }

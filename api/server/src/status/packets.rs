@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::diagnostic::{PacketProblem, short};
+use ballast_model::diagnostic::{ClusterProblem, PacketProblem, short};
 use ballast_model::status::{
     Health, KernelStatus, KernelVirtualServer, NodeReport, NodeStatus, ServedBy, SysctlState,
 };
@@ -66,6 +66,11 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
             }
         }
         others.extend(device_errors(&node(), kernel));
+        // Where nothing is forwarded, the virtual servers already report the cause.
+        if let Some(error) = kernel.problem.as_deref().filter(|_| kernel.available) {
+            let (plane, error) = ("kernel".to_owned(), short(error));
+            others.push(ClusterProblem::PlaneFailed { node: node(), plane, error }.into());
+        }
     }
     for ((pool, member), nodes) in off_link(&kernels) {
         let (pool, member, nodes) = (pool.to_owned(), member.to_owned(), where_seen(&nodes));

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use ballast_ha::{Forwarding, PoolSight, Quiet, TrafficView};
+use ballast_l4_kernel::Shortfall;
 use ballast_model::status::Outcomes;
 use futures_util::future::BoxFuture;
 
@@ -96,15 +97,17 @@ impl AcceptErrors {
 }
 
 impl View {
-    /// Why a node that forwards in the kernel should own the addresses instead of this one.
-    fn kernel_fault(&self) -> Option<String> {
+    fn kernel_forwarding(&self) -> Forwarding {
         let Traffic { kernel, flows, .. } = &*self.traffic;
-        kernel.fault().or_else(|| {
-            let shortfall = kernel.shortfall()?;
-            // Serving through workers is a fault only if a peer has synced connections, and so forwards in the kernel.
-            (!shortfall.is_left_to_workers || flows.heard().heard_count > 0)
-                .then_some(shortfall.why)
-        })
+        match (kernel.fault(), kernel.shortfall()) {
+            (None, None) => Forwarding::Well,
+            (None, Some(shortfall)) if shortfall.is_left_to_workers => {
+                // Only a peer that forwards in the kernel syncs connections.
+                Forwarding::ByWorkers((flows.heard().heard_count > 0).then_some(shortfall.why))
+            }
+            // Not `Dead`: without a fit standby, the node's other virtual servers should keep working.
+            (Some(why), _) | (None, Some(Shortfall { why, .. })) => Forwarding::Slow(why),
+        }
     }
 }
 
@@ -133,8 +136,7 @@ impl TrafficView for View {
                 "it cannot accept connections; check its file descriptor limit and its memory"
                     .to_owned(),
             ),
-            // Not `Dead`: without a fit standby, the node's other virtual servers should keep working.
-            _ => self.kernel_fault().map_or(Forwarding::Well, Forwarding::Slow),
+            _ => self.kernel_forwarding(),
         }
     }
 
@@ -145,7 +147,12 @@ impl TrafficView for View {
     fn pools(&self, note: &mut dyn FnMut(&str, PoolSight)) {
         let (all, now_ms) =
             (Arc::clone(&self.traffic.plane.pools().borrow()), ballast_clock::now_ms());
-        all.values().for_each(|pool| note(pool.name(), pools::sight(pool, now_ms)));
+        let unrouted = self.traffic.kernel.unrouted_pools();
+        for pool in all.values() {
+            let mut sight = pools::sight(pool, now_ms);
+            sight.is_down |= unrouted.contains(pool.name());
+            note(pool.name(), sight);
+        }
     }
 
     fn reaches(&self, pool: &str) -> BoxFuture<'static, Option<bool>> {

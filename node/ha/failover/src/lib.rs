@@ -172,6 +172,9 @@ pub trait TrafficView: Send + Sync + 'static {
 pub enum Forwarding {
     /// It does.
     Well,
+    /// Workers serve mode `nat` in place of the kernel. That works, but they cannot continue another node's connections.
+    /// Holds the cause if a peer is known to forward in the kernel.
+    ByWorkers(Option<String>),
     /// So late that another node should, which takes over in order.
     Slow(String),
     /// It does not, and will not: the addresses are given up at once.

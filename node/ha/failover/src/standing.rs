@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ballast_model::diagnostic::{Hindrance, Loss};
-use ballast_model::ha::{Fitness, TrackedKind, TrackedState};
+use ballast_model::ha::{Fitness, PRIORITY_HEALTHY_MIN, TrackedKind, TrackedState};
 use ballast_model::{Availability, Config, NodeSpec, Placement, TrackedPool};
 use ballast_vrrp::{Contact, Gateways, LEAVING_PRIORITY, Standing, Unable};
 
@@ -26,6 +26,8 @@ const BEGIN_STEP_MS: u32 = 1_000;
 const SLOW_WEIGHT: u8 = 100;
 /// What it costs a node that another would serve the group's clients better: as much as anything that is tracked by default.
 const SERVING_WEIGHT: u8 = 20;
+/// The steps between the lowest healthy priority and those of nodes that forward in the kernel.
+const BY_WORKERS_STEPS: u8 = 3;
 /// Nodes beyond so many begin with the last of them.
 const BEGIN_STEPS_COUNT: u32 = 3;
 /// How much later a node begins where something that the group tracks has failed for it.
@@ -142,6 +144,9 @@ pub(crate) fn judge(
     let is_otherwise_fit = degraded
         .iter()
         .all(|it| matches!(it, Hindrance::ConfigurationOld {} | Hindrance::InMaintenance {}));
+    if let Forwarding::ByWorkers(Some(error)) = &observed.data_plane {
+        degraded.push(Hindrance::NotForwarding { error: error.clone() });
+    }
     if let Some(unserved) = observed.unserved.get(group) {
         failed_weights.push(SERVING_WEIGHT);
         // A group may also list the gateway of the default route.
@@ -176,16 +181,21 @@ pub(crate) fn judge(
     } else {
         (None, None)
     };
+    let is_by_workers = matches!(observed.data_plane, Forwarding::ByWorkers(_));
+    let other_load_percent = load.saturating_mul(100) / own.capacity.max(1);
     let standing = Standing {
         unable,
         priority: if observed.abandoned.contains(group) {
             LEAVING_PRIORITY
+        } else if is_by_workers {
+            fitness.priority().min(priority_by_workers(&fitness))
         } else {
             fitness.priority()
         },
         may_volunteer: !observed.has_just_caught_up,
         contact: observed.contact,
-        begin_after_ms: begin_after_ms(&fitness, load.saturating_mul(100) / own.capacity.max(1)),
+        begin_after_ms: begin_after_ms(&fitness, other_load_percent)
+            + if is_by_workers { BEGIN_DEGRADED_MS } else { 0 },
         failback_extra_ms: observed
             .failback_extras
             .get(group)
@@ -193,6 +203,16 @@ pub(crate) fn judge(
     };
     let is_otherwise_fit = is_otherwise_fit && why.is_none();
     Some(Judgement { standing, unable: why, degraded, is_otherwise_fit, tracked })
+}
+
+/// The highest priority of a node whose workers serve mode `nat`. It is below that of every other healthy node, so the node
+/// takes no group from one of those. It still counts as healthy, so the node takes over from an owner that is degraded.
+fn priority_by_workers(fitness: &Fitness<'_>) -> u8 {
+    let place = match fitness.placement {
+        Placement::Order => u8::try_from(fitness.rank),
+        Placement::Load => u8::try_from(fitness.load_percent / 25),
+    };
+    PRIORITY_HEALTHY_MIN + BY_WORKERS_STEPS.saturating_sub(place.unwrap_or(u8::MAX))
 }
 
 /// How much later than the fittest node this one begins with a new group; `load_percent` is that of the groups that it

@@ -12,6 +12,7 @@
 //!
 //! Invariant: every failure is reported in the status and retried. The thread keeps running.
 
+use std::collections::HashSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -58,6 +59,7 @@ pub(crate) struct Vitals {
     /// Why another node should own the floating addresses.
     pub(crate) fault: Option<String>,
     pub(crate) shortfall: Option<Shortfall>,
+    pub(crate) unrouted_pools: Arc<HashSet<String>>,
 }
 
 /// The state of the control thread.
@@ -142,7 +144,8 @@ impl Engine {
     fn publish_vitals(&self) {
         let vitals = if let State::Working(forwarding) = &self.state {
             let shortfall = forwarding.shortfall.clone();
-            Vitals { is_loaded: true, fault: forwarding.fault(), shortfall }
+            let unrouted_pools = Arc::clone(&forwarding.unrouted_pools);
+            Vitals { is_loaded: true, fault: forwarding.fault(), shortfall, unrouted_pools }
         } else {
             self.turn.release();
             Vitals { shortfall: self.shortfall_without_program(), ..Vitals::default() }
@@ -204,6 +207,8 @@ impl Engine {
         if matches!(&self.state, State::Working(forwarding) if !forwarding.is_ready()) {
             return;
         }
+        // A node that learns of its shortfall only after this could take a traffic group in between.
+        self.publish_vitals();
         self.applied.send_if_modified(|applied| std::mem::replace(applied, index) != index);
     }
 

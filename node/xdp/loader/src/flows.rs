@@ -399,7 +399,8 @@ fn local_entry_wins(own: &Flow, told: &SyncedFlow) -> bool {
     if own.flags & flow_flags::FROM_PEER != 0 {
         // A message that was delayed makes its flows look more recent, on top of the rounding.
         own.seen_s > told.seen_s.saturating_add(2 * ROUNDING_S)
-    } else if is_ending {
+    } else if is_ending || own.flags & flow_flags::LOCAL != 0 {
+        // A peer's flow for a worker's session shows that the client has moved to that peer.
         own.seen_s > told.seen_s.saturating_add(ROUNDING_S)
     } else {
         // In a tie, prefer the local entry, because packets arrive at this node.

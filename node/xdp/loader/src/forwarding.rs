@@ -4,11 +4,11 @@
 //! takes to poll the counters, the less often they are polled.
 
 use std::collections::HashSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ballast_balance::PoolMap;
+use ballast_balance::{Member, PoolMap};
 use ballast_l4_packet::layout::{Flow, FlowKey, SAMPLE_MAX_BYTES, Settings, flow_flags};
 use ballast_model::packets::FiveTuple;
 use ballast_model::{Message, Mode, Snapshot, Transport};
@@ -27,7 +27,7 @@ use crate::options::KernelOptions;
 use crate::ownership::Ownership;
 use crate::pins::Pins;
 use crate::program::Program;
-use crate::routes::NextHop;
+use crate::routes::{NextHop, Reachability};
 use crate::shortfall::Shortfall;
 use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
@@ -38,6 +38,7 @@ pub(crate) mod connections;
 mod devices;
 mod gating;
 pub(crate) mod handshakes;
+mod leaving;
 mod limits;
 mod loading;
 mod outcomes;
@@ -98,6 +99,10 @@ pub(crate) struct Forwarding {
     /// Whether the next round skips the pause.
     is_round_urgent: bool,
     ownership: Ownership,
+    /// Whether floating addresses have moved since the SNAT addresses were selected.
+    are_sources_stale: bool,
+    /// The pools that the kernel should forward to, but that this node has no route to.
+    pub(crate) unrouted_pools: Arc<HashSet<String>>,
     upkeep: Upkeep,
     /// Errors about entries that did not fit in the maps, or could not be written.
     problems: Vec<String>,
@@ -141,9 +146,12 @@ impl Forwarding {
     /// Applies a configuration. `local` lists the UDP sessions that stay with user-space workers.
     pub(crate) fn follow(&mut self, context: ApplyContext<'_>, local: &[FiveTuple]) {
         self.look_up_routes(&members(context));
+        self.renew_ownership(context);
+        self.are_sources_stale = false;
         let was_any_deleted = self.image.is_any_deleted();
         let (changes, mut problems) = {
-            let inputs = inputs(context, &self.network, &self.watch, self.round_number);
+            let inputs =
+                inputs(context, &self.network, (&self.watch, &self.ownership), self.round_number);
             self.image.follow(&inputs)
         };
         self.leave_to_workers(local);
@@ -159,7 +167,7 @@ impl Forwarding {
         problems.iter().filter(is_new).for_each(|problem| tracing::warn!("{problem}"));
         self.problems = problems;
         self.note_names(context);
-        self.renew_ownership(context);
+        self.refresh_leaving(context);
         if self.image.is_any_deleted() && !was_any_deleted {
             // Restart the round, so that it also removes the deleted virtual servers' flows that it has already passed.
             self.round = None;
@@ -172,25 +180,26 @@ impl Forwarding {
             self.sweep_scans();
             self.attach(context);
         }
+        self.note_unrouted_pools();
+    }
+
+    /// Finds the pools without a route to any member. Unless they have monitors, nothing else would cause a failover.
+    fn note_unrouted_pools(&mut self) {
+        let routes = &self.network.routes;
+        let lacks_route = |it: &Arc<Member>| {
+            let address = it.address.ip();
+            routes.to(address) == Reachability::Unreachable && !routes.is_local(address)
+        };
+        let pools = self.image.pools().all().map(|(_, pool, _)| pool);
+        let unrouted =
+            pools.filter(|it| !it.members().is_empty() && it.members().iter().all(lacks_route));
+        self.unrouted_pools = Arc::new(unrouted.map(|it| it.name().to_owned()).collect());
     }
 
     fn look_up_routes(&mut self, members: &HashSet<IpAddr>) {
         if let Err(error) = self.network.add_members(members) {
             tracing::warn!(%error, "route lookup for members failed");
         }
-    }
-
-    /// Adds the members that this node does not know, but that peers have connections to.
-    fn add_orphans(&mut self, context: ApplyContext<'_>) {
-        let orphans = context.store.requested_orphans();
-        if orphans.is_empty() {
-            return;
-        }
-        self.look_up_routes(&orphans.keys().map(SocketAddr::ip).collect());
-        let conditions = inputs(context, &self.network, &self.watch, self.round_number).conditions;
-        let changes = self.image.add_orphans(&orphans, conditions);
-        self.write_and_report(&changes);
-        self.note_names(context);
     }
 
     /// Publishes the mapping between map indexes and names. Without virtual servers there are no flows to sync.
@@ -206,7 +215,11 @@ impl Forwarding {
             self.tally.take_over();
             self.round.iter_mut().for_each(|round| round.tally.take_over());
         }
-        self.is_round_urgent |= ownership != self.ownership;
+        if ownership != self.ownership {
+            self.is_round_urgent = true;
+            let mut all = self.image.served().map(|it| it.resource.spec.packet_settings());
+            self.are_sources_stale |= all.any(|it| it.source_addresses.len() > 1);
+        }
         self.ownership = ownership;
     }
 
@@ -257,7 +270,13 @@ impl Forwarding {
             self.follow(context, &[]);
         }
         let has_route_changes = self.renew_network(context);
+        if self.are_sources_stale {
+            self.follow(context, &[]);
+        } else if has_route_changes {
+            self.note_unrouted_pools();
+        }
         self.add_orphans(context);
+        self.refresh_leaving(context);
         self.recover(context);
         self.sysctls.check(&self.needed_sysctls);
         let mut full = self.watch_load(now_ms);
@@ -265,7 +284,8 @@ impl Forwarding {
         self.watch.full.extend(self.handshakes.ejected());
         full.extend(self.ejections_changed.drain());
         let changes = {
-            let inputs = inputs(context, &self.network, &self.watch, self.round_number);
+            let inputs =
+                inputs(context, &self.network, (&self.watch, &self.ownership), self.round_number);
             self.image.refresh(&inputs, |uid| has_route_changes || full.contains(uid))
         };
         self.write_and_report(&changes);
@@ -416,7 +436,10 @@ impl Forwarding {
                 by_address.entry(*address).or_default().push(served);
             }
         }
-        let flows = clients.iter().filter_map(|client| {
+        // A session at an address that has moved is stale: its client has another member by now.
+        let clients =
+            clients.iter().filter(|it| !self.ownership.is_held_elsewhere(it.destination.ip()));
+        let flows = clients.filter_map(|client| {
             let servers = by_address.get(&client.destination.ip())?;
             let port = client.destination.port();
             let served = servers.iter().find(|served| served.resource.spec.has_port(port))?;
@@ -522,7 +545,7 @@ pub(crate) fn is_wanted(snapshot: &Snapshot) -> bool {
 fn inputs<'a>(
     context: ApplyContext<'a>,
     network: &'a Network,
-    watch: &'a Watch,
+    (watch, ownership): (&'a Watch, &'a Ownership),
     round: u64,
 ) -> ImageInputs<'a> {
     let now_ms = ballast_clock::now_ms();
@@ -536,6 +559,7 @@ fn inputs<'a>(
             now_ms,
             round,
         },
+        ownership,
         node_id: context.options.node_id,
     }
 }

@@ -36,6 +36,7 @@ use services::{Part, RuntimeState};
 use sources::{Sources, port_share};
 
 use crate::obstacles::{Obstacle, Obstacles};
+use crate::ownership::Ownership;
 
 /// The desired contents of the maps. The maps match it once all returned changes have been written.
 #[derive(Debug)]
@@ -90,6 +91,7 @@ pub(crate) struct ImageInputs<'a> {
     pub(crate) config: &'a Config,
     pub(crate) pools: &'a PoolMap,
     pub(crate) conditions: Conditions<'a>,
+    pub(crate) ownership: &'a Ownership,
     pub(crate) node_id: u64,
 }
 
@@ -149,7 +151,7 @@ impl Image {
         self.touch(&touched);
         self.emit_selections(&mut changes);
         self.emit_services(&mut changes);
-        self.pools.release(&wanted, inputs.conditions, &mut changes);
+        self.pools.release(&wanted, inputs, &mut changes);
         self.release_lists(&mut networks, &mut changes);
         self.blocks.mix(&networks, &mut changes.blocks);
         (changes, problems)
@@ -182,6 +184,17 @@ impl Image {
         for (address, uid) in orphans {
             self.pools.add_orphan(uid, *address, conditions, &mut changes);
         }
+        changes
+    }
+
+    /// Applies drains to the flows of members that have left the lookup tables. `flow_count` takes a member's index.
+    pub(crate) fn refresh_leaving(
+        &mut self,
+        flow_count: impl Fn(u32) -> u64,
+        now_ms: u64,
+    ) -> Changes {
+        let mut changes = Changes::default();
+        self.pools.members.refresh_leaving(flow_count, now_ms, &mut changes);
         changes
     }
 
@@ -270,7 +283,8 @@ impl Image {
     pub(crate) fn member_ranges(&self) -> [std::ops::Range<u32>; 2] {
         let mut ranges = [0, 1].map(members::MemberIndexes::first_of).map(|first| first..first);
         let uids = self.pools.all().map(|(uid, ..)| uid);
-        for (_, index, _) in uids.flat_map(|uid| self.pools.members_of(uid)) {
+        let current = uids.flat_map(|uid| self.pools.members_of(uid)).map(|(_, index, _)| index);
+        for index in current.chain(self.pools.leaving().map(|(index, _)| index)) {
             let half = usize::from(index >= ranges[1].start);
             ranges[half].end = ranges[half].end.max(index + 1);
         }
@@ -361,7 +375,7 @@ impl Image {
             region_list: number(Content::Pools(regions)),
             sources: None,
         };
-        let sources = part.sources(packets);
+        let sources = sources::usable(part.sources(packets), inputs.ownership);
         let sources =
             if sources.is_empty() { None } else { self.sources.allocate(&sources, changes) };
         (services::Indexes { sources, ..indexes }, uids)

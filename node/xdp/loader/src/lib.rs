@@ -45,6 +45,7 @@ mod upkeep;
 mod vlan;
 mod watch;
 
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -174,6 +175,11 @@ impl KernelPlane {
     /// The virtual server that suffers most from not being forwarded in the kernel, if any. Returns at once.
     pub fn shortfall(&self) -> Option<Shortfall> {
         self.0.vitals.lock().unwrap_or_else(PoisonError::into_inner).shortfall.clone()
+    }
+
+    /// The names of the pools in the kernel that this node has no route to. Returns at once.
+    pub fn unrouted_pools(&self) -> Arc<HashSet<String>> {
+        Arc::clone(&self.0.vitals.lock().unwrap_or_else(PoisonError::into_inner).unrouted_pools)
     }
 
     /// This node's turn to make changes that reset its NICs.

@@ -1,46 +1,69 @@
-//! Warns when an address leaves the traffic groups while a virtual server uses it for SNAT. No node would then respond to
-//! ARP for it, so connections fail once the members' neighbor entries expire.
+//! Warns about changes after which the responses to a SNAT address no longer reach the node that has the connection.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ballast_model::plan::Warning;
-use ballast_model::{Config, Kind, message};
+use ballast_model::{Config, Kind, VirtualServerSpec, message};
 
-pub(crate) fn removed_addresses(before: &Config, after: &Config) -> Vec<Warning> {
-    if before.traffic_groups.is_same(&after.traffic_groups) {
+/// The traffic group of each floating address.
+type Groups<'a> = BTreeMap<IpAddr, &'a str>;
+
+pub(crate) fn warnings(before: &Config, after: &Config) -> Vec<Warning> {
+    if before.traffic_groups.is_same(&after.traffic_groups)
+        && before.virtual_servers.is_same(&after.virtual_servers)
+    {
         return Vec::new();
     }
-    let floating = |config: &Config| -> BTreeSet<IpAddr> {
-        config
-            .traffic_groups
-            .iter()
-            .flat_map(|it| &it.spec.addresses)
-            .map(|it| it.address)
-            .collect()
-    };
-    let removed = &floating(before) - &floating(after);
+    let (were, are) = (groups(before), groups(after));
     let mut warnings = Vec::new();
-    for server in
-        after.virtual_servers.iter().filter(|it| it.spec.enabled && it.spec.mode.forwards_packets())
-    {
-        let settings = server.spec.packet_settings();
-        for address in settings.source_addresses.iter().filter(|it| removed.contains(it)) {
+    for server in after.virtual_servers.iter().filter(|it| it.spec.enabled) {
+        let warn = |code, message| Warning::about(code, Kind::VirtualServer, &server.name, message);
+        let former = before.virtual_servers.get(&server.name).map(|it| &it.spec);
+        let former = former.filter(|it| it.enabled);
+        // Open connections keep the address that they started with.
+        let used: BTreeSet<_> =
+            former.into_iter().chain([&server.spec]).flat_map(sources).collect();
+        for address in used.into_iter().filter(|it| were.contains_key(it) && !are.contains_key(it))
+        {
             let message = message!(
                 "rejection.referenced",
                 "{resource} is in use by {referrers}",
                 resource = address,
                 referrers = "packets.source_addresses"
             );
-            warnings.push(Warning::about(
-                "snat_address_removed",
-                Kind::VirtualServer,
-                &server.name,
-                message,
-            ));
+            warnings.push(warn("snat_address_removed", message));
+        }
+        let known = former.map(|it| groups_without_source(it, &were)).unwrap_or_default();
+        for group in &groups_without_source(&server.spec, &are) - &known {
+            let text = format!(
+                "none of packets.source_addresses is in traffic group {group}, so connections fail \
+                 while the groups are on different nodes; add an address of {group} to the list"
+            );
+            warnings.push(warn("snat_address_in_other_group", text.into()));
         }
     }
     warnings
+}
+
+fn groups(config: &Config) -> Groups<'_> {
+    let all = config.traffic_groups.iter();
+    all.flat_map(|group| group.spec.addresses.iter().map(|it| (it.address, &*group.name))).collect()
+}
+
+fn sources(server: &VirtualServerSpec) -> &[IpAddr] {
+    if server.mode.forwards_packets() { &server.packet_settings().source_addresses } else { &[] }
+}
+
+/// The groups that have an address of the virtual server, while its SNAT addresses of that family are all in other groups.
+fn groups_without_source<'a>(server: &VirtualServerSpec, groups: &Groups<'a>) -> BTreeSet<&'a str> {
+    let lacking = server.addresses.iter().filter_map(|address| {
+        let own = *groups.get(address)?;
+        let sources = sources(server).iter().filter(|it| it.is_ipv4() == address.is_ipv4());
+        let are_elsewhere = sources.map(|it| groups.get(it).is_some_and(|group| *group != own));
+        are_elsewhere.min()?.then_some(own)
+    });
+    lacking.collect()
 }
 
 #[cfg(test)]
@@ -51,27 +74,44 @@ mod tests {
 
     use super::*;
 
-    fn config(addresses: &[&str]) -> Config {
-        let addresses: Vec<_> = addresses.iter().map(|it| json!({ "address": it })).collect();
-        let packets = json!({ "source_addresses": ["192.0.2.2"] });
+    /// A virtual server at .1, with these last octets in the groups `a` and `b` and in `source_addresses`.
+    fn config(a: &[u8], b: &[u8], sources: &[u8]) -> Config {
+        let ip = |last: &u8| format!("192.0.2.{last}");
+        let group = |id: u8, lasts: &[u8]| {
+            let addresses: Vec<_> = lasts.iter().map(|it| json!({ "address": ip(it) })).collect();
+            json!({ "virtual_router_id": id, "addresses": addresses })
+        };
+        let packets = json!({ "source_addresses": sources.iter().map(ip).collect::<Vec<_>>() });
         let specs = [
-            (Kind::Pool, json!({})),
-            (Kind::TrafficGroup, json!({ "virtual_router_id": 1, "addresses": addresses })),
+            (Kind::Pool, "a", json!({})),
+            (Kind::TrafficGroup, "a", group(1, a)),
+            (Kind::TrafficGroup, "b", group(2, b)),
             (
                 Kind::VirtualServer,
+                "a",
                 json!({ "protocol": "tcp", "mode": "nat", "addresses": ["192.0.2.1"], "ports": [80], "pool": "a", "packets": packets }),
             ),
         ];
-        let edits = specs.map(|(kind, spec)| {
-            Edit::put(read_draft(kind, json!({ "name": "a", "spec": spec }), "").unwrap(), "uid")
+        let edits = specs.map(|(kind, name, spec)| {
+            Edit::put(read_draft(kind, json!({ "name": name, "spec": spec }), "").unwrap(), name)
         });
         Config::default().edited(&edits, 1, 1).unwrap()
     }
 
     #[test]
     fn only_the_removal_of_a_snat_address_is_reported() {
-        let before = config(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
-        assert!(removed_addresses(&before, &config(&["192.0.2.1", "192.0.2.2"])).is_empty());
-        assert_eq!(removed_addresses(&before, &config(&["192.0.2.1", "192.0.2.3"])).len(), 1);
+        let before = config(&[1, 2, 3], &[9], &[2]);
+        assert!(warnings(&before, &config(&[1, 2], &[9], &[2])).is_empty());
+        assert!(warnings(&before, &config(&[1, 2, 3], &[9], &[3])).is_empty());
+        assert_eq!(warnings(&before, &config(&[1, 3], &[9], &[2])).len(), 1);
+        assert_eq!(warnings(&before, &config(&[1, 3], &[9], &[3])).len(), 1, "open connections");
+    }
+
+    #[test]
+    fn a_group_needs_a_snat_address_of_its_own() {
+        let (before, split) = (config(&[1, 2], &[9], &[2]), config(&[1, 2], &[9], &[9]));
+        assert_eq!(warnings(&before, &split).len(), 1);
+        assert!(warnings(&before, &config(&[1, 2], &[9], &[2, 9])).is_empty());
+        assert!(warnings(&split, &config(&[1, 2, 3], &[9], &[9])).is_empty(), "nothing is new");
     }
 }

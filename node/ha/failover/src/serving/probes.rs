@@ -23,7 +23,7 @@ const RUNNING_MAX_COUNT: usize = 32;
 /// What the data plane knows of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PoolSight {
-    /// Whether monitors or DNS have left it without a member.
+    /// Whether monitors, DNS or a missing route have left it without a member.
     pub is_down: bool,
     /// Requests and connections that were sent to its members.
     pub requests_total: u64,

@@ -169,6 +169,22 @@ fn a_dead_data_plane_and_a_start_take_no_part() {
 }
 
 #[test]
+fn a_node_that_has_only_workers_is_the_last_of_the_healthy_ones() {
+    let by_workers = Observed { data_plane: Forwarding::ByWorkers(Some("x".to_owned())), ..well() };
+    let judgement = judged(&config(|_| ()), &by_workers);
+    let last = Fitness {
+        placement: Placement::Order,
+        rank: usize::MAX,
+        load_percent: 0,
+        failed_weights: &[],
+        in_maintenance: false,
+    };
+    assert!((PRIORITY_HEALTHY_MIN..last.priority()).contains(&judgement.standing.priority));
+    assert!(judgement.is_otherwise_fit, "an owner that fails must be able to yield to it");
+    assert_eq!(texts(&judgement), ["the data plane is not fully operational: x"]);
+}
+
+#[test]
 fn maintenance_is_the_last_resort_and_offline_none() {
     let maintenance = config(|node| node.availability = Availability::Maintenance);
     let judgement = judged(&maintenance, &well());

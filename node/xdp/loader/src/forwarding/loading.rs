@@ -87,6 +87,8 @@ impl Forwarding {
             recovery: None,
             device_errors: Vec::new(),
             shortfall: None,
+            are_sources_stale: false,
+            unrouted_pools: Arc::default(),
             sysctls: Sysctls::default(),
             needed_sysctls: Needs::default(),
             handshakes: Handshakes::default(),

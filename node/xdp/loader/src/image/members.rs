@@ -9,10 +9,12 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use ballast_balance::{Member as PoolMember, hash_bytes};
+use ballast_balance::{Member as PoolMember, MemberState, PoolMap, hash_bytes};
 use ballast_l4_packet::layout::{Address, MEMBER_MAX_COUNT, Member, member_flags};
 
+use super::changes::Changes;
 use super::indexes::{IndexAllocator, Taken};
 use crate::routes::{Reachability, RouteCache};
 
@@ -30,12 +32,21 @@ pub(crate) struct MemberIndexes {
 }
 
 /// A member that is in no pool, but may still have flows.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Leaving {
     name: u64,
     /// The last ageing round that began before the removal.
     round: u64,
     element: Member,
+    /// Through this state, a drain counts and closes the flows. Its pool may still exist, or a renamed member may have
+    /// inherited it.
+    state: Option<Arc<MemberState>>,
+}
+
+impl Drop for Leaving {
+    fn drop(&mut self) {
+        self.state.iter().for_each(|it| it.set_remaining_kernel_flows(0));
+    }
 }
 
 /// The index allocated to a member.
@@ -61,7 +72,7 @@ impl MemberIndexes {
         let leaving = halves.iter().flat_map(IndexAllocator::names);
         let leaving = leaving.map(|(name, index)| {
             let element = elements.get(index as usize).copied().unwrap_or_default();
-            (index, Leaving { name, round: 0, element })
+            (index, Leaving { name, round: 0, element, state: None })
         });
         let leaving = leaving.collect();
         Self { halves, generations: elements.iter().map(|it| it.generation).collect(), leaving }
@@ -104,8 +115,51 @@ impl MemberIndexes {
     }
 
     /// Records that a member was removed during this ageing round.
-    pub(crate) fn leave(&mut self, index: u32, name: u64, round: u64, element: Member) {
-        self.leaving.insert(index, Leaving { name, round, element });
+    pub(crate) fn leave(
+        &mut self,
+        (index, name): (u32, u64),
+        round: u64,
+        element: Member,
+        state: Option<Arc<MemberState>>,
+    ) {
+        self.leaving.insert(index, Leaving { name, round, element, state });
+    }
+
+    /// Finds the states of the previous process's removed members, if their pools still have them.
+    pub(crate) fn restore_states(&mut self, pools: &PoolMap) {
+        if self.leaving.is_empty() {
+            return;
+        }
+        for pool in pools.values() {
+            for member in pool.members() {
+                let name = name_of(pool.uid(), member);
+                let index = self.halves.iter().find_map(|half| half.find(name));
+                if let Some(leaving) = index.and_then(|index| self.leaving.get_mut(&index)) {
+                    leaving.state = Some(Arc::clone(&member.state));
+                }
+            }
+        }
+    }
+
+    /// Reports the flows of removed members to their states, and resets the flows of those that are cut off.
+    pub(crate) fn refresh_leaving(
+        &mut self,
+        flow_count: impl Fn(u32) -> u64,
+        now_ms: u64,
+        changes: &mut Changes,
+    ) {
+        for (index, Leaving { element, state, .. }) in &mut self.leaving {
+            let Some(state) = state else { continue };
+            if element.flags != 0 && !serves(state, now_ms) {
+                element.flags = 0;
+                changes.members.push((*index, *element));
+            }
+            state.set_remaining_kernel_flows(if element.flags == 0 {
+                0
+            } else {
+                flow_count(*index)
+            });
+        }
     }
 
     /// Releases and returns the indexes of members that were removed before `round` began and had no flows in it.
@@ -160,13 +214,18 @@ pub(crate) fn element(
 ) -> Member {
     let state = &member.state;
     let mut flags = 0;
-    if !state.admin.is_cut(now_ms) && !state.is_reset(now_ms) {
+    if serves(state, now_ms) {
         flags |= member_flags::SERVES;
     }
     if takes_new || state.is_available(now_ms) {
         flags |= member_flags::IS_UP;
     }
     element_at(member.address, generation, flags, routes)
+}
+
+/// Whether a member's open connections may continue.
+fn serves(state: &MemberState, now_ms: u64) -> bool {
+    !state.admin.is_cut(now_ms) && !state.is_reset(now_ms)
 }
 
 /// Builds the element of the member at `address`, with these [`member_flags`].

@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ballast_balance::{LookupTable, Pool, Shares, hash_bytes};
+use ballast_balance::{LookupTable, MemberState, Pool, Shares, hash_bytes};
 use ballast_l4_packet::layout::{
     CHUNK_MAX_COUNT, Member, POOL_IS_DOWN, POOL_MAX_COUNT, Pool as PoolElement, SLOTS_PER_CHUNK,
     SlotChunk, member_flags,
 };
 
+use super::ImageInputs;
 use super::changes::Changes;
 use super::indexes::IndexAllocator;
 use super::members::{self, MemberIndexes};
@@ -84,7 +85,7 @@ pub(crate) struct Conditions<'a> {
 pub(crate) struct Pools {
     entries: HashMap<Arc<str>, Entry>,
     indexes: IndexAllocator,
-    members: MemberIndexes,
+    pub(super) members: MemberIndexes,
     chunks: Spans,
     /// The slots of replaced tables, each with the time of replacement.
     retired: VecDeque<(u64, Span)>,
@@ -243,6 +244,7 @@ impl Pools {
         let orphans = || pool.members().iter().map(|it| members::orphan_name(it.address));
         let half = half.or_else(|| orphans().find_map(|name| self.members.half_of(name)));
         let half = half.unwrap_or_else(|| self.members.emptier_half());
+        let former = previous.as_ref().map(|entry| Arc::clone(&entry.pool));
         let (before, mut tables) =
             previous.map(|entry| (entry.members, entry.tables)).unwrap_or_default();
         let written: HashMap<u32, Member> =
@@ -271,8 +273,10 @@ impl Pools {
         let has_moved = indexes(&before) != indexes(&placed);
         tables.iter_mut().for_each(|table| table.is_stale |= has_moved);
         let stays: HashSet<u32> = placed.iter().map(|member| member.index).collect();
-        for left in before.iter().filter(|member| !stays.contains(&member.index)) {
-            self.leave(*left, round, changes);
+        for (left, member) in before.iter().zip(former.iter().flat_map(|it| it.members())) {
+            if !stays.contains(&left.index) {
+                self.leave(*left, Some(&member.state), round, changes);
+            }
         }
         let entry = Entry {
             pool: Arc::clone(pool),
@@ -291,13 +295,19 @@ impl Pools {
     }
 
     /// Drains a removed member: its TCP connections continue, and its UDP flows move to other members.
-    fn leave(&mut self, member: Placed, round: u64, changes: &mut Changes) {
+    fn leave(
+        &mut self,
+        member: Placed,
+        state: Option<&Arc<MemberState>>,
+        round: u64,
+        changes: &mut Changes,
+    ) {
         if member.index == 0 {
             return;
         }
         let flags = member.written.flags & member_flags::SERVES;
         let element = Member { flags, ..member.written };
-        self.members.leave(member.index, member.name, round, element);
+        self.members.leave((member.index, member.name), round, element, state.cloned());
         changes.members.push((member.index, element));
     }
 
@@ -319,7 +329,7 @@ impl Pools {
         changes.names.members.push((taken.index, name));
         let written =
             members::element_at(address, taken.generation, member_flags::SERVES, conditions.routes);
-        self.leave(Placed { index: taken.index, name, written }, conditions.round, changes);
+        self.leave(Placed { index: taken.index, name, written }, None, conditions.round, changes);
     }
 
     fn refresh_one(
@@ -385,14 +395,16 @@ impl Pools {
     pub(crate) fn release(
         &mut self,
         wanted: &Wanted,
-        conditions: Conditions<'_>,
+        inputs: &ImageInputs<'_>,
         changes: &mut Changes,
     ) {
-        let Conditions { now_ms, round, .. } = conditions;
+        let Conditions { now_ms, round, .. } = inputs.conditions;
         let gone = self.entries.keys().filter(|uid| !wanted.contains_key(*uid)).cloned();
         for uid in gone.collect::<Vec<_>>() {
             let Some(entry) = self.entries.remove(&uid) else { continue };
-            entry.members.into_iter().for_each(|member| self.leave(member, round, changes));
+            for (placed, member) in entry.members.into_iter().zip(entry.pool.members()) {
+                self.leave(placed, Some(&member.state), round, changes);
+            }
             entry
                 .tables
                 .into_iter()
@@ -407,6 +419,7 @@ impl Pools {
         unused.into_iter().for_each(|(uid, table)| self.drop_table(&uid, &table, now_ms, changes));
         if std::mem::take(&mut self.has_unclaimed) {
             self.release_unclaimed(now_ms, changes);
+            self.members.restore_states(inputs.pools);
         }
         self.reclaim(now_ms);
     }

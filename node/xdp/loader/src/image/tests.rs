@@ -12,6 +12,7 @@ struct Site {
     config: Config,
     registry: PoolRegistry,
     routes: RouteCache,
+    ownership: Ownership,
     full: HashSet<u32>,
     ejected: HashSet<u32>,
     round: u64,
@@ -25,6 +26,7 @@ impl Site {
             config: Config::default(),
             registry: PoolRegistry::new(1, PersistenceKey::new(&[1; 32]), || 0),
             routes: RouteCache::default(),
+            ownership: Ownership::default(),
             full: HashSet::new(),
             ejected: HashSet::new(),
             round: 1,
@@ -76,7 +78,13 @@ impl Site {
             now_ms: self.now_ms,
             round: self.round,
         };
-        ImageInputs { config: &self.config, pools, conditions, node_id: 1 }
+        ImageInputs {
+            config: &self.config,
+            pools,
+            conditions,
+            ownership: &self.ownership,
+            node_id: 1,
+        }
     }
 
     fn set_health(&self, pool: &str, index: usize, health: Health) {
@@ -168,6 +176,38 @@ fn removed_member_keeps_its_index_until_it_has_no_flows() {
     let just_now = Seen { grace_round: Some(0), ..Seen::default() };
     assert!(image.end_round(3, &just_now).names.members.is_empty(), "flows may be on their way");
     assert_eq!(image.end_round(3, &Seen::default()).names.members, [(left, 0)]);
+}
+
+#[test]
+fn a_drain_covers_the_flows_of_a_former_pool_also_after_a_reload() {
+    let (mut site, mut image, before) = site();
+    site.pool("next", 4..=5);
+    site.server("shop", |spec| spec.pool = "next".to_owned());
+    site.follow(&mut image);
+    let in_flight =
+        |site: &Site| site.registry.pool("pool").unwrap().members()[0].status("pool", 0).in_flight;
+    assert!(image.refresh_leaving(|_| 7, site.now_ms).members.is_empty());
+    assert_eq!(in_flight(&site), 7);
+    drop(image);
+    assert_eq!(in_flight(&site), 0);
+
+    let mut previous = PreviousState::default();
+    let count = before.members.iter().map(|it| it.0 as usize + 1).max().unwrap();
+    previous.pools.member_names = vec![0; count];
+    previous.pools.members = vec![Member::default(); count];
+    before.names.members.iter().for_each(|it| previous.pools.member_names[it.0 as usize] = it.1);
+    before.members.iter().for_each(|it| previous.pools.members[it.0 as usize] = it.1);
+    let mut image = Image::new(previous);
+    site.follow(&mut image);
+    image.refresh_leaving(|_| 7, site.now_ms);
+    assert_eq!(in_flight(&site), 7);
+
+    let mut spec = site.config.pools.get("pool").unwrap().spec.clone();
+    spec.members[0].admin_state = ballast_model::AdminState::ForcedOffline;
+    site.edit(&[Edit::put(AnyDraft::Pool(Draft::new("pool", spec)), "uid of pool")]);
+    let cut = image.refresh_leaving(|_| 7, site.now_ms).members;
+    assert!(matches!(cut[..], [(_, Member { flags: 0, .. })]), "{cut:?}");
+    assert_eq!(in_flight(&site), 0);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::attach::{self, Attachments};
 use crate::image::changes::Changes;
 use crate::image::listeners::protocol;
 use crate::image::pools::Conditions;
-use crate::image::{Image, ImageInputs};
+use crate::image::{Image, ImageInputs, Served};
 use crate::maps::{ByMember, Maps};
 use crate::network::Network;
 use crate::options::KernelOptions;
@@ -99,8 +99,6 @@ pub(crate) struct Forwarding {
     /// Whether the next round skips the pause.
     is_round_urgent: bool,
     ownership: Ownership,
-    /// Whether floating addresses have moved since the SNAT addresses were selected.
-    are_sources_stale: bool,
     /// The pools that the kernel should forward to, but that this node has no route to.
     pub(crate) unrouted_pools: Arc<HashSet<String>>,
     upkeep: Upkeep,
@@ -147,11 +145,9 @@ impl Forwarding {
     pub(crate) fn follow(&mut self, context: ApplyContext<'_>, local: &[FiveTuple]) {
         self.look_up_routes(&members(context));
         self.renew_ownership(context);
-        self.are_sources_stale = false;
         let was_any_deleted = self.image.is_any_deleted();
         let (changes, mut problems) = {
-            let inputs =
-                inputs(context, &self.network, (&self.watch, &self.ownership), self.round_number);
+            let inputs = inputs(context, &self.network, &self.watch, self.round_number);
             self.image.follow(&inputs)
         };
         self.leave_to_workers(local);
@@ -215,12 +211,13 @@ impl Forwarding {
             self.tally.take_over();
             self.round.iter_mut().for_each(|round| round.tally.take_over());
         }
-        if ownership != self.ownership {
-            self.is_round_urgent = true;
-            let mut all = self.image.served().map(|it| it.resource.spec.packet_settings());
-            self.are_sources_stale |= all.any(|it| it.source_addresses.len() > 1);
-        }
+        self.is_round_urgent |= ownership != self.ownership;
         self.ownership = ownership;
+    }
+
+    /// Whether other nodes hold all addresses of this part of a virtual server.
+    fn is_served_elsewhere(&self, served: &Served) -> bool {
+        served.part.addresses.iter().all(|it| self.ownership.is_held_elsewhere(*it))
     }
 
     /// Schedules an immediate poll, because members have changed.
@@ -270,9 +267,7 @@ impl Forwarding {
             self.follow(context, &[]);
         }
         let has_route_changes = self.renew_network(context);
-        if self.are_sources_stale {
-            self.follow(context, &[]);
-        } else if has_route_changes {
+        if has_route_changes {
             self.note_unrouted_pools();
         }
         self.add_orphans(context);
@@ -284,14 +279,13 @@ impl Forwarding {
         self.watch.full.extend(self.handshakes.ejected());
         full.extend(self.ejections_changed.drain());
         let changes = {
-            let inputs =
-                inputs(context, &self.network, (&self.watch, &self.ownership), self.round_number);
+            let inputs = inputs(context, &self.network, &self.watch, self.round_number);
             self.image.refresh(&inputs, |uid| has_route_changes || full.contains(uid))
         };
         self.write_and_report(&changes);
         self.network.keep_neighbours();
         let now = Instant::now();
-        let is_nat = |served: &crate::image::Served| served.resource.spec.mode == Mode::Nat;
+        let is_nat = |served: &Served| served.resource.spec.mode == Mode::Nat;
         if now >= self.due.neighbours && self.image.served().any(is_nat) {
             self.is_round_urgent |= self.network.check_return_hops();
             self.due.neighbours = now + NEIGHBOUR_INTERVAL.max(now.elapsed() * POLL_SHARE);
@@ -427,12 +421,11 @@ impl Forwarding {
     /// Inserts `LOCAL` flows, so that the packets of these UDP sessions still reach the workers that own them.
     fn leave_to_workers(&self, clients: &[FiveTuple]) {
         let mut by_address = std::collections::HashMap::<IpAddr, Vec<_>>::new();
-        let is_udp = |served: &&crate::image::Served| {
+        let is_udp = |served: &&Served| {
             served.resource.spec.protocol.transport() == Transport::Udp && served.left.is_none()
         };
         for served in self.image.served().filter(|_| !clients.is_empty()).filter(is_udp) {
-            for address in served.resource.spec.addresses.iter().filter(|it| served.part.has(**it))
-            {
+            for address in &served.part.addresses {
                 by_address.entry(*address).or_default().push(served);
             }
         }
@@ -471,9 +464,10 @@ impl Forwarding {
     pub(crate) fn sample(&mut self, uid: Option<&str>, of: u32) -> Result<(), String> {
         let index = match uid {
             Some(uid) => {
-                let mut served = self.image.served();
-                let served =
-                    served.find(|served| served.resource.uid == uid && served.left.is_none());
+                // Only one part can be captured. Prefer one whose clients come to this node.
+                let parts =
+                    self.image.served().filter(|it| it.resource.uid == uid && it.left.is_none());
+                let served = parts.min_by_key(|it| (self.is_served_elsewhere(it), it.part.number));
                 served.ok_or("the virtual server is not served by the kernel")?.index
             }
             None => 0,
@@ -545,7 +539,7 @@ pub(crate) fn is_wanted(snapshot: &Snapshot) -> bool {
 fn inputs<'a>(
     context: ApplyContext<'a>,
     network: &'a Network,
-    (watch, ownership): (&'a Watch, &'a Ownership),
+    watch: &'a Watch,
     round: u64,
 ) -> ImageInputs<'a> {
     let now_ms = ballast_clock::now_ms();
@@ -559,7 +553,6 @@ fn inputs<'a>(
             now_ms,
             round,
         },
-        ownership,
         node_id: context.options.node_id,
     }
 }

@@ -21,6 +21,7 @@ pub(crate) mod indexes;
 pub(crate) mod listeners;
 pub(crate) mod lists;
 pub(crate) mod members;
+pub(crate) mod parts;
 pub(crate) mod pools;
 pub(crate) mod services;
 pub(crate) mod sources;
@@ -31,19 +32,19 @@ use changes::Changes;
 use indexes::IndexAllocator;
 use listeners::{Entry, Listeners};
 use lists::{Content, Lists};
+use parts::{Groups, Part};
 use pools::{Conditions, Pools, PreviousPools, Wanted};
-use services::{Part, RuntimeState};
+use services::RuntimeState;
 use sources::{Sources, port_share};
 
 use crate::obstacles::{Obstacle, Obstacles};
-use crate::ownership::Ownership;
 
 /// The desired contents of the maps. The maps match it once all returned changes have been written.
 #[derive(Debug)]
 pub(crate) struct Image {
     pools: Pools,
     indexes: IndexAllocator,
-    served: HashMap<(Arc<str>, bool), Served>,
+    served: HashMap<(Arc<str>, usize), Served>,
     listeners: Listeners,
     lists: Lists,
     blocks: Blocks,
@@ -56,7 +57,7 @@ pub(crate) struct Image {
     selections: HashMap<u32, Selection>,
 }
 
-/// A virtual server in the maps, or one of its two address families.
+/// A virtual server in the maps, or one of its [parts].
 #[derive(Debug)]
 pub(crate) struct Served {
     pub(crate) index: u32,
@@ -91,7 +92,6 @@ pub(crate) struct ImageInputs<'a> {
     pub(crate) config: &'a Config,
     pub(crate) pools: &'a PoolMap,
     pub(crate) conditions: Conditions<'a>,
-    pub(crate) ownership: &'a Ownership,
     pub(crate) node_id: u64,
 }
 
@@ -130,16 +130,17 @@ impl Image {
     pub(crate) fn follow(&mut self, inputs: &ImageInputs<'_>) -> (Changes, Vec<String>) {
         let mut changes = Changes { has_address_changes: true, ..Changes::default() };
         let (mut touched, mut networks) = (HashSet::new(), Vec::new());
-        let wanted = wanted(inputs);
+        let groups = parts::groups(inputs.config);
+        let wanted = wanted(inputs, &groups);
         let mut problems =
             self.pools.follow(&wanted, inputs.conditions, &mut changes, &mut touched);
         self.sources.set_share(port_share(inputs.config, inputs.node_id), &mut changes);
         let (mut numbers, mut stays) = (HashMap::new(), HashSet::new());
         for resource in declared(inputs.config) {
-            for part in Part::all(&resource.spec) {
+            for part in Part::all(&resource.spec, &groups) {
                 let lists = (&mut numbers, &mut networks);
-                let located = self.locate(resource, part, inputs, lists, &mut changes);
-                let key = (Arc::from(resource.uid.as_str()), part.is_second);
+                let located = self.locate(resource, &part, inputs, lists, &mut changes);
+                let key = (Arc::from(resource.uid.as_str()), part.number);
                 let refused = self.serve(&key, resource, part, located, inputs, &mut changes);
                 let named = |why: &str| format!("virtual server {}: {why}", resource.name);
                 problems.extend(refused.map(named));
@@ -347,7 +348,7 @@ impl Image {
     fn locate(
         &mut self,
         resource: &Resource<VirtualServerSpec>,
-        part: Part,
+        part: &Part,
         inputs: &ImageInputs<'_>,
         (numbers, networks): (&mut HashMap<Content, u32>, &mut Vec<Cidr>),
         changes: &mut Changes,
@@ -375,23 +376,25 @@ impl Image {
             region_list: number(Content::Pools(regions)),
             sources: None,
         };
-        let sources = sources::usable(part.sources(packets), inputs.ownership);
-        let sources =
-            if sources.is_empty() { None } else { self.sources.allocate(&sources, changes) };
+        let sources = if part.sources.is_empty() {
+            None
+        } else {
+            self.sources.allocate(&part.sources, changes)
+        };
         (services::Indexes { sources, ..indexes }, uids)
     }
 
-    /// Adds or updates one address family of a virtual server. Returns an error message if some of it does not fit.
+    /// Adds or updates one part of a virtual server. Returns an error message if some of it does not fit.
     fn serve(
         &mut self,
-        key: &(Arc<str>, bool),
+        key: &(Arc<str>, usize),
         resource: &Arc<Resource<VirtualServerSpec>>,
         part: Part,
         (indexes, pools): (services::Indexes, Vec<Arc<str>>),
         inputs: &ImageInputs<'_>,
         changes: &mut Changes,
     ) -> Option<&'static str> {
-        let name = hash_bytes(format!("{}\0{}", key.0, key.1).as_bytes());
+        let name = hash_bytes(part.name(&key.0).as_bytes());
         let Some(taken) = self.indexes.take(name) else {
             return Some("the eBPF maps are full; the limit is 16383 virtual servers");
         };
@@ -423,6 +426,7 @@ impl Image {
             Some(served) => next(served.declared.epoch),
             None => next(last_epoch.unwrap_or(0)),
         };
+        let lacks_sources = indexes.sources.is_none() && !part.sources.is_empty();
         let mut served = Served {
             index: taken.index,
             resource: Arc::clone(resource),
@@ -435,12 +439,16 @@ impl Image {
             entries: Vec::new(),
             left: None,
         };
-        let is_same = |it: &Served| Arc::ptr_eq(&it.resource, resource) && it.left.is_none();
+        let is_same = |it: &Served| {
+            Arc::ptr_eq(&it.resource, resource) && it.part == served.part && it.left.is_none()
+        };
         let mut refused_count = 0;
         match before {
             Some(before) if is_same(&before) => served.entries = before.entries,
             before => {
-                served.entries = listeners::entries(&resource.spec, |address| part.has(address));
+                served.entries = listeners::entries(&resource.spec, |address| {
+                    served.part.addresses.contains(&address)
+                });
                 refused_count = self.listeners.enter(&served.entries, taken.index, changes);
                 let kept: HashSet<&Entry> = served.entries.iter().collect();
                 let before = before.map(|before| before.entries).unwrap_or_default();
@@ -451,8 +459,6 @@ impl Image {
         }
         self.deleted.remove(&taken.index);
         self.served.insert(key.clone(), served);
-        let lacks_sources =
-            indexes.sources.is_none() && !part.sources(resource.spec.packet_settings()).is_empty();
         if refused_count > 0 {
             return Some(
                 "some ports do not fit in the eBPF maps; use port ranges, which take less space",
@@ -464,7 +470,7 @@ impl Image {
     /// Drains the virtual servers that are no longer wanted. The flows of deleted ones are removed.
     fn leave(
         &mut self,
-        stays: &HashSet<(Arc<str>, bool)>,
+        stays: &HashSet<(Arc<str>, usize)>,
         inputs: &ImageInputs<'_>,
         changes: &mut Changes,
     ) {
@@ -559,10 +565,10 @@ fn declared(config: &Config) -> impl Iterator<Item = &Arc<Resource<VirtualServer
 }
 
 /// The pools of those virtual servers, and how their members must be reachable.
-fn wanted(inputs: &ImageInputs<'_>) -> Wanted {
+fn wanted(inputs: &ImageInputs<'_>, groups: &Groups<'_>) -> Wanted {
     let mut wanted = Wanted::new();
     for resource in declared(inputs.config) {
-        let parts = Part::all(&resource.spec);
+        let parts = Part::all(&resource.spec, groups);
         for pool in services::pools(&resource.spec).filter_map(|name| inputs.pools.get(name)) {
             let (_, reaches) = wanted
                 .entry(Arc::from(pool.uid()))

@@ -17,6 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::flows::{FlowCursor, FlowTable};
 use crate::image::Image;
 use crate::image::members::address_of;
+use crate::image::parts::Part;
 use crate::maps::Maps;
 
 /// Capacity of the queue of flow events.
@@ -52,8 +53,8 @@ pub(crate) struct Names {
     services: HashMap<u32, Arc<str>>,
     /// The virtual servers that use least connections.
     counted: HashSet<u32>,
-    /// The indexes of each virtual server, each with its address family if it is limited to one.
-    indexes: HashMap<Arc<str>, Vec<(u32, Option<bool>)>>,
+    /// The parts of each virtual server, with their indexes.
+    indexes: HashMap<Arc<str>, Vec<(u32, Part)>>,
     pools: HashMap<u32, Vec<Arc<str>>>,
     members: HashMap<u32, (u32, SocketAddr)>,
     /// The index and generation of each member, keyed by pool and address.
@@ -74,7 +75,7 @@ impl Names {
                 names.counted.insert(served.index);
             }
             names.pools.insert(served.index, served.pools.clone());
-            names.indexes.entry(uid).or_default().push((served.index, served.part.is_ipv4));
+            names.indexes.entry(uid).or_default().push((served.index, served.part.clone()));
         }
         for (uid, ..) in image.pools().all() {
             for (member, index, generation) in image.pools().members_of(uid) {
@@ -156,12 +157,16 @@ impl FlowStore {
         ask(&self.0.names.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns the flow with the index that its virtual server has for the flow's address family.
-    fn with_family_index(&self, key: &FlowKey, flow: &Flow) -> Flow {
-        let is_ipv4 = key.source.is_ipv4();
+    /// Returns the flow with the index of the part of its virtual server that it belongs to.
+    fn with_part_index(&self, key: &FlowKey, flow: &Flow) -> Flow {
+        let is_reply = flow.flags & flow_flags::TO_CLIENT != 0;
+        let address = if is_reply { flow.translated_key.source } else { key.destination }.into();
         let service = self.named(|names| {
-            let indexes = names.indexes.get(names.services.get(&flow.service)?)?;
-            indexes.iter().find(|(_, family)| family.is_none_or(|it| it == is_ipv4)).map(|it| it.0)
+            let parts = names.indexes.get(names.services.get(&flow.service)?)?.iter();
+            let of_family = parts.filter(|(_, part)| part.has(key.source.into()));
+            let best =
+                of_family.min_by_key(|(_, it)| (!it.addresses.contains(&address), it.number));
+            best.map(|(index, _)| *index)
         });
         Flow { service: service.unwrap_or(flow.service), ..*flow }
     }
@@ -220,7 +225,7 @@ impl FlowTable for FlowStore {
     }
 
     fn insert(&self, protocol: u8, key: &FlowKey, flow: &Flow) -> bool {
-        let mut flow = self.with_family_index(key, flow);
+        let mut flow = self.with_part_index(key, flow);
         let Some(maps) = self.maps() else { return false };
         if protocol == CLIENT_PROTOCOL {
             return maps

@@ -1,10 +1,8 @@
 //! Virtual servers that fail on some nodes only, so that it matters who owns their addresses.
 
-use std::collections::BTreeSet;
-
-use ballast_model::diagnostic::{Hindrance, PacketProblem, ServingProblem, short};
+use ballast_model::diagnostic::{Hindrance, ServingProblem};
 use ballast_model::ha::TrackedKind;
-use ballast_model::status::{NodeReport, ServedBy};
+use ballast_model::status::NodeReport;
 use ballast_model::{Config, Diagnostic, State, TrafficGroupSpec, message};
 
 use super::moves::{Planned, ineligible, not_able};
@@ -83,39 +81,13 @@ pub(super) fn check(
         let report = reports.iter().find(|it| it.name == *node);
         report.and_then(|it| part(it, group)).into_iter().flat_map(|it| &it.diagnostics)
     };
-    let by_workers = broken_by_workers(reports, (from, to), is_in_group);
     let hindrance = causes_of(to)
         .find(|it| serves_worse(spec, it))
-        .or(by_workers.as_ref())
         .filter(|_| causes_of(from).next().is_none());
     match outages.iter().find(|it| failing_on(to, it).iter().any(is_in_group)).or(hindrance) {
         None => Ok(planned),
         Some(outage) => refusal(outage),
     }
-}
-
-/// The virtual server whose open connections a move would break, because the owner forwards them in the kernel and the
-/// target has only workers.
-fn broken_by_workers(
-    reports: &[NodeReport],
-    (from, to): (&String, &String),
-    is_in_group: impl Fn(&String) -> bool,
-) -> Option<Diagnostic> {
-    let servers_of = |node: &String| {
-        let status = reports.iter().find(|it| it.name == *node)?.status.as_ref()?;
-        Some(&status.kernel.as_ref()?.virtual_servers)
-    };
-    let forwarded = servers_of(from)?.iter().filter(|it| it.served_by == ServedBy::Kernel);
-    let open: BTreeSet<_> = forwarded.filter(|it| it.open_flows > 0).map(|it| &it.name).collect();
-    let server = servers_of(to)?.iter().find(|it| {
-        it.served_by == ServedBy::Workers && open.contains(&it.name) && is_in_group(&it.name)
-    })?;
-    let problem = PacketProblem::ServedByWorkers {
-        virtual_servers: vec![server.name.clone()],
-        nodes: vec![to.clone()],
-        error: short(server.reason.as_deref().unwrap_or_default()),
-    };
-    Some(Diagnostic::from(problem).with_error_key(server.reason_key.as_deref()))
 }
 
 /// Refuses a move to a node whose listeners were unreachable. Nothing can show that they have recovered, so this check is only

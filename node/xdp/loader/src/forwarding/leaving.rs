@@ -12,8 +12,7 @@ impl Forwarding {
             return;
         }
         self.look_up_routes(&orphans.keys().map(SocketAddr::ip).collect());
-        let observed = (&self.watch, &self.ownership);
-        let conditions = inputs(context, &self.network, observed, self.round_number).conditions;
+        let conditions = inputs(context, &self.network, &self.watch, self.round_number).conditions;
         let changes = self.image.add_orphans(&orphans, conditions);
         self.write_and_report(&changes);
         self.note_names(context);

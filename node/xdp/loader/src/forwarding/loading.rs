@@ -87,7 +87,6 @@ impl Forwarding {
             recovery: None,
             device_errors: Vec::new(),
             shortfall: None,
-            are_sources_stale: false,
             unrouted_pools: Arc::default(),
             sysctls: Sysctls::default(),
             needed_sysctls: Needs::default(),

@@ -26,11 +26,12 @@ impl Forwarding {
         for served in self.image.served() {
             let spec = &served.resource.spec;
             needs.lookups.extend(spec.addresses.iter().map(|it| Family::of(it.is_ipv4())));
-            let is_gateway = spec.mode == Mode::Nat
-                && served.left.is_none()
-                && served.part.sources(spec.packet_settings()).is_empty();
-            let pools =
-                served.pools.iter().filter(|uid| seen.insert((*uid, served.part, is_gateway)));
+            let is_gateway =
+                spec.mode == Mode::Nat && served.left.is_none() && served.part.sources.is_empty();
+            let pools = served
+                .pools
+                .iter()
+                .filter(|uid| seen.insert((*uid, served.part.is_ipv4, is_gateway)));
             let members = pools.flat_map(|uid| self.image.pools().members_of(uid));
             let addresses = members.map(|(member, ..)| member.address.ip());
             let mut gateways = HashSet::new();
@@ -61,9 +62,8 @@ impl Forwarding {
         let (now_ms, pools) = (ballast_clock::now_ms(), self.image.pools());
         let served = self.image.served().filter(|served| {
             // After a failover, the old owner has only stalled flows left, and no client that could clear them.
-            let mut addresses = served.resource.spec.addresses.iter();
             served.left.is_none()
-                && !addresses.all(|it| self.ownership.is_held_elsewhere(*it))
+                && !self.is_served_elsewhere(served)
                 && served.resource.spec.protocol.transport() == Transport::Tcp
                 && services.get(served.index as usize).is_some_and(|counts| counts.flows > 0)
         });

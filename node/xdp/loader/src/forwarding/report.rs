@@ -37,7 +37,7 @@ impl Forwarding {
         let mut virtual_servers = BTreeMap::new();
         let mut listed_count = 0;
         let mut served: Vec<&Served> = self.image.served().filter(|it| it.left.is_none()).collect();
-        served.sort_by_key(|served| (&served.resource.name, served.part.is_second));
+        served.sort_by_key(|served| (&served.resource.name, served.part.number));
         for served in served {
             let name = &served.resource.name;
             let server =
@@ -56,11 +56,11 @@ impl Forwarding {
             let counts = services.get(served.index as usize).copied().unwrap_or_default();
             server.open_flows += open_flows(served, &self.image, &self.tally, &counts, &members);
             self.add(server, served, &counts, drops.get(served.index as usize));
-            if !served.part.is_second && listed_count < MEMBER_MAX_COUNT {
+            if served.part.number == 0 && listed_count < MEMBER_MAX_COUNT {
                 server.members = self.members(served, &members);
                 listed_count += server.members.len();
             } else if !server.members.is_empty() {
-                // The second address family has the same members, in the same order.
+                // Every part has the same members, in the same order.
                 let indexes =
                     unique_pools(served).flat_map(|uid| self.image.pools().members_of(uid));
                 for (member, (_, index, _)) in server.members.iter_mut().zip(indexes) {

@@ -3,29 +3,15 @@
 //! Invariant: the element depends only on the configuration and on the indexes of its pools, lists and SNAT addresses.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use ballast_l4_packet::layout::{Service, mode, service_flags};
-use ballast_model::{
-    Algorithm, Mode, PacketSettings, Persistence, Transport, Tunnel, VirtualServerSpec,
-};
+use ballast_model::{Algorithm, Mode, Persistence, Transport, Tunnel, VirtualServerSpec};
 
 use super::lists::Content;
-use super::pools::Reach;
 use super::spans::Span;
 
 /// Idle timeout of a half-open TCP connection, in seconds. A real client retransmits sooner.
 const UNANSWERED_S: u32 = 30;
-
-/// The part of a virtual server that has its own index. NAT and direct routing cannot cross address families, so a
-/// dual-stack virtual server has two parts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Part {
-    /// The address family, or `None` for both.
-    pub(crate) is_ipv4: Option<bool>,
-    /// Whether it is the second of two.
-    pub(crate) is_second: bool,
-}
 
 /// The indexes of the pool, lists and SNAT addresses that a virtual server uses.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,37 +30,6 @@ pub(crate) struct RuntimeState {
     pub(crate) asks_cookies: bool,
     /// Whether it is at its connection limit.
     pub(crate) is_full: bool,
-}
-
-impl Part {
-    /// The parts of a virtual server.
-    pub(crate) fn all(spec: &VirtualServerSpec) -> Vec<Self> {
-        if spec.mode == Mode::Tunnel {
-            return vec![Self { is_ipv4: None, is_second: false }];
-        }
-        let families: BTreeSet<bool> = spec.addresses.iter().map(IpAddr::is_ipv4).collect();
-        let parts = families.into_iter().rev().zip([false, true]);
-        parts.map(|(is_ipv4, is_second)| Self { is_ipv4: Some(is_ipv4), is_second }).collect()
-    }
-
-    /// Whether an address belongs to this part's address family.
-    pub(crate) fn has(self, address: IpAddr) -> bool {
-        self.is_ipv4.is_none_or(|is_ipv4| is_ipv4 == address.is_ipv4())
-    }
-
-    /// Which members this part can reach.
-    pub(crate) fn reach(self, spec: &VirtualServerSpec) -> Reach {
-        match (spec.mode, self.is_ipv4) {
-            (Mode::Dr, Some(is_ipv4)) => Reach::OnLink { is_ipv4 },
-            (_, Some(is_ipv4)) => Reach::Family { is_ipv4 },
-            (_, None) => Reach::Anywhere,
-        }
-    }
-
-    /// The SNAT addresses of this part's address family.
-    pub(crate) fn sources(self, packets: &PacketSettings) -> Vec<IpAddr> {
-        packets.source_addresses.iter().copied().filter(|address| self.has(*address)).collect()
-    }
 }
 
 /// The pools of a virtual server: the default pool first, then those of its regions.

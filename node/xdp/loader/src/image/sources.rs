@@ -10,7 +10,6 @@ use ballast_model::{Config, NodeRole};
 
 use super::changes::Changes;
 use super::spans::{Span, Spans};
-use crate::ownership::Ownership;
 
 /// Lower ports are reserved for servers.
 const FIRST_PORT: u32 = 1_024;
@@ -77,14 +76,6 @@ impl Sources {
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.placed.keys().flatten().copied()
     }
-}
-
-/// The SNAT addresses whose responses come to this node. A standby has none of those, and keeps all ready for a failover.
-pub(crate) fn usable(mut addresses: Vec<IpAddr>, ownership: &Ownership) -> Vec<IpAddr> {
-    if !addresses.iter().all(|it| ownership.is_held_elsewhere(*it)) {
-        addresses.retain(|it| !ownership.is_held_elsewhere(*it));
-    }
-    addresses
 }
 
 fn write(addresses: &[IpAddr], span: Span, share: PortShare, changes: &mut Changes) {

@@ -12,7 +12,6 @@ struct Site {
     config: Config,
     registry: PoolRegistry,
     routes: RouteCache,
-    ownership: Ownership,
     full: HashSet<u32>,
     ejected: HashSet<u32>,
     round: u64,
@@ -26,7 +25,6 @@ impl Site {
             config: Config::default(),
             registry: PoolRegistry::new(1, PersistenceKey::new(&[1; 32]), || 0),
             routes: RouteCache::default(),
-            ownership: Ownership::default(),
             full: HashSet::new(),
             ejected: HashSet::new(),
             round: 1,
@@ -78,13 +76,7 @@ impl Site {
             now_ms: self.now_ms,
             round: self.round,
         };
-        ImageInputs {
-            config: &self.config,
-            pools,
-            conditions,
-            ownership: &self.ownership,
-            node_id: 1,
-        }
+        ImageInputs { config: &self.config, pools, conditions, node_id: 1 }
     }
 
     fn set_health(&self, pool: &str, index: usize, health: Health) {

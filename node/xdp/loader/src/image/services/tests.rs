@@ -15,23 +15,6 @@ fn made(spec: &VirtualServerSpec) -> Service {
 }
 
 #[test]
-fn only_tunnel_mode_serves_both_address_families_from_one_element() {
-    let both = vec!["2001:db8::1".parse().unwrap(), "192.0.2.10".parse().unwrap()];
-    let of = |mode| {
-        Part::all(&VirtualServerSpec { addresses: both.clone(), ..spec(mode, Protocol::Tcp) })
-    };
-    let reaches = |mode| {
-        let spec = spec(mode, Protocol::Tcp);
-        of(mode).into_iter().map(|part| (part.reach(&spec), part.is_second)).collect::<Vec<_>>()
-    };
-    let family = |is_ipv4| Reach::Family { is_ipv4 };
-    assert_eq!(reaches(Mode::Nat), [(family(true), false), (family(false), true)]);
-    assert_eq!(reaches(Mode::Dr)[1], (Reach::OnLink { is_ipv4: false }, true));
-    assert_eq!(reaches(Mode::Tunnel), [(Reach::Anywhere, false)]);
-    assert_eq!(Part::all(&spec(Mode::Nat, Protocol::Tcp)).len(), 1);
-}
-
-#[test]
 fn source_hash_and_source_persistence_hash_by_source_address() {
     let is_sticky = |service: Service| service.flags & service_flags::BY_SOURCE != 0;
     let plain = spec(Mode::Nat, Protocol::Tcp);

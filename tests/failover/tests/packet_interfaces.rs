@@ -99,7 +99,7 @@ async fn a_node_that_falls_back_to_workers_takes_its_group_only_from_an_owner_th
     }
     world.world.wait_for_standby(0).await?;
     let moved = world.world.cluster.client_of(1).fail_over(GROUP, Some("node-1")).await;
-    ensure!(format!("{moved:?}").contains("served in user space"), "{moved:?}");
+    ensure!(format!("{moved:?}").contains("the kernel does not forward"), "{moved:?}");
     expect_connections_survive(&mut load, CLIENT_COUNT).await.context("a refused failover")?;
     for origin in &world.world.origins {
         let route = format!("route add unreachable {}", origin.http().ip());

@@ -338,6 +338,38 @@ async fn a_group_leaves_a_node_without_its_default_route_or_gateway() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_leaves_a_node_without_the_route_to_its_subnet() -> Result<()> {
+    let world = World::start(1).await?;
+    for index in [0, 1] {
+        add_default_route(&world, index, &world.observer).await?;
+    }
+    let (vip, probe) = float(&world, |_| ()).await?;
+    let owner = world.cluster.nodes[0].host();
+    // The cluster connection breaks, but the pool keeps working.
+    owner.ip_command(&format!("route add {} dev eth0", world.origins[0].host().ip())).await?;
+    let subnet = format!("{}/24 dev eth0", world.address(0));
+    owner.ip_command(&format!("route delete {subnet}")).await?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    owner.ip_command(&format!("route add {subnet}")).await?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_owner_without_any_pool_yields_to_a_standby_without_a_default_route() -> Result<()> {
+    let world = World::start(1).await?;
+    for index in [0, 1] {
+        add_default_route(&world, index, &world.observer).await?;
+    }
+    let (vip, probe) = float(&world, |_| ()).await?;
+    world.cluster.nodes[1].host().ip_command("route delete default").await?;
+    expect_problem(&world, "node_degraded", "no IPv4 default route").await?;
+    cut(&world, &[0], world.origins[0].host())?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(100, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_source_based_routing_the_table_of_the_floating_address_counts() -> Result<()> {
     let world = World::start(1).await?;
     let (front, management) = (world.lab.host("front", 41)?, world.lab.host("management", 42)?);

@@ -130,6 +130,7 @@ impl Ha {
         Some(match serving.hindrances.get(group)?.first()? {
             _ if serving.last_resort.contains(group) => Unfit::LastResort,
             Hindrance::NoDefaultRoute { .. }
+            | Hindrance::NotForwarding { .. }
             | Hindrance::RepliesMisrouted { .. }
             | Hindrance::TrackedLost { .. } => Unfit::NoRoute,
             _ => Unfit::VirtualServers,

@@ -146,7 +146,8 @@ fn confirmed<'a>(own: &Own<'a, '_>, peer: &'a Peer) -> Option<Advantage<'a>> {
     {
         (advantage.can_take, advantage.is_last_resort) = (true, true);
     }
-    // Without a route a node serves nobody, so that outweighs any pool.
+    // A node without a route serves only the clients on its own subnet. That outweighs any pool, but not all of them.
+    let has_no_pools = [own.failing, &peer.report.failing].map(|it| own.needs.has_only(it));
     let gains_route = advantage.routes().next().is_some();
     let loss: Vec<_> = peer
         .report
@@ -156,8 +157,18 @@ fn confirmed<'a>(own: &Own<'a, '_>, peer: &'a Peer) -> Option<Advantage<'a>> {
         .collect();
     let is_traded =
         || own.trade.is_some_and(|it| it.is_worthwhile(own.needs, &advantage.gain, &loss));
-    let is_worse = loss.iter().any(|it| matches!(it, Need::Route { .. }))
-        || !loss.is_empty() && (own.attracts || own.is_chosen) && !gains_route && !is_traded();
+    let is_route = |need: &&Need| matches!(need, Need::Route { .. });
+    let is_worse = match has_no_pools {
+        [true, false] if loss.iter().all(is_route) => false,
+        [false, true] => true,
+        _ => {
+            loss.iter().any(is_route)
+                || !loss.is_empty()
+                    && (own.attracts || own.is_chosen)
+                    && !gains_route
+                    && !is_traded()
+        }
+    };
     (!is_worse).then_some(advantage)
 }
 
@@ -239,6 +250,8 @@ mod tests {
             ("r", "b", [true, true]),
             ("a", "r", [false, false]),
             ("ar", "r", [true, true]),
+            ("ab", "r", [true, true]),
+            ("r", "ab", [false, false]),
         ] {
             let found = ["owner", "standby", "bgp"].map(|role| yields(role, here, there, true));
             assert_eq!(found, [owner, standby, owner], "{here} here, {there} there");

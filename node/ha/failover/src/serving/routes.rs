@@ -43,6 +43,10 @@ pub(crate) struct DefaultRoute {
     way_out: Option<(u32, Option<IpAddr>)>,
     /// Since when that rule has been missing, so that replies leave another way.
     rule_lost_at: Option<Instant>,
+    /// The gateway, if there has been a direct route to it.
+    on_link_gateway: Option<IpAddr>,
+    /// Whether that route is gone. The default route outlives it, but replies to the gateway's subnet go the wrong way.
+    has_lost_subnet: bool,
 }
 
 /// Looks the routes up for the address families that traffic groups use, until the node stops.
@@ -65,7 +69,12 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             let mut netlink = Netlink::open()?;
             // A kernel may have no support for rules.
             let by_source = floating.map(|it| netlink.default_route_from(&it).ok().flatten());
-            netlink.routes_to(&FAR_AWAY).map(|it| it.into_iter().zip(by_source))
+            let found = netlink.routes_to(&FAR_AWAY)?.into_iter().zip(by_source);
+            let found = found.map(|(main, by_source)| {
+                let gateway = main.as_ref().ok().and_then(|it| it.gateway);
+                (main, by_source, gateway.map(|it| (it, is_on_link(&mut netlink, it))))
+            });
+            std::io::Result::Ok(found.collect::<Vec<_>>())
         });
         let Some(Ok(Ok(found))) = inner.stop.run_until_cancelled(lookup).await else { continue };
         let mut are_expected = [false; 2];
@@ -76,7 +85,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         }
         let devices = Arc::clone(&inner.published.load().devices);
         let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        for (family, (main, by_source)) in found.enumerate() {
+        for (family, (main, by_source, main_gateway)) in found.into_iter().enumerate() {
             if !is_used[family] {
                 seen.routes[family] = DefaultRoute::default();
                 continue;
@@ -106,6 +115,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 (None, _) => false,
             };
             let has_worked = seen.routes[family].has_worked || works;
+            let on_link = main_gateway.filter(|(gateway, is_on_link)| {
+                !is_by_source && (*is_on_link || before.on_link_gateway == Some(*gateway))
+            });
             seen.routes[family] = DefaultRoute {
                 exists: Some(route.is_some()),
                 gateway,
@@ -114,8 +126,19 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 is_by_source,
                 way_out,
                 rule_lost_at,
+                on_link_gateway: on_link.map(|it| it.0),
+                has_lost_subnet: on_link.is_some_and(|it| !it.1),
             };
         }
+    }
+}
+
+/// Whether the route to `gateway` is direct. A link-local address has no route of its own.
+fn is_on_link(netlink: &mut Netlink, gateway: IpAddr) -> bool {
+    let is_link_local = matches!(gateway, IpAddr::V6(it) if it.is_unicast_link_local());
+    is_link_local || {
+        let route = netlink.routes_to(&[gateway]).ok().and_then(|mut it| it.pop()?.ok());
+        route.is_none_or(|it| it.gateway.is_none())
     }
 }
 
@@ -127,6 +150,11 @@ fn default_route_fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
     let route = &seen.routes[usize::from(is_ipv6)];
     if !route.exists? {
         return Some(Hindrance::NoDefaultRoute { is_ipv6 });
+    }
+    if let Some(gateway) = route.on_link_gateway.filter(|_| route.has_lost_subnet) {
+        let error =
+            format!("the route to the subnet of gateway {gateway} is missing; check `ip route`");
+        return Some(Hindrance::NotForwarding { error });
     }
     let target = route.gateway.as_ref()?;
     let Sighting::Lost { loss, .. } = seen.gateway(target, Instant::now()) else { return None };

@@ -98,7 +98,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("ballastd: {error:#}");
-            if is_join { command::join::exit_code(&error) } else { ExitCode::FAILURE }
+            if is_join { command::join::exit_code(&error) } else { command::run::exit_code(&error) }
         }
     }
 }

@@ -3,10 +3,12 @@
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::path::Path;
+use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use ballast_model::Transport;
+use ballast_raft_store::OpenError;
 use ballast_raft_store::identity::{self, Leaving};
 use ballast_upgrade::{CommandLine, manager, predecessor};
 use ballast_workers::Inherited;
@@ -17,6 +19,16 @@ use ballastd_process::logging;
 use crate::account;
 use crate::assembly::{self, Listeners, NodeOptions, Origin};
 use crate::upgrade::PredecessorChannel;
+
+/// The exit status of a node that knows it was removed from its cluster. The systemd unit does not restart it.
+const REMOVED_STATUS: u8 = 78;
+
+pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
+    match error.downcast_ref() {
+        Some(OpenError::Removed) => REMOVED_STATUS.into(),
+        _ => ExitCode::FAILURE,
+    }
+}
 
 pub(crate) fn run(path: &Path) -> Result<()> {
     // First of all: what the environment says is for the process that it was meant for.

@@ -332,8 +332,14 @@ impl Inner {
         if let Some(own) = own.filter(|own| local_entry_wins(own, told)) {
             let unsynced =
                 own.flags & (flow_flags::SYNCED | flow_flags::FROM_PEER | flow_flags::LOCAL) == 0;
-            // Otherwise the former owner of the address would never learn that this connection has ended.
-            if unsynced && told.live.is_some() {
+            let is_forwarded_here = own.flags & (flow_flags::FROM_PEER | flow_flags::LOCAL) == 0;
+            let needs_sync = match told.live {
+                // Otherwise the former owner of the address would never learn that this connection has ended.
+                Some(_) => unsynced,
+                // The former owner has expired the connection, but needs it for the next failover.
+                None => is_forwarded_here && own.state == flow_state::OPEN,
+            };
+            if needs_sync {
                 self.exposed_s.store(self.table.now_s(), Relaxed);
                 self.table.sync(told.protocol, &told.key);
             }

@@ -306,6 +306,21 @@ fn synced_flow_is_queued_until_its_member_is_configured() {
 }
 
 #[test]
+fn a_former_owner_gets_back_a_live_connection_that_it_has_expired() {
+    let (former, owner) = (node(10), node(500));
+    former.tell(1, &owner, 2);
+    owner.table.carry(4_000, flow_state::OPEN);
+    owner.tell(2, &former, 1);
+    former.table.remove(TCP, &key(4_000));
+    let flow = Flow { seen_s: 9_980, ..former.table.flow(4_000, flow_state::CLOSED) };
+    let expired = FlowEvent { kind: event::FLOW, protocol: TCP.into(), key: key(4_000), flow };
+    former.table.events.lock().unwrap().push(expired);
+    former.tell(1, &owner, 2);
+    owner.tell(2, &former, 1);
+    assert!(former.client_flow(4_000).is_some());
+}
+
+#[test]
 fn close_event_removes_a_flow_unless_the_peer_has_seen_newer_packets() {
     let (one, other) = (node(10), node(500));
     one.tell(1, &other, 2);

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::{MemberAction, WriteOptions};
+use ballast_client::{ConnectionQuery, MemberAction, WriteOptions};
 use ballast_model::status::KernelDriver;
 use ballast_model::{Draft, Kind, MemberSpec, Mode, PoolSpec, VirtualServerSpec};
 use ballast_test_support::wait_for;
@@ -33,6 +33,8 @@ async fn a_drain_counts_and_closes_the_connections_from_before_a_rename() -> Res
     expect_in_flight(&world, ("shop", "second"), all).await.context("a former pool")?;
     client.delete(Kind::Pool, "shop", &wait).await?;
     expect_in_flight(&world, ("store", "third"), all).await.context("a renamed pool")?;
+    let listed = format!("{:?}", client.connections(&ConnectionQuery::default()).await?);
+    ensure!(listed.matches("third").count() == usize::from(CLIENT_COUNT), "{listed}");
     for load in &mut loads {
         expect_connections_survive(load, CLIENT_COUNT).await?;
     }

@@ -25,7 +25,7 @@ async fn a_connection_uses_the_snat_address_of_its_own_traffic_group() -> Result
     let mut spec = world.shop(Mode::Nat, GATEWAY, PORT);
     spec.addresses.push(second[0]);
     spec.packets.get_or_insert_default().source_addresses = vec![first[1], second[1]];
-    world.declare("shop", spec).await?;
+    world.declare("shop", spec.clone()).await?;
     for index in [0, 1] {
         world.world.wait_until_fit(index).await?;
     }
@@ -48,5 +48,9 @@ async fn a_connection_uses_the_snat_address_of_its_own_traffic_group() -> Result
             expect_connections_survive(load, CLIENT_COUNT).await?;
         }
     }
+    spec.packets.get_or_insert_default().source_addresses = vec![first[1]];
+    world.declare("shop", spec).await?;
+    let problem = world.world.wait_for_problem("member_handshakes_failing", true).await?;
+    ensure!(problem.contains("source_addresses are not in the traffic group"), "{problem}");
     Ok(())
 }

@@ -351,7 +351,9 @@ impl Engine {
             }
             Request::Connections(reply) => {
                 let listing = match &self.state {
-                    State::Working(forwarding) => Ok(Some(forwarding.listing())),
+                    State::Working(forwarding) => {
+                        Ok(self.configuration.as_ref().map(|(_, pools)| forwarding.listing(pools)))
+                    }
                     State::Idle | State::Failed(..) => Ok(None),
                     State::Paused(_) => Err(self.why_not().text),
                 };

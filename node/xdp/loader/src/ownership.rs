@@ -52,6 +52,11 @@ impl Ownership {
         })
     }
 
+    /// Whether an address is floating, and this node holds it.
+    pub(crate) fn is_held_here(&self, address: IpAddr) -> bool {
+        self.0.get(&address.into()) == Some(&Holder::ThisNode)
+    }
+
     /// Whether an address is floating, and another node holds it.
     pub(crate) fn is_held_elsewhere(&self, address: IpAddr) -> bool {
         self.0.get(&address.into()) == Some(&Holder::Another)

@@ -35,7 +35,7 @@ impl MemberState {
     }
 
     /// The former members that may still have connections.
-    pub(super) fn former_members(&self) -> Vec<Arc<Self>> {
+    pub fn former_members(&self) -> Vec<Arc<Self>> {
         let mut members = self.inherited.members.lock().unwrap_or_else(PoisonError::into_inner);
         members.retain(|it| it.strong_count() > 0);
         members.iter().filter_map(Weak::upgrade).collect()

@@ -7,12 +7,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use ballast_balance::PoolMap;
 use ballast_l4_packet::layout::{Address, Flow, FlowKey, flow_flags, flow_state, mode};
 use ballast_model::packets::connections::{Connection, ConnectionFilter, ConnectionState};
 use ballast_model::{Mode, Transport};
 
 use super::Forwarding;
 use crate::image::listeners::protocol;
+use crate::image::pools::Pools;
 use crate::maps::Maps;
 use crate::ownership::Ownership;
 use crate::store::monotonic_s;
@@ -22,13 +24,16 @@ pub(crate) struct Listing {
     maps: Arc<Maps>,
     ownership: Ownership,
     services: HashMap<u32, String>,
-    /// Pool, name and address, by index and generation.
-    members: HashMap<(u32, u32), (String, String, SocketAddr)>,
+    /// By index and generation.
+    members: HashMap<(u32, u32), Named>,
 }
+
+/// A member's pool, name and address.
+type Named = (String, String, SocketAddr);
 
 impl Forwarding {
     /// What is needed to list connections on another thread.
-    pub(crate) fn listing(&self) -> Listing {
+    pub(crate) fn listing(&self, configured: &PoolMap) -> Listing {
         let services = self.image.served().filter(|served| !self.image.is_deleted(served.index));
         let pools = self.image.pools();
         let members = pools.all().flat_map(|(uid, pool, _)| {
@@ -37,13 +42,35 @@ impl Forwarding {
                 ((index, generation), names)
             })
         });
+        let mut members: HashMap<_, _> = members.collect();
+        members.extend(former_members(pools, configured));
         Listing {
             maps: Arc::clone(&self.maps),
             ownership: self.ownership.clone(),
             services: services.map(|it| (it.index, it.resource.name.clone())).collect(),
-            members: members.collect(),
+            members,
         }
     }
+}
+
+/// Names the members that have left the lookup tables after the members whose drain covers their connections.
+fn former_members(pools: &Pools, configured: &PoolMap) -> Vec<((u32, u32), Named)> {
+    let leaving: HashMap<_, _> =
+        pools.leaving_states().map(|(it, state)| (Arc::as_ptr(state), it)).collect();
+    let mut named = Vec::new();
+    for pool in configured.values().filter(|_| !leaving.is_empty()) {
+        for member in pool.members() {
+            let states =
+                member.state.former_members().into_iter().chain([Arc::clone(&member.state)]);
+            for index in states.filter_map(|it| leaving.get(&Arc::as_ptr(&it))) {
+                named.push((
+                    *index,
+                    (pool.name().to_owned(), member.name.to_string(), member.address),
+                ));
+            }
+        }
+    }
+    named
 }
 
 impl Listing {

@@ -1,6 +1,7 @@
 //! Builds the status of the kernel data plane.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use ballast_l4_packet::layout::{Counts, Drop, Drops};
@@ -64,7 +65,7 @@ impl Forwarding {
                 let indexes =
                     unique_pools(served).flat_map(|uid| self.image.pools().members_of(uid));
                 for (member, (_, index, _)) in server.members.iter_mut().zip(indexes) {
-                    member.handshakes_failing |= self.handshakes.is_failing((served.index, index));
+                    member.handshakes_failing |= self.are_handshakes_failing(served, index);
                 }
             }
         }
@@ -178,12 +179,22 @@ impl Forwarding {
                     is_node: self.network.routes.is_local(member.address.ip()),
                     off_link: is_direct
                         && matches!(route, Reachability::Via(route) if !route.is_on_link),
-                    handshakes_failing: self.handshakes.is_failing((served.index, index)),
+                    handshakes_failing: self.are_handshakes_failing(served, index),
                     ejected: self.handshakes.is_ejected_or_on_trial(index),
                 }
             })
         });
         members.take(MEMBER_MAX_COUNT).collect()
+    }
+
+    /// No handshake can complete while this node gets the clients, and others hold all of their SNAT addresses.
+    fn are_handshakes_failing(&self, served: &Served, member: u32) -> bool {
+        let (part, is_elsewhere) =
+            (&served.part, |it: &IpAddr| self.ownership.is_held_elsewhere(*it));
+        let loses_responses = !part.sources.is_empty()
+            && part.sources.iter().all(is_elsewhere)
+            && part.addresses.iter().any(|it| self.ownership.is_held_here(*it));
+        loses_responses || self.handshakes.is_failing((served.index, member))
     }
 
     fn tables(&self) -> Vec<KernelTable> {

@@ -181,6 +181,12 @@ impl MemberIndexes {
         self.leaving.iter().map(|(index, it)| (*index, &it.element))
     }
 
+    /// The index and generation of each removed member whose state is known.
+    pub(crate) fn leaving_states(&self) -> impl Iterator<Item = ((u32, u32), &Arc<MemberState>)> {
+        let all = self.leaving.iter();
+        all.filter_map(|(index, it)| Some(((*index, it.element.generation), it.state.as_ref()?)))
+    }
+
     /// Whether any removed member may still have flows.
     pub(crate) fn is_any_leaving(&self) -> bool {
         !self.leaving.is_empty()

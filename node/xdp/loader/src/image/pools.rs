@@ -473,6 +473,11 @@ impl Pools {
         self.members.leaving()
     }
 
+    /// The index and generation of each of those members whose state is known.
+    pub(crate) fn leaving_states(&self) -> impl Iterator<Item = ((u32, u32), &Arc<MemberState>)> {
+        self.members.leaving_states()
+    }
+
     /// The index of a pool's table in `POOLS`.
     pub(crate) fn index(&self, uid: &str, reach: Reach) -> Option<u32> {
         self.entries.get(uid)?.table(reach).map(|table| table.index)

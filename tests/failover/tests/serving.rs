@@ -339,19 +339,29 @@ async fn a_group_leaves_a_node_without_its_default_route_or_gateway() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_leaves_a_node_without_the_route_to_its_subnet() -> Result<()> {
-    let world = World::start(1).await?;
+    let mut world = World::start(1).await?;
     for index in [0, 1] {
         add_default_route(&world, index, &world.observer).await?;
     }
     let (vip, probe) = float(&world, |_| ()).await?;
     let owner = world.cluster.nodes[0].host();
-    // The cluster connection breaks, but the pool keeps working.
-    owner.ip_command(&format!("route add {} dev eth0", world.origins[0].host().ip())).await?;
+    // The cluster connection breaks, but the pool and the API keep working.
+    for host in [world.origins[0].host(), world.cluster.operator()] {
+        owner.ip_command(&format!("route add {} dev eth0", host.ip())).await?;
+    }
     let subnet = format!("{}/24 dev eth0", world.address(0));
     owner.ip_command(&format!("route delete {subnet}")).await?;
     world.wait_for_holder(vip, 1).await?;
     probe.wait_for_answers(100, LIMIT).await?;
-    owner.ip_command(&format!("route add {subnet}")).await?;
+    world.cluster.nodes[0].upgrade(RETURN_LIMIT).await?;
+    let reloaded = world.cluster.client_of(0);
+    wait_for("the new process to find the fault", RETURN_LIMIT, async || {
+        let status = reloaded.node_status().await;
+        status.is_ok_and(|it| format!("{:?}", it.ha).contains("the route to the subnet of gateway"))
+    })
+    .await?;
+    world.wait_for_holder(vip, 1).await?;
+    world.cluster.nodes[0].host().ip_command(&format!("route add {subnet}")).await?;
     world.wait_for_holder(vip, 0).await
 }
 

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
-use ballast_model::Config;
 use ballast_model::diagnostic::Hindrance;
 use ballast_model::ha::TrackedKind;
+use ballast_model::{Cidr, Config};
 use ballast_netlink::{Device, Netlink, Route};
 use tokio::time::sleep;
 
@@ -43,10 +43,9 @@ pub(crate) struct DefaultRoute {
     way_out: Option<(u32, Option<IpAddr>)>,
     /// Since when that rule has been missing, so that replies leave another way.
     rule_lost_at: Option<Instant>,
-    /// The gateway, if there has been a direct route to it.
-    on_link_gateway: Option<IpAddr>,
-    /// Whether that route is gone. The default route outlives it, but replies to the gateway's subnet go the wrong way.
-    has_lost_subnet: bool,
+    /// The gateway, if the route to its subnet is missing. The default route outlives that one, but replies to the subnet go
+    /// the wrong way.
+    gateway_without_subnet: Option<IpAddr>,
 }
 
 /// Looks the routes up for the address families that traffic groups use, until the node stops.
@@ -72,7 +71,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             let found = netlink.routes_to(&FAR_AWAY)?.into_iter().zip(by_source);
             let found = found.map(|(main, by_source)| {
                 let gateway = main.as_ref().ok().and_then(|it| it.gateway);
-                (main, by_source, gateway.map(|it| (it, is_on_link(&mut netlink, it))))
+                (main, by_source, gateway.filter(|it| !is_on_link(&mut netlink, *it)))
             });
             std::io::Result::Ok(found.collect::<Vec<_>>())
         });
@@ -85,7 +84,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         }
         let devices = Arc::clone(&inner.published.load().devices);
         let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        for (family, (main, by_source, main_gateway)) in found.into_iter().enumerate() {
+        for (family, (main, by_source, indirect_gateway)) in found.into_iter().enumerate() {
             if !is_used[family] {
                 seen.routes[family] = DefaultRoute::default();
                 continue;
@@ -115,9 +114,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 (None, _) => false,
             };
             let has_worked = seen.routes[family].has_worked || works;
-            let on_link = main_gateway.filter(|(gateway, is_on_link)| {
-                !is_by_source && (*is_on_link || before.on_link_gateway == Some(*gateway))
-            });
+            let gateway_without_subnet =
+                indirect_gateway.filter(|it| !is_by_source && is_in_own_subnet(*it, &devices));
             seen.routes[family] = DefaultRoute {
                 exists: Some(route.is_some()),
                 gateway,
@@ -126,8 +124,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 is_by_source,
                 way_out,
                 rule_lost_at,
-                on_link_gateway: on_link.map(|it| it.0),
-                has_lost_subnet: on_link.is_some_and(|it| !it.1),
+                gateway_without_subnet,
             };
         }
     }
@@ -142,6 +139,12 @@ fn is_on_link(netlink: &mut Netlink, gateway: IpAddr) -> bool {
     }
 }
 
+/// Whether the node has an address in the subnet of `address`, and so should have a direct route to it.
+pub(super) fn is_in_own_subnet(address: IpAddr, devices: &[Device]) -> bool {
+    let mut own = devices.iter().flat_map(|it| &it.addresses);
+    own.any(|it| Cidr::around(it.address, it.prefix_length).contains(address))
+}
+
 fn fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
     default_route_fault(seen, is_ipv6).or_else(|| seen.misrouted[usize::from(is_ipv6)].clone())
 }
@@ -151,7 +154,7 @@ fn default_route_fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
     if !route.exists? {
         return Some(Hindrance::NoDefaultRoute { is_ipv6 });
     }
-    if let Some(gateway) = route.on_link_gateway.filter(|_| route.has_lost_subnet) {
+    if let Some(gateway) = route.gateway_without_subnet {
         let error =
             format!("the route to the subnet of gateway {gateway} is missing; check `ip route`");
         return Some(Hindrance::NotForwarding { error });

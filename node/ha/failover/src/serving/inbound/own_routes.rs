@@ -2,8 +2,9 @@
 
 use std::net::IpAddr;
 
-use ballast_model::Cidr;
 use ballast_netlink::{Device, Netlink, Route};
+
+use crate::serving::routes::is_in_own_subnet;
 
 /// Whether this node's routes lead to all of these floating addresses.
 pub(super) async fn lead_to(addresses: Vec<IpAddr>, devices: &[Device]) -> bool {
@@ -19,9 +20,7 @@ pub(super) async fn lead_to(addresses: Vec<IpAddr>, devices: &[Device]) -> bool 
 
 /// If the route to a directly connected subnet is missing, the default route usually takes its place.
 fn is_intact(address: IpAddr, route: Option<Route>, devices: &[Device]) -> bool {
-    let mut own = devices.iter().flat_map(|it| &it.addresses);
-    let is_on_link = own.any(|it| Cidr::around(it.address, it.prefix_length).contains(address));
-    route.is_some_and(|it| it.gateway.is_none() || !is_on_link)
+    route.is_some_and(|it| it.gateway.is_none() || !is_in_own_subnet(address, devices))
 }
 
 #[cfg(test)]

@@ -39,7 +39,11 @@ fn cut(world: &World, nodes: &[usize], from: &Host) -> Result<()> {
 }
 
 async fn transition_count(world: &World) -> Result<u64> {
-    let status = world.cluster.client_of(0).node_status().await?;
+    transition_count_of(world, 0).await
+}
+
+async fn transition_count_of(world: &World, node: usize) -> Result<u64> {
+    let status = world.cluster.client_of(node).node_status().await?;
     Ok(status.ha.iter().flat_map(|it| &it.groups).map(|it| it.transitions_total).sum())
 }
 
@@ -187,14 +191,41 @@ async fn a_standby_with_a_full_disk_takes_over_from_an_owner_that_cannot_serve()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_in_maintenance_has_the_group_while_the_other_serves_nobody() -> Result<()> {
-    let world = World::start(1).await?;
+    let mut world = World::start(1).await?;
     let (vip, probe) = float(&world, |_| ()).await?;
     let (client, wait) = (world.cluster.client(), WriteOptions::new().wait_applied());
     client.set_availability("node-2", Availability::Maintenance, &wait).await?;
     cut(&world, &[0], world.origins[0].host())?;
     world.wait_for_holder(vip, 1).await?;
     probe.wait_for_answers(100, LIMIT).await?;
+    // A new process has not found the fault yet.
+    let before = transition_count_of(&world, 1).await?;
+    world.cluster.nodes[0].upgrade(RETURN_LIMIT).await?;
+    expect_problem(&world, "node_degraded", "node-1 is degraded: pools").await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    ensure!(transition_count_of(&world, 1).await? == before, "the reload moved the group");
     world.lab.heal()?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_does_not_make_a_node_trust_an_old_configuration() -> Result<()> {
+    let options = NodeOptions::new(NodeRole::Traffic);
+    let mut world = World::of_a_pair(Lab::with_cluster_network()?, options, 1).await?;
+    let (vip, probe) = float(&world, |_| ()).await?;
+    world.cluster.nodes[0].sigterm(RETURN_LIMIT).await?;
+    world.wait_for_holder(vip, 1).await?;
+    world.cluster.nodes[1].host().link_down(Segment::Cluster)?;
+    world.cluster.nodes[0].start()?;
+    world.wait_for_standby(0).await?;
+    for _ in 0..2 {
+        world.cluster.nodes[0].upgrade(RETURN_LIMIT).await?;
+        probe.wait_for_answers(100, LIMIT).await?;
+        let status = format!("{:?}", world.cluster.client_of(0).node_status().await?.ha);
+        ensure!(status.contains("configuration_may_be_old"), "{status}");
+        world.expect_sole_holder(&[vip.into()], 1).await?;
+    }
+    world.cluster.nodes[1].host().link_up(Segment::Cluster)?;
     world.wait_for_holder(vip, 0).await
 }
 

@@ -120,6 +120,12 @@ pub enum ToNew {
     Own {
         /// Those that are Active here.
         groups: Vec<OwnedGroup>,
+        /// The groups for which a fault has degraded the node.
+        #[serde(default)]
+        degraded: Vec<String>,
+        /// Whether the node has not reached its cluster since it started.
+        #[serde(default)]
+        is_behind: bool,
     },
     /// The BGP sessions and DNS listeners, in a parcel. Their sockets came before, as [`Self::Sockets`]. It is sent only if
     /// there are any, and so never to a version that does not know it.

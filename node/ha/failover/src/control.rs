@@ -128,6 +128,7 @@ pub(crate) async fn catch_up(inner: Arc<Inner>, attached: Arc<Attached>) {
         if asked.is_ok() {
             // Set already where this node had caught up before.
             let _set = inner.caught_up.set(store.snapshot().index);
+            inner.has_reached_cluster.store(true, Ordering::Relaxed);
             inner.store_failure.store(None);
             return;
         }
@@ -188,6 +189,7 @@ pub(crate) fn judge_all(inner: &Inner) {
     let mut observed = Observed {
         held_down: next.held_down.clone(),
         is_behind: inner.is_stale()
+            || inner.is_still_behind()
             || inner.caught_up.get().is_none_or(|index| snapshot.index < *index),
         is_joining: inner.caught_up.get().is_none_or(|index| snapshot.index < *index)
             && next.began.is_none_or(|at| at.elapsed() < JOIN_LIMIT),
@@ -200,6 +202,8 @@ pub(crate) fn judge_all(inner: &Inner) {
         abandoned,
         failback_extras,
     };
+    let doubtful = inner.inherited_groups().filter(|it| !observed.owned.contains(it));
+    observed.abandoned.extend(doubtful.cloned());
     next.behind_at = observed.is_behind.then(Instant::now).or(before.behind_at);
     observed.has_just_caught_up =
         !observed.is_behind && next.behind_at.is_some_and(|at| at.elapsed() < CATCH_UP_SPREAD);

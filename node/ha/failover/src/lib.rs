@@ -24,6 +24,7 @@ mod finishing;
 mod handover;
 mod heartbeat;
 mod idle;
+mod inherited;
 mod leaving;
 mod mailbox;
 mod management;
@@ -59,6 +60,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use inherited::Faults;
 pub use serving::{PoolSight, Unfit};
 pub use succession::OwnedGroups;
 
@@ -209,6 +211,10 @@ pub(crate) struct Inner {
     moving: Mutex<BTreeSet<String>>,
     /// The index that the cluster's configuration had once this node had caught up with it.
     caught_up: OnceLock<u64>,
+    /// Whether this process itself has caught up.
+    has_reached_cluster: AtomicBool,
+    /// The faults of the previous process, and when they were inherited.
+    inherited: OnceLock<(Faults, Instant)>,
     /// Why it learns of no change any more.
     store_failure: ArcSwapOption<String>,
     view: Arc<dyn TrafficView>,
@@ -292,6 +298,8 @@ impl Ha {
             moving: Mutex::default(),
             // What the previous process had caught up with is in the store.
             caught_up: if options.is_successor { OnceLock::from(0) } else { OnceLock::new() },
+            has_reached_cluster: AtomicBool::new(false),
+            inherited: OnceLock::new(),
             store_failure: ArcSwapOption::empty(),
             view,
             attached: ArcSwapOption::empty(),

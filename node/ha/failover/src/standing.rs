@@ -54,6 +54,7 @@ pub(crate) struct Observed {
     /// The groups that another node cannot serve, and leaves to this one.
     pub(crate) needed: BTreeSet<String>,
     /// The groups that it serves nobody of, while the other nodes cannot be asked. They may all be degraded by presumption.
+    /// Also those for which the previous process was degraded a moment ago.
     pub(crate) abandoned: BTreeSet<String>,
     /// By group: how much longer than configured it waits before a failback.
     pub(crate) failback_extras: BTreeMap<String, Duration>,

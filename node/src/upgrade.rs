@@ -228,9 +228,13 @@ impl Node {
         };
         let named = groups.into_iter().map(|(name, is_manual)| OwnedGroup { name, is_manual });
         talk.until = Instant::now() + OWN_LIMIT;
-        let ballast_ha::Faults { degraded, is_behind } =
-            self.shared.ha.as_ref().map(ballast_ha::Ha::faults).unwrap_or_default();
-        talk.say(&ToNew::Own { groups: named.collect(), degraded, is_behind }, &[]).await?;
+        let ballast_ha::Findings { degraded, is_behind, clients, listeners } =
+            self.shared.ha.as_ref().map(ballast_ha::Ha::findings).unwrap_or_default();
+        talk.say(
+            &ToNew::Own { groups: named.collect(), degraded, is_behind, clients, listeners },
+            &[],
+        )
+        .await?;
         talk.expect(&ToOld::Owning).await?;
         if let Some(ha) = &self.shared.ha {
             ha.depart();

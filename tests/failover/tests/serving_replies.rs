@@ -72,6 +72,19 @@ async fn a_group_leaves_a_node_whose_replies_go_nowhere_until_its_route_changes(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_does_not_hide_a_fault_that_has_just_begun() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, probe) = serve_remote_client(&world).await?;
+    // The node takes note of its clients twice a second.
+    probe.wait_for_answers(40, LIMIT).await?;
+    let blackhole = format!("route add blackhole {REMOTE_NETWORK}");
+    world.cluster.nodes[0].host().ip_command(&blackhole).await?;
+    world.cluster.nodes[0].upgrade(LIMIT).await?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(20, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replies_that_are_lost_beyond_the_gateway_are_reported_and_move_nothing() -> Result<()> {
     let world = World::start(1).await?;
     let (vip, _probe) = serve_remote_client(&world).await?;

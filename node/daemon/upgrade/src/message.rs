@@ -126,6 +126,12 @@ pub enum ToNew {
         /// Whether the node has not reached its cluster since it started.
         #[serde(default)]
         is_behind: bool,
+        /// Some clients that have connected recently.
+        #[serde(default)]
+        clients: Vec<IpAddr>,
+        /// Some listeners that another node has been able to connect to.
+        #[serde(default)]
+        listeners: Vec<SocketAddr>,
     },
     /// The BGP sessions and DNS listeners, in a parcel. Their sockets came before, as [`Self::Sockets`]. It is sent only if
     /// there are any, and so never to a version that does not know it.

@@ -1,6 +1,9 @@
-//! The faults that a new process inherits in a reload. Without them, it would claim to be healthy until its own checks
-//! have finished, and could take a traffic group from a node that serves it better.
+//! What a new process inherits in a reload, so that it judges the node as the previous one did.
+//!
+//! Without the known faults, it could take a traffic group from a node that serves it better. Without knowing what has worked,
+//! it would take clients and listeners that fail for ones that are blocked on purpose.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -12,34 +15,45 @@ use crate::{Ha, Inner};
 /// How long the new process needs to find a fault itself.
 const INHERITED_TIME: Duration = Duration::from_secs(10);
 
-/// What speaks against a node as an owner.
+/// Limits that keep the findings within one handover message.
+const CLIENT_MAX_COUNT: usize = 256;
+const LISTENER_MAX_COUNT: usize = 128;
+
+/// What a process has found out about its node.
 #[derive(Clone, Debug, Default)]
-pub struct Faults {
+pub struct Findings {
     /// The groups for which a fault has degraded it.
     pub degraded: Vec<String>,
     /// Whether it has not reached its cluster since it started.
     pub is_behind: bool,
+    /// The clients that have connected most recently.
+    pub clients: Vec<IpAddr>,
+    /// The listeners that another node has been able to connect to.
+    pub listeners: Vec<SocketAddr>,
 }
 
 impl Ha {
-    /// The faults to pass to the next process.
-    pub fn faults(&self) -> Faults {
+    /// The findings to pass to the next process.
+    pub fn findings(&self) -> Findings {
         let is_fault = |it: &Hindrance| {
             !matches!(it, Hindrance::InMaintenance {} | Hindrance::ConfigurationOld {})
         };
+        let (clients, listeners) = self.0.known_to_work(CLIENT_MAX_COUNT, LISTENER_MAX_COUNT);
         let judgements = self.0.judgements.load();
         let own = judgements.groups.iter().filter(|(_, it)| {
             it.standing.priority < PRIORITY_HEALTHY_MIN && it.degraded.iter().any(is_fault)
         });
-        Faults {
+        Findings {
             degraded: own.map(|it| it.0).chain(self.0.inherited_groups()).cloned().collect(),
             is_behind: self.0.caught_up.get().is_none() || self.0.is_still_behind(),
+            clients,
+            listeners,
         }
     }
 
-    /// Takes over the faults of the previous process. Call it before [`Ha::resume`].
-    pub fn inherit(&self, faults: Faults) {
-        self.0.inherited.get_or_init(|| (faults, Instant::now()));
+    /// Takes over the findings of the previous process. Call it before [`Ha::resume`].
+    pub fn inherit(&self, findings: Findings) {
+        self.0.inherited.get_or_init(|| (findings, Instant::now()));
     }
 }
 
@@ -47,12 +61,12 @@ impl Inner {
     /// The groups that the node must not take from an owner yet.
     pub(crate) fn inherited_groups(&self) -> impl Iterator<Item = &String> {
         let recent = self.inherited.get().filter(|(_, at)| at.elapsed() < INHERITED_TIME);
-        recent.into_iter().flat_map(|(faults, _)| &faults.degraded)
+        recent.into_iter().flat_map(|(findings, _)| &findings.degraded)
     }
 
     /// Whether neither this process nor an earlier one has reached the cluster.
     pub(crate) fn is_still_behind(&self) -> bool {
-        self.inherited.get().is_some_and(|(faults, _)| faults.is_behind)
+        self.inherited.get().is_some_and(|(findings, _)| findings.is_behind)
             && !self.has_reached_cluster.load(Relaxed)
     }
 }

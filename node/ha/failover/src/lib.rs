@@ -60,7 +60,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use inherited::Faults;
+pub use inherited::Findings;
 pub use serving::{PoolSight, Unfit};
 pub use succession::OwnedGroups;
 
@@ -213,8 +213,8 @@ pub(crate) struct Inner {
     caught_up: OnceLock<u64>,
     /// Whether this process itself has caught up.
     has_reached_cluster: AtomicBool,
-    /// The faults of the previous process, and when they were inherited.
-    inherited: OnceLock<(Faults, Instant)>,
+    /// The findings of the previous process, and when they were inherited.
+    inherited: OnceLock<(Findings, Instant)>,
     /// Why it learns of no change any more.
     store_failure: ArcSwapOption<String>,
     view: Arc<dyn TrafficView>,

@@ -10,7 +10,7 @@
 //! [ADR 37]: ../../../../docs/adr/0037-health-by-outcomes.md
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -180,6 +180,24 @@ impl Inner {
         let published = self.published.load();
         let mut left = published.groups.iter().filter_map(|it| it.view.failback_in_us);
         left.any(|it| (1..FAILBACK_TEST_US).contains(&it))
+    }
+
+    /// Recent clients, and listeners that have passed a test, up to these counts.
+    pub(crate) fn known_to_work(
+        &self,
+        client_max_count: usize,
+        listener_max_count: usize,
+    ) -> (Vec<IpAddr>, Vec<SocketAddr>) {
+        let serving = self.serving();
+        let listeners = serving.inbound.passed().take(listener_max_count).collect();
+        (serving.attempts.latest_clients(client_max_count), listeners)
+    }
+
+    /// Takes in the clients and listeners that have worked for the previous process.
+    pub(crate) fn assume_worked(&self, clients: &[IpAddr], listeners: &[SocketAddr]) {
+        let (snapshot, mut serving) = (self.snapshot.load(), self.serving());
+        serving.attempts.observe(&[], clients, Instant::now());
+        serving.inbound.assume_passed((snapshot.index, &snapshot.state.config), listeners);
     }
 
     /// Why this node yields to another, by group.

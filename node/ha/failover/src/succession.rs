@@ -84,6 +84,9 @@ impl Ha {
         if index > 0 {
             self.apply(snapshot);
         }
+        if let Some((findings, _)) = self.0.inherited.get() {
+            self.0.assume_worked(&findings.clients, &findings.listeners);
+        }
         self.0.is_live.cancel();
         let until = Instant::now() + limit;
         let mut looks = interval(LOOK_INTERVAL);

@@ -164,6 +164,21 @@ impl Inbound {
         }
     }
 
+    /// The listeners that have passed a test before.
+    pub(super) fn passed(&self) -> impl Iterator<Item = SocketAddr> {
+        let all = self.servers.values().flat_map(|it| &it.failures);
+        all.filter(|it| it.1.is_some()).map(|it| *it.0)
+    }
+
+    /// Makes failures of these listeners count, although this process has not seen them pass.
+    pub(super) fn assume_passed(&mut self, (index, config): (u64, &Config), passed: &[SocketAddr]) {
+        self.follow(index, config);
+        let all = self.servers.values_mut().flat_map(|it| &mut it.failures);
+        for (_, failures) in all.filter(|it| passed.contains(it.0)) {
+            failures.get_or_insert(0);
+        }
+    }
+
     /// Whether the last test of some listener has failed.
     pub(super) fn has_suspects(&self) -> bool {
         self.servers.values().any(|it| it.is_current && it.is_suspect())

@@ -43,7 +43,7 @@ struct Attempt {
 
 impl Attempts {
     /// Takes in what has arrived and who was accepted since the last call.
-    pub(super) fn observe(&mut self, syns: &[Syn], accepted: &[IpAddr], now: Instant) {
+    pub(crate) fn observe(&mut self, syns: &[Syn], accepted: &[IpAddr], now: Instant) {
         if self.served.len() + accepted.len() > CLIENT_MAX_COUNT {
             let mut times: Vec<_> = self.served.values().copied().collect();
             times.sort_unstable();
@@ -88,6 +88,13 @@ impl Attempts {
 
     pub(super) fn was_served_within(&self, client: IpAddr, time: Duration, now: Instant) -> bool {
         self.served.get(&ClientSample::identify(client)).is_some_and(|at| now - *at <= time)
+    }
+
+    /// Up to `max_count` clients, those that have connected last.
+    pub(crate) fn latest_clients(&self, max_count: usize) -> Vec<IpAddr> {
+        let mut all: Vec<_> = self.served.iter().collect();
+        all.sort_unstable_by_key(|(_, at)| std::cmp::Reverse(**at));
+        all.into_iter().map(|it| *it.0).take(max_count).collect()
     }
 
     pub(super) fn knows_any(&self) -> bool {

@@ -98,6 +98,14 @@ async fn a_move_to_a_node_that_cannot_be_reached_is_refused_with_the_reason() ->
     let failed = probe.attempts_since(since_us).into_iter().find(|a| a.outcome.is_err());
     ensure!(failed.is_none(), "{failed:?}");
     let client = world.cluster.client_of(owner).clone();
+    // A node that is missing entries is degraded, and would give the group back.
+    let index = world.cluster.client_of(2).node_status().await?.raft.applied_index;
+    let target = world.cluster.client_of(1 - owner);
+    wait_for("the target to catch up", LIMIT, async || {
+        target.node_status().await.is_ok_and(|it| it.raft.applied_index >= index)
+    })
+    .await?;
+    world.wait_until_fit(1 - owner).await?;
     wait_for("the move to work again", LIMIT, async || {
         client.fail_over(GROUP, Some(to)).await.is_ok_and(|report| report.moves[0].error.is_none())
     })

@@ -35,6 +35,7 @@ mod pair;
 mod serving;
 mod serving_listeners;
 mod serving_replies;
+mod serving_routes;
 mod serving_shortage;
 mod starting;
 mod starved;

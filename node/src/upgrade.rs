@@ -228,10 +228,17 @@ impl Node {
         };
         let named = groups.into_iter().map(|(name, is_manual)| OwnedGroup { name, is_manual });
         talk.until = Instant::now() + OWN_LIMIT;
-        let ballast_ha::Findings { degraded, is_behind, clients, listeners } =
+        let ballast_ha::Findings { degraded, is_behind, clients, listeners, misrouted } =
             self.shared.ha.as_ref().map(ballast_ha::Ha::findings).unwrap_or_default();
         talk.say(
-            &ToNew::Own { groups: named.collect(), degraded, is_behind, clients, listeners },
+            &ToNew::Own {
+                groups: named.collect(),
+                degraded,
+                is_behind,
+                clients,
+                listeners,
+                misrouted,
+            },
             &[],
         )
         .await?;

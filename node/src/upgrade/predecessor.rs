@@ -134,14 +134,14 @@ impl PredecessorChannel {
             }
         }
         self.say(ToOld::Serving).await?;
-        let (ToNew::Own { groups, degraded, is_behind, clients, listeners }, _) =
+        let (ToNew::Own { groups, degraded, is_behind, clients, listeners, misrouted }, _) =
             self.hear().await?
         else {
             bail!("the old process did not release the traffic groups");
         };
         if let Some(ha) = &node.shared.ha {
             let groups = groups.into_iter().map(|group| (group.name, group.is_manual)).collect();
-            ha.inherit(ballast_ha::Findings { degraded, is_behind, clients, listeners });
+            ha.inherit(ballast_ha::Findings { degraded, is_behind, clients, listeners, misrouted });
             let missing = ha.resume(groups, control.store().snapshot(), OWN_LIMIT).await;
             if !missing.is_empty() {
                 bail!("cannot take over traffic groups: {}", missing.join(", "));

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use ballast_model::NodeRole;
 use ballast_model::diagnostic::Severity;
 use ballast_test_support::probe::ProbeOptions;
-use ballast_test_support::{Host, Lab, NodeOptions, Probe, Segment};
+use ballast_test_support::{Host, Lab, NodeOptions, Probe, Segment, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, World};
 
 use crate::serving::{expect_problem, float};
@@ -79,6 +79,41 @@ async fn a_reload_does_not_hide_a_fault_that_has_just_begun() -> Result<()> {
     probe.wait_for_answers(40, LIMIT).await?;
     let blackhole = format!("route add blackhole {REMOTE_NETWORK}");
     world.cluster.nodes[0].host().ip_command(&blackhole).await?;
+    world.cluster.nodes[0].upgrade(LIMIT).await?;
+    world.wait_for_holder(vip, 1).await?;
+    probe.wait_for_answers(20, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_keeps_a_route_fault_that_no_client_can_show_any_more() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, probe) = serve_remote_client(&world).await?;
+    let wrong = world.lab.host("wrong", 41)?;
+    wrong.set_sysctls(&["ipv4.ip_forward=0"]).await?;
+    set_gateway(&world, 0, &wrong).await?;
+    world.wait_for_holder(vip, 1).await?;
+    drop(probe);
+    world.cluster.nodes[0].upgrade(LIMIT).await?;
+    let reloaded = world.cluster.client_of(0);
+    wait_for("the new process to confirm the fault", LIMIT, async || {
+        let status = reloaded.node_status().await;
+        status.is_ok_and(|it| format!("{:?}", it.ha).contains("has a different route"))
+    })
+    .await?;
+    set_gateway(&world, 0, &world.client).await?;
+    world.wait_for_holder(vip, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_does_not_hide_a_firewall_rule_that_has_just_been_added() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, probe) = serve_remote_client(&world).await?;
+    let other = world.lab.host("other", 41)?;
+    patient_client(&other, vip).await?.wait_for_answers(40, LIMIT).await?;
+    let _second = patient_client(&other, vip).await?;
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rule = format!("add rule inet t c tcp dport {PORT} drop");
+    nft(world.cluster.nodes[0].host(), &format!("{chain}; {rule}")).await?;
     world.cluster.nodes[0].upgrade(LIMIT).await?;
     world.wait_for_holder(vip, 1).await?;
     probe.wait_for_answers(20, LIMIT).await

@@ -1,5 +1,6 @@
 //! What traffic groups must keep to with regard to each other and to the nodes.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -212,6 +213,13 @@ impl Config {
 }
 
 impl Config {
+    /// The traffic group of each floating address.
+    pub fn groups_by_address(&self) -> BTreeMap<IpAddr, &str> {
+        let all = self.traffic_groups.iter();
+        all.flat_map(|group| group.spec.addresses.iter().map(|it| (it.address, &*group.name)))
+            .collect()
+    }
+
     /// The place of `node` in the HA order of `group`: 0 is preferred. None where it has none.
     pub fn rank(&self, group: &str, node: &str) -> Option<usize> {
         let spec = &self.traffic_groups.get(group)?.spec;

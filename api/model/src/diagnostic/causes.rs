@@ -7,10 +7,11 @@ use serde_json::Value;
 use super::Diagnostic;
 
 /// Why a node is degraded, if the fault is in its own network.
-const NETWORK_FAULTS: [&str; 6] = [
+const NETWORK_FAULTS: [&str; 7] = [
     "device_without_link",
     "device_without_address",
     "no_default_route",
+    "no_subnet_route",
     "replies_misrouted",
     "large_packets_lost",
     "pools_fail_here",

@@ -235,11 +235,14 @@ diagnoses! {
         says "the node has no {family} default route for replies to clients on other networks; check `ip route` and \
             `ip rule`",
             family = if *is_ipv6 { "IPv6" } else { "IPv4" };
+        /// The route to the subnet of the default gateway is missing, so replies to clients on that subnet go the wrong way.
+        NoSubnetRoute(Warning, "no_subnet_route") { gateway: String }
+        says "the route to the subnet of gateway {gateway} is missing; check `ip route`";
         /// Clients that were served before got no reply from this node, and another node has a different route to them. This
-        /// lasts until the route changes, one of them connects, or the node is reloaded.
+        /// lasts until the route changes, one of them connects, or the node is restarted.
         RepliesMisrouted(Warning, "replies_misrouted") { other: String }
         says "clients got no reply from this node, and {other} has a different route to them; compare `ip route` on both \
-            nodes, and reload this one if its routes are correct";
+            nodes, and restart this one if its routes are correct";
         /// Clients that were served before keep repeating their connection attempts, and hardly anyone else connects.
         ClientsUnanswered(Warning, "clients_unanswered") { addresses: Vec<String> }
         says "clients that were served before get no reply from {addresses}; check the node's firewall and routes and \

@@ -132,6 +132,9 @@ pub enum ToNew {
         /// Some listeners that another node has been able to connect to.
         #[serde(default)]
         listeners: Vec<SocketAddr>,
+        /// The clients that got no reply over this node's route.
+        #[serde(default)]
+        misrouted: Vec<IpAddr>,
     },
     /// The BGP sessions and DNS listeners, in a parcel. Their sockets came before, as [`Self::Sockets`]. It is sent only if
     /// there are any, and so never to a version that does not know it.

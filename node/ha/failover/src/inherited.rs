@@ -30,6 +30,8 @@ pub struct Findings {
     pub clients: Vec<IpAddr>,
     /// The listeners that another node has been able to connect to.
     pub listeners: Vec<SocketAddr>,
+    /// The clients that got no reply over this node's route.
+    pub misrouted: Vec<IpAddr>,
 }
 
 impl Ha {
@@ -48,6 +50,7 @@ impl Ha {
             is_behind: self.0.caught_up.get().is_none() || self.0.is_still_behind(),
             clients,
             listeners,
+            misrouted: [self.0.misrouted_clients(), self.0.inherited_misrouted()].concat(),
         }
     }
 
@@ -60,8 +63,17 @@ impl Ha {
 impl Inner {
     /// The groups that the node must not take from an owner yet.
     pub(crate) fn inherited_groups(&self) -> impl Iterator<Item = &String> {
-        let recent = self.inherited.get().filter(|(_, at)| at.elapsed() < INHERITED_TIME);
-        recent.into_iter().flat_map(|(findings, _)| &findings.degraded)
+        self.recently_inherited().into_iter().flat_map(|it| &it.degraded)
+    }
+
+    /// The clients whose route fault the new process has yet to confirm. They go to another node now, so no traffic shows it.
+    pub(crate) fn inherited_misrouted(&self) -> Vec<IpAddr> {
+        let findings = self.recently_inherited().filter(|_| self.misrouted_clients().is_empty());
+        findings.map(|it| it.misrouted.clone()).unwrap_or_default()
+    }
+
+    fn recently_inherited(&self) -> Option<&Findings> {
+        self.inherited.get().filter(|(_, at)| at.elapsed() < INHERITED_TIME).map(|it| &it.0)
     }
 
     /// Whether neither this process nor an earlier one has reached the cluster.

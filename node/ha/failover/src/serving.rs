@@ -40,7 +40,7 @@ mod tenants;
 use compare::{Advantage, Peer, Trade};
 use damping::Damping;
 use duplicates::Duplicates;
-use handshakes::Attempts;
+use handshakes::{Attempts, NextHop};
 use inbound::Inbound;
 use needs::{AllNeeds, Need};
 use packet_size::Paths;
@@ -67,6 +67,8 @@ pub(crate) struct Serving {
     paths: Paths,
     inbound: Inbound,
     attempts: Attempts,
+    /// The clients that got no reply over a route that another node does not share, and that route.
+    misrouted: Vec<(IpAddr, NextHop)>,
     duplicates: Duplicates,
     /// Whether traffic has fallen, or a route or owner has just changed.
     may_miss_clients: bool,
@@ -130,6 +132,7 @@ impl Ha {
         Some(match serving.hindrances.get(group)?.first()? {
             _ if serving.last_resort.contains(group) => Unfit::LastResort,
             Hindrance::NoDefaultRoute { .. }
+            | Hindrance::NoSubnetRoute { .. }
             | Hindrance::NotForwarding { .. }
             | Hindrance::RepliesMisrouted { .. }
             | Hindrance::TrackedLost { .. } => Unfit::NoRoute,

@@ -130,7 +130,7 @@ impl Image {
     pub(crate) fn follow(&mut self, inputs: &ImageInputs<'_>) -> (Changes, Vec<String>) {
         let mut changes = Changes { has_address_changes: true, ..Changes::default() };
         let (mut touched, mut networks) = (HashSet::new(), Vec::new());
-        let groups = parts::groups(inputs.config);
+        let groups = inputs.config.groups_by_address();
         let wanted = wanted(inputs, &groups);
         let mut problems =
             self.pools.follow(&wanted, inputs.conditions, &mut changes, &mut touched);

@@ -15,7 +15,7 @@ pub(crate) fn warnings(before: &Config, after: &Config) -> Vec<Warning> {
     {
         return Vec::new();
     }
-    let (were, are) = (groups(before), groups(after));
+    let (were, are) = (before.groups_by_address(), after.groups_by_address());
     let mut warnings = Vec::new();
     for server in after.virtual_servers.iter().filter(|it| it.spec.enabled) {
         let warn = |code, message| Warning::about(code, Kind::VirtualServer, &server.name, message);
@@ -36,19 +36,16 @@ pub(crate) fn warnings(before: &Config, after: &Config) -> Vec<Warning> {
         }
         let known = former.map(|it| groups_without_source(it, &were)).unwrap_or_default();
         for group in &groups_without_source(&server.spec, &are) - &known {
-            let text = format!(
+            let message = message!(
+                "warning.snat_address_in_other_group",
                 "none of packets.source_addresses is in traffic group {group}, so connections fail \
-                 while the groups are on different nodes; add an address of {group} to the list"
+                 while the groups are on different nodes; add an address of {group} to the list",
+                group
             );
-            warnings.push(warn("snat_address_in_other_group", text.into()));
+            warnings.push(warn("snat_address_in_other_group", message));
         }
     }
     warnings
-}
-
-fn groups(config: &Config) -> Groups<'_> {
-    let all = config.traffic_groups.iter();
-    all.flat_map(|group| group.spec.addresses.iter().map(|it| (it.address, &*group.name))).collect()
 }
 
 fn sources(server: &VirtualServerSpec) -> &[IpAddr] {

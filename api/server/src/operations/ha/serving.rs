@@ -115,6 +115,7 @@ fn serves_worse(group: &TrafficGroupSpec, cause: &Diagnostic) -> bool {
                 Hindrance::LargePacketsLost { .. }
                     | Hindrance::ListenersFailing {}
                     | Hindrance::NoDefaultRoute { .. }
+                    | Hindrance::NoSubnetRoute { .. }
                     | Hindrance::NotForwarding { .. }
                     | Hindrance::PoolsFailing { .. }
                     | Hindrance::RepliesMisrouted { .. }

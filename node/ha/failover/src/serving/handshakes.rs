@@ -11,13 +11,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ballast_model::diagnostic::{HaProblem, Hindrance, NodeHindrance, Severity};
 use ballast_model::{Config, Diagnostic, Transport, VirtualServerSpec};
 use ballast_netlink::{Handshake, handshake};
-use ballast_telemetry::ClientSample;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -25,11 +24,13 @@ use crate::Inner;
 use crate::kernel::{Syn, SynTap};
 
 mod attempts;
+mod misrouted;
 mod replies;
 mod stalls;
 
 pub(super) use attempts::Attempts;
-use replies::{Acquaintance, NextHop, ask, next_hops};
+pub(super) use replies::NextHop;
+use replies::next_hops;
 pub(crate) use replies::{CLIENTS, respond};
 use stalls::Stalls;
 
@@ -65,8 +66,6 @@ struct Watcher {
     changed_at: Option<Instant>,
     tap: Option<SynTap>,
     stalls: Stalls,
-    /// The clients that got no reply over a route that another node does not share, and that route.
-    misrouted: Vec<(IpAddr, NextHop)>,
 }
 
 /// Runs until the node stops.
@@ -107,12 +106,7 @@ impl Watcher {
             attempts.waiting(max_count)
         };
         self.follow_routes(inner, &accepted, now).await;
-        if self.misrouted.is_empty() {
-            self.compare_routes(inner, &waiting).await;
-        } else if self.has_recovered(inner, &accepted).await {
-            self.misrouted.clear();
-            inner.seen.lock().unwrap_or_else(PoisonError::into_inner).misrouted = [None, None];
-        }
+        let is_misrouted = misrouted::review(inner, &waiting, &accepted).await;
         let (mut unanswered, are_most, are_many, are_lost) = {
             let attempts = &inner.serving().attempts;
             let all = attempts.unanswered();
@@ -137,7 +131,7 @@ impl Watcher {
         listeners.extend(unanswered.iter().chain(&strays).map(|it| it.listener));
         serving.unanswered = self.problems(inner, config, listeners);
         // They may be blocked on purpose, so this is only a warning and moves nothing.
-        if are_many && self.misrouted.is_empty() && serving.unanswered.is_empty() {
+        if are_many && !is_misrouted && serving.unanswered.is_empty() {
             serving.unanswered =
                 self.problems(inner, config, minority.iter().map(|it| it.listener).collect());
             serving.unanswered.iter_mut().for_each(|it| it.severity = Severity::Warning);
@@ -226,51 +220,6 @@ impl Watcher {
             let group = config.traffic_groups.get(name);
             group.is_some_and(|it| it.spec.addresses.iter().any(|it| it.address == listener.ip()))
         })
-    }
-
-    /// Asks the other nodes about the clients that wait, and records a route fault if one would reply to them another way.
-    async fn compare_routes(&mut self, inner: &Inner, clients: &[IpAddr]) {
-        if clients.is_empty() {
-            return;
-        }
-        let (own, others) = tokio::join!(next_hops(inner, clients.to_vec()), ask(inner, clients));
-        let (unanswered, are_most) = {
-            let attempts = &mut inner.serving().attempts;
-            for (_, theirs) in &others {
-                let known = clients.iter().zip(theirs).filter(|it| it.1.is_known);
-                attempts.vouch(&known.map(|it| *it.0).collect());
-            }
-            (attempts.unanswered(), attempts.are_most(&attempts.unanswered()))
-        };
-        for (node, theirs) in others {
-            let routes = clients.iter().copied().zip(own.iter().copied()).zip(theirs);
-            let (differing, same): (Vec<_>, Vec<_>) = routes
-                .filter(|((client, _), _)| unanswered.iter().any(|it| it.client.ip() == *client))
-                .partition(|((_, own), theirs)| theirs.is_alternative_to(*own));
-            // A blackhole route for a few clients is probably meant to block them.
-            let is_meant = !are_most && differing.iter().all(|((_, own), _)| *own == NextHop::None);
-            if differing.len() > same.len() && !is_meant {
-                self.misrouted = differing.into_iter().map(|it| it.0).collect();
-                let mut seen = inner.seen.lock().unwrap_or_else(PoisonError::into_inner);
-                for (client, _) in &self.misrouted {
-                    let fault = Hindrance::RepliesMisrouted { other: inner.named(node) };
-                    seen.misrouted[usize::from(client.is_ipv6())] = Some(fault);
-                }
-                return;
-            }
-        }
-    }
-
-    /// Whether one of those clients has connected, the route has changed, or the other nodes now have the same one.
-    async fn has_recovered(&self, inner: &Inner, accepted: &[IpAddr]) -> bool {
-        let (clients, before): (Vec<_>, Vec<_>) = self.misrouted.iter().copied().unzip();
-        let (own, others) = tokio::join!(next_hops(inner, clients.clone()), ask(inner, &clients));
-        let differs = |theirs: &[Acquaintance]| {
-            theirs.iter().zip(&before).any(|(theirs, own)| theirs.next_hop != *own)
-        };
-        clients.iter().any(|it| accepted.contains(&ClientSample::identify(*it)))
-            || !own.is_empty() && own != before
-            || !others.is_empty() && !others.iter().any(|it| differs(&it.1))
     }
 
     /// One problem for each group, unless a route fault explains it.

@@ -155,9 +155,7 @@ fn default_route_fault(seen: &Seen, is_ipv6: bool) -> Option<Hindrance> {
         return Some(Hindrance::NoDefaultRoute { is_ipv6 });
     }
     if let Some(gateway) = route.gateway_without_subnet {
-        let error =
-            format!("the route to the subnet of gateway {gateway} is missing; check `ip route`");
-        return Some(Hindrance::NotForwarding { error });
+        return Some(Hindrance::NoSubnetRoute { gateway: gateway.to_string() });
     }
     let target = route.gateway.as_ref()?;
     let Sighting::Lost { loss, .. } = seen.gateway(target, Instant::now()) else { return None };

@@ -3,15 +3,15 @@
 //! NAT and direct routing cannot cross address families, so each family is a part. A SNAT address must fail over together
 //! with the address that the client connected to, so each traffic group that has its own SNAT addresses is a part too.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ballast_model::{Config, Mode, VirtualServerSpec};
+use ballast_model::{Mode, VirtualServerSpec};
 
 use super::pools::Reach;
 
 /// The traffic group of each floating address.
-pub(crate) type Groups<'a> = HashMap<IpAddr, &'a str>;
+pub(crate) type Groups<'a> = BTreeMap<IpAddr, &'a str>;
 
 /// A part of a virtual server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,11 +24,6 @@ pub(crate) struct Part {
     pub(crate) addresses: Vec<IpAddr>,
     /// The SNAT addresses of those clients.
     pub(crate) sources: Vec<IpAddr>,
-}
-
-pub(crate) fn groups(config: &Config) -> Groups<'_> {
-    let all = config.traffic_groups.iter();
-    all.flat_map(|group| group.spec.addresses.iter().map(|it| (it.address, &*group.name))).collect()
 }
 
 impl Part {

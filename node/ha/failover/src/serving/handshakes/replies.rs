@@ -21,7 +21,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Where a node sends its replies to a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum NextHop {
+pub(crate) enum NextHop {
     None,
     Client,
     Gateway(IpAddr),

@@ -1,10 +1,13 @@
 // The first minutes with two new machines: setup, the guide to a pair, and a backup schedule.
 
 import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import http from "node:http";
+import type { AddressInfo } from "node:net";
 
 import { expect, test } from "@playwright/test";
 
-import { PASSWORD, USER } from "./support/appliance";
+import { PASSWORD, USER, signIn as signInToApi } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
 import { editor, picture, shot, signIn } from "./support/console";
 import { Machines } from "./support/machines";
@@ -89,6 +92,42 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
   await page.getByRole("button", { name: "简体中文" }).click();
   await expect(step(2)).toContainText("已完成");
   await shot(page, "pair-chinese");
+});
+
+test("the failover test reports clients that fail on the standby", async ({ page }) => {
+  const origin = http.createServer((_, response) => response.end("ok")).listen(0, "10.78.0.1");
+  await once(origin, "listening");
+  const api = await signInToApi(URL, PASSWORD);
+  const members = [{ address: "10.78.0.1", port: (origin.address() as AddressInfo).port }];
+  await api.put("pools/web", { spec: { members } });
+  await api.put("virtual-servers/web", { spec: { protocol: "http", addresses: [FLOATING[0]], ports: [80], pool: "web" } });
+  let servedCount = 0;
+  const clients = setInterval(() => {
+    const request = http.get({ host: FLOATING[0], agent: false, timeout: 4_000 }, (response) => {
+      servedCount += Number(response.resume().statusCode === 200);
+    });
+    request.on("timeout", () => request.destroy()).on("error", () => {});
+  }, 50);
+  try {
+    await expect.poll(() => servedCount, SLOW).toBeGreaterThan(100);
+    machines.run(1, "nft", "add table ip wall; add chain ip wall in { type filter hook input priority 0; }");
+    machines.run(1, "nft", "add rule ip wall in tcp dport 80 drop");
+    await signIn(page, `${URL}/ha`);
+    await page.getByRole("link", { name: "Test a failover" }).click();
+    await page.getByRole("button", { name: "Run the failover test" }).click();
+    const step = page.getByRole("region", { name: /^3\. / });
+    await expect(step).toContainText(/Clients failed during the test.*lb2/s, SLOW);
+    const before = servedCount;
+    await expect.poll(() => servedCount, SLOW).toBeGreaterThan(before + 100);
+    await expect(step).toContainText("Clients failed during the test");
+    await expect(step).not.toContainText("Completed");
+    await expectAccessible(page);
+    await shot(page, "pair-test-failed");
+  } finally {
+    clearInterval(clients);
+    origin.close().closeAllConnections();
+  }
+  machines.run(1, "nft", "delete table ip wall");
 });
 
 test("a backup schedule is created, run and downloaded", async ({ page }) => {

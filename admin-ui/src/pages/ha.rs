@@ -13,6 +13,7 @@ mod what_if;
 
 use ballast_model::{Diagnostic, Kind};
 use leptos::prelude::*;
+use leptos_router::components::A;
 
 use super::object::problems_where;
 use super::{NewButton, name_page};
@@ -152,6 +153,7 @@ fn Loaded(desk: Desk) -> impl IntoView {
             <section class="card" aria-labelledby="groups-head">
                 <div class="card-head">
                     <h2 id="groups-head">{tr!("Traffic groups")}</h2>
+                    <A href="/ha/pair">{tr!("Test a failover")}</A>
                 </div>
                 <Groups desk />
             </section>

@@ -2,27 +2,40 @@
 
 use ballast_client::{Client, ClientError};
 use ballast_model::ha::FailoverReport;
-use ballast_model::{Kind, Problem, Role};
+use ballast_model::{Diagnostic, Kind, Problem, Role};
 use gloo_timers::future::TimeoutFuture;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
 
-use crate::components::{Button, Failure, Look, Symbol};
+use crate::components::{Button, Failure, Icon, Look, Symbol};
 use crate::ha::Ownership;
-use crate::i18n::tr;
+use crate::i18n::{self, tr};
 use crate::kind;
-use crate::pages::ha::Desk;
 use crate::pages::ha::actions::Moves;
+use crate::pages::ha::{Desk, is_outage, reported};
 use crate::session::explain;
 
 /// How long the standby keeps the groups, so that a client's pings can show a router that still uses the previous owner.
 const HOLD_MS: u32 = 5_000;
+/// How long after the last move an outage still counts against the test. The nodes need a few seconds to report one.
+const WATCH_MS: u32 = 10_000;
 
 pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool>) -> AnyView {
     let (busy, problem) = (RwSignal::new(false), RwSignal::new(None::<Problem>));
     let report = RwSignal::new(FailoverReport { moves: Vec::new() });
+    // An outage leaves the status when its group moves back, so the test keeps what it has seen.
+    let (watcher_count, seen) = (RwSignal::new(0_u32), RwSignal::new(Vec::<Diagnostic>::new()));
+    let current = reported(is_outage);
+    Effect::new(move |_| {
+        if watcher_count.get() > 0 && !current.with(Vec::is_empty) {
+            seen.set(current.get());
+            has_passed.set(false);
+        }
+    });
     let press = move || {
+        seen.set(Vec::new());
+        watcher_count.update(|it| *it += 1);
         busy.set(true);
         has_passed.set(false);
         problem.set(None);
@@ -31,9 +44,12 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
         spawn_local(async move {
             let result = run(&client, &plan, report).await;
             busy.try_set(false);
-            has_passed.try_set(matches!(result, Ok(true)));
+            let saw_nothing = seen.try_with_untracked(Vec::is_empty) == Some(true);
+            has_passed.try_set(saw_nothing && matches!(result, Ok(true)));
             problem.try_set(result.as_ref().err().map(explain));
             desk.live.refresh();
+            TimeoutFuture::new(WATCH_MS).await;
+            watcher_count.try_update(|it| *it -= 1);
         });
     };
     let disabled = Signal::derive(move || !is_ready.get() || !desk.session.may(Role::Operator));
@@ -45,9 +61,22 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
     let failure = move || {
         problem.get().map(|problem| view! { <Failure title=tr!("Could not fail over") problem /> })
     };
+    let outages = move || {
+        let notice = |outage: &Diagnostic| {
+            let text = i18n::sentence(outage);
+            view! {
+                <div class="notice bad" role="alert">
+                    <Icon symbol=Symbol::Warning />
+                    <p><strong>{tr!("Clients failed during the test.")}</strong>" "{text}</p>
+                </div>
+            }
+        };
+        seen.with(|it| it.iter().map(notice).collect_view())
+    };
     view! {
         <p class="quiet">{tr!("The test moves each address to the other node for 5 seconds and then back, which closes long-lived connections. To test your network too, ping both addresses from a client meanwhile.")}</p>
         <div><Button look=Look::Primary symbol=Symbol::Move busy disabled press text=tr!("Run the failover test") /></div>
+        {outages}
         {moves}
         {failure}
         <Show when=move || has_passed.get()>

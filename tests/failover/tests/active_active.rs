@@ -3,8 +3,11 @@
 use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
 use ballast_model::{Draft, Failback, Persistence, Protocol, TrafficGroupSpec, VirtualServerSpec};
-use ballast_test_support::process;
+use ballast_test_support::{process, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, VRID, World};
+
+use crate::serving_listeners::nft;
+use crate::serving_replies::patient_client;
 
 const GROUPS: [(&str, u8); 2] = [("one", 100), ("two", 101)];
 
@@ -85,4 +88,49 @@ async fn without_failback_a_returning_node_takes_nothing() -> Result<()> {
     probe.wait_for_answers(400, LIMIT).await?;
     ensure!(world.holders(one)? == [1 - victim] && world.holders(two)? == [1 - victim]);
     Ok(())
+}
+
+/// As after `ufw enable && systemctl reload ballast`: the node's own connections work, and nothing else arrives.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_reloaded_behind_a_new_firewall_gives_up_its_group() -> Result<()> {
+    let mut world = active_active(Failback { enabled: true, delay_s: 0 }).await?;
+    let any = std::net::Ipv4Addr::UNSPECIFIED;
+    let server = VirtualServerSpec::new(Protocol::Http, (any, PORT).into(), "web");
+    let wait = WriteOptions::new().wait_applied();
+    world.cluster.client().put(&Draft::new("web", server), &wait).await?;
+    let (addresses, mut probes) = (GROUPS.map(|(_, last)| world.address(last)), Vec::new());
+    for (index, address) in addresses.into_iter().enumerate() {
+        world.wait_for_holder(address, index).await?;
+        probes.push(patient_client(&world.client, address).await?);
+    }
+    // The listeners are tested every 2 s.
+    probes[0].wait_for_answers(100, LIMIT).await?;
+    let chain =
+        "add table inet t; add chain inet t c { type filter hook input priority 0; policy drop; }";
+    let (operator, node) = (world.cluster.operator().ip(), world.cluster.nodes[0].host());
+    // The test's operator may use the API. Connection tracking would take an advertisement for a reply.
+    let rules =
+        ["iif lo", &format!("ip saddr {operator}"), "meta l4proto != 112 ct state established"];
+    let rules = rules.map(|it| format!("add rule inet t c {it} accept"));
+    nft(node, &format!("{chain}; {}", rules.join("; "))).await?;
+    world.cluster.nodes[0].upgrade(LIMIT).await?;
+    ensure!(world.holders(addresses[1])? == [1], "the reload has made a second owner");
+    world.wait_for_holder(addresses[0], 1).await?;
+    probes[0].wait_for_answers(20, LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_receives_no_advertisements_gives_back_the_group_that_it_took() -> Result<()> {
+    let world = active_active(Failback { enabled: true, delay_s: 0 }).await?;
+    let address = world.address(GROUPS[1].1);
+    world.wait_for_holder(address, 1).await?;
+    let [deaf, other] = [0, 1].map(|index| world.cluster.nodes[index].host());
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let sources =
+        format!("{{ {}, {} }}", other.ip(), other.cluster_ip().context("it has two networks")?);
+    nft(deaf, &format!("{chain}; add rule inet t c ip saddr {sources} drop")).await?;
+    wait_for("a second owner", LIMIT, async || deaf.holds(address.into()).unwrap_or(false)).await?;
+    nft(deaf, "flush chain inet t c; add rule inet t c meta l4proto 112 drop").await?;
+    world.wait_for_problem("takeover_waits", true).await?;
+    world.wait_for_holder(address, 1).await
 }

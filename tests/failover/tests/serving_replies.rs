@@ -33,7 +33,7 @@ async fn serve_remote_client(world: &World) -> Result<(Ipv4Addr, Probe)> {
 }
 
 /// A client that waits long enough to repeat its SYN, and has been served.
-async fn patient_client(host: &Host, vip: Ipv4Addr) -> Result<Probe> {
+pub(crate) async fn patient_client(host: &Host, vip: Ipv4Addr) -> Result<Probe> {
     let options = ProbeOptions {
         interval_ms: 50,
         timeout_ms: 4_000,
@@ -147,6 +147,24 @@ async fn a_group_leaves_an_owner_whose_firewall_admits_only_the_standby() -> Res
         client.wait_for_answers(20, LIMIT).await?;
     }
     expect_problem(&world, "node_degraded", "--to node-1").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_fault_of_the_standby_does_not_keep_a_group_on_a_dead_owner() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, probe) = serve_remote_client(&world).await?;
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rule = format!("{chain}; add rule inet t c tcp dport {PORT} drop");
+    for (failing, next) in [(0, 1), (1, 0)] {
+        // The listeners are tested every 2 s.
+        probe.wait_for_answers(100, LIMIT).await?;
+        let host = world.cluster.nodes[failing].host();
+        nft(host, &rule).await?;
+        let has_moved = async || world.holders(vip).is_ok_and(|it| it == [next]);
+        wait_for("the group to move", LIMIT * 3, has_moved).await?;
+        nft(host, "delete table inet t").await?;
+    }
+    probe.wait_for_answers(20, LIMIT).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -86,7 +86,11 @@ pub(crate) enum Command {
         report: PeerReport,
         neighbour: Option<Neighbour>,
     },
-    /// A node's reports were interrupted on purpose, by that node or by this one.
+    /// This node has stopped reading another's reports.
+    ListeningPaused {
+        node_id: u64,
+    },
+    /// A node has interrupted its reports on purpose.
     HeartbeatPaused {
         node_id: u64,
     },
@@ -463,6 +467,9 @@ impl Engine {
                     self.note_neighbour(&group, report.node_id, neighbour);
                 }
                 self.give(&group, Input::Heartbeat(report));
+            }
+            Command::ListeningPaused { node_id } => {
+                self.give_all(&Input::ListeningPaused { node_id });
             }
             Command::HeartbeatPaused { node_id } => {
                 self.give_all(&Input::HeartbeatPaused { node_id });

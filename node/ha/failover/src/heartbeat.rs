@@ -5,6 +5,7 @@
 //! dead process. Silence here means nothing: VRRP decides. ADR 9 says what it may and may not do.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
@@ -46,6 +47,8 @@ const ANSWER_LIFE: Duration = Duration::from_secs(60);
 const SILENCE_LIMIT: Duration = Duration::from_secs(3);
 /// Pause before a node is asked again that did not answer, or whose answer broke off.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Two owners that receive each other's advertisements have settled the election long before this.
+const RIVALRY_LIMIT: Duration = Duration::from_secs(1);
 /// Most groups in a report: as many as there are VRIDs.
 const GROUP_MAX_COUNT: usize = 255;
 /// Most floating addresses in a report, so that it fits the line limit of the cluster's connections.
@@ -85,11 +88,24 @@ struct GroupReport {
     /// Whether one of the further interfaces is down or missing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_impaired: bool,
+    /// The senders of the advertisements that arrive although this node owns the group.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    rivals: Vec<IpAddr>,
 }
 
 /// Of nodes of older versions, which do not say.
 fn old_linger_ms() -> u32 {
     millis(LINGER_MIN_TIME)
+}
+
+fn rivals(view: &GroupView) -> Vec<IpAddr> {
+    let instances = view.instances.iter().filter(|_| view.state == State::Active);
+    let rivals = instances.filter_map(|it| {
+        let (heard, ago_us) = it.heard.zip(it.heard_ago_us)?;
+        let is_recent = ago_us < view.state_lasts_us.min(u64::from(heard.interval_cs) * 30_000);
+        is_recent.then_some(heard.source)
+    });
+    rivals.collect()
 }
 
 fn millis(duration: Duration) -> u32 {
@@ -106,6 +122,10 @@ struct LastReport {
     interval_ms: u32,
     /// The groups that the node could take over.
     standby_for: BTreeSet<String>,
+    /// The groups that it owns.
+    owned: BTreeSet<String>,
+    /// Since when it has owned each group although it receives this node's advertisements.
+    outranks_since: BTreeMap<String, Instant>,
 }
 
 impl LastReport {
@@ -144,8 +164,8 @@ pub(crate) async fn run(inner: Arc<Inner>, attached: Arc<Attached>) {
                 let (inner, attached) = (Arc::clone(inner), Arc::clone(attached));
                 inner.tasks.clone().spawn(async move {
                     attached.stop.run_until_cancelled(follow(&inner, &attached.store, id)).await;
-                    // This node has stopped listening, as it does for an upgrade. That must not end the peer's veto.
-                    inner.command(Command::HeartbeatPaused { node_id: id });
+                    // This node has stopped listening, as it does for an upgrade. That must not cause a takeover.
+                    inner.command(Command::ListeningPaused { node_id: id });
                 })
             });
         }
@@ -259,6 +279,27 @@ impl Inner {
             && published.groups.iter().any(|it| it.name == other.group && is_outranked(&it.view))
     }
 
+    /// Whether this node owns the group too, and the node that reports this receives its advertisements.
+    fn is_rival_of(&self, other: &GroupReport) -> bool {
+        !other.rivals.is_empty() && {
+            let published = self.published.load();
+            let own = published
+                .groups
+                .iter()
+                .filter(|it| it.name == other.group && it.view.state == State::Active);
+            own.flat_map(|it| &it.view.instances)
+                .filter_map(|it| it.source)
+                .any(|it| other.rivals.contains(&it))
+        }
+    }
+
+    /// The groups that this node owns only because the advertisements of the election's winner do not reach it.
+    pub(crate) fn outranked_groups(&self) -> Vec<String> {
+        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = heard.0.values().filter(|it| it.is_fresh()).flat_map(|it| &it.outranks_since);
+        all.filter(|(_, since)| since.elapsed() >= RIVALRY_LIMIT).map(|it| it.0.clone()).collect()
+    }
+
     /// What node `id` said; its certificate says that it was that one.
     fn take_heartbeat(&self, id: u64, heartbeat: Heartbeat) {
         {
@@ -266,9 +307,18 @@ impl Inner {
             let ready = groups
                 .filter(|it| it.state == State::Backup && !it.is_impaired && !heartbeat.is_leaving);
             let standby_for = ready.map(|it| it.group.clone()).collect();
+            let groups = heartbeat.groups.iter().take(GROUP_MAX_COUNT);
+            let owned =
+                groups.filter(|it| it.state == State::Active).map(|it| it.group.clone()).collect();
             let (at, interval_ms) = (Instant::now(), heartbeat.interval_ms);
             let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-            heard.0.insert(id, LastReport { at, interval_ms, standby_for });
+            let before = heard.0.remove(&id).map(|it| it.outranks_since).unwrap_or_default();
+            let outranked =
+                heartbeat.groups.iter().take(GROUP_MAX_COUNT).filter(|it| self.is_rival_of(it));
+            let outranks_since = outranked
+                .map(|it| (it.group.clone(), before.get(&it.group).copied().unwrap_or(at)))
+                .collect();
+            heard.0.insert(id, LastReport { at, interval_ms, standby_for, owned, outranks_since });
         }
         if heartbeat.groups.iter().take(GROUP_MAX_COUNT).any(|it| self.will_fail_back(it)) {
             self.view.sync_faster();
@@ -325,6 +375,7 @@ impl Inner {
                 if fits { PeerInterface::list(&group.layout) } else { Vec::new() }
             },
             is_impaired: group.layout.is_impaired(),
+            rivals: rivals(&group.view),
         });
         Heartbeat {
             epoch: self.epoch.load(Relaxed),
@@ -340,6 +391,12 @@ impl Inner {
     pub(crate) fn hears(&self, id: u64) -> bool {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         heard.0.get(&id).is_some_and(LastReport::is_fresh)
+    }
+
+    /// The groups that the node with that ID has last reported as its own.
+    pub(crate) fn groups_owned_by(&self, id: u64) -> BTreeSet<String> {
+        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        heard.0.get(&id).map(|it| it.owned.clone()).unwrap_or_default()
     }
 
     /// Whether any other node reports.

@@ -223,7 +223,9 @@ impl Inner {
 
     /// The groups that any other node should take, even one that is degraded.
     pub(crate) fn abandoned_groups(&self) -> BTreeSet<String> {
-        self.serving().abandoned.clone()
+        let mut groups = self.serving().abandoned.clone();
+        groups.extend(self.outranked_groups());
+        groups
     }
 
     /// The problems that the comparison has found, apart from those that a group's status shows.

@@ -49,6 +49,11 @@ pub enum Input {
         /// Whose.
         node_id: NodeId,
     },
+    /// This node has stopped reading a peer's reports, as it does for an upgrade.
+    ListeningPaused {
+        /// Whose.
+        node_id: NodeId,
+    },
     /// An operator moves the group here: at once, and with priority 254 until it leaves again.
     TakeOver,
     /// The process that owned the group here until now has left it to this one, addresses and all: go on as

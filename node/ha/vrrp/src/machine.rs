@@ -296,6 +296,7 @@ impl GroupMachine {
             Input::Heartbeat(report) => self.take_report(report, effects),
             Input::HeartbeatClosed { node_id } => self.lose_peer(node_id),
             Input::HeartbeatPaused { node_id } => self.wait_for_reports(node_id),
+            Input::ListeningPaused { node_id } => self.trust_last_report(node_id),
             Input::TakeOver => self.take_over(effects),
             Input::Resume { is_manual } => self.resume(is_manual, effects),
             Input::HandOver => self.hand_over(effects),

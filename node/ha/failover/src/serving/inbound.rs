@@ -34,6 +34,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Allows for one retransmission.
 const CONNECT_LIMIT: Duration = Duration::from_millis(1_500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a group that is dead on every node is tried on the next one.
+const RETRY_TIME: Duration = Duration::from_secs(30);
 /// Failures in a row that make a fault.
 const FALL_COUNT: u32 = 3;
 /// Most virtual servers that are tested at one turn.
@@ -184,6 +186,19 @@ impl Inbound {
         self.servers.values().any(|it| it.is_current && it.is_suspect())
     }
 
+    /// The groups that this node owns, and whose unreachable listeners have cost it most of its clients.
+    pub(super) fn dead_groups(&self, inner: &Inner) -> BTreeSet<String> {
+        let faults =
+            self.faults(|group, it| self.has_lost_clients && it.is_current && owns(inner, group));
+        faults.into_keys().cloned().collect()
+    }
+
+    /// Whether this node's fault in a group is too old to keep it from an owner that serves nobody.
+    pub(super) fn is_outdated(&self, group: &str) -> bool {
+        let mut servers = self.servers.iter().filter(|it| it.0.0 == group);
+        servers.all(|(_, it)| it.tested_at.is_none_or(|at| at.elapsed() >= RETRY_TIME))
+    }
+
     /// Forgets the failures of a group's listeners, because they were not this node's fault.
     pub(super) fn excuse(&mut self, group: &str) {
         let servers = self.servers.iter_mut().filter(|it| it.0.0 == group);
@@ -191,10 +206,10 @@ impl Inbound {
     }
 
     /// The servers to test now, those that are failing first. The others keep only a confirmed fault.
-    fn due(&mut self, owns: impl Fn(&str) -> bool, is_testable: impl Fn(&str) -> bool) -> Vec<Key> {
+    fn due(&mut self, owns: impl Fn(&str) -> bool, is_testable: impl Fn(&Key) -> bool) -> Vec<Key> {
         let mut due = Vec::new();
         for (key, server) in &mut self.servers {
-            if owns(&key.0) && is_testable(&key.1) {
+            if owns(&key.0) && is_testable(key) {
                 due.push((!server.is_suspect(), server.tested_at, key));
                 continue;
             }
@@ -301,12 +316,16 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 
 async fn test(inner: &Inner) -> Option<()> {
     let other = inner.peer_ids().into_iter().find(|id| inner.hears(*id));
+    // A node that also has one of the addresses cannot test it, and would refuse to test the other groups too.
+    let contested = other.map(|id| inner.groups_owned_by(id)).unwrap_or_default();
     let (due, listeners) = {
         let (snapshot, unbound, mut serving) =
             (inner.snapshot.load(), inner.view.not_listening(), inner.serving());
         let inbound = &mut serving.inbound;
         inbound.follow(snapshot.index, &snapshot.state.config);
-        let is_testable = |server: &str| other.is_some() && !unbound.contains(server);
+        let is_testable = |(group, server): &Key| {
+            other.is_some() && !contested.contains(group) && !unbound.contains(server)
+        };
         let due = inbound.due(|group| owns(inner, group), is_testable);
         if other.is_none() && inbound.servers.values().any(|it| it.is_current) {
             let accepted = inner.view.accepted_totals();

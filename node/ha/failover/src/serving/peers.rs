@@ -36,6 +36,9 @@ pub(crate) struct Question {
     /// The groups whose listeners are or were unreachable on it.
     #[serde(default)]
     unreachable: BTreeSet<String>,
+    /// Those of them that it owns, and serves hardly anyone of.
+    #[serde(default)]
+    dead: BTreeSet<String>,
 }
 
 /// Asks the nodes whose turn it is. Returns whether one has gone silent: the same fault may have cut off the members.
@@ -64,6 +67,7 @@ pub(super) fn follow(inner: &Arc<Inner>, serving: &mut Serving, now: Instant) ->
                     .cloned()
                     .collect(),
                 unreachable: unreachable.clone(),
+                dead: serving.inbound.dead_groups(inner),
                 yielded: serving
                     .yielded_to
                     .iter()
@@ -161,9 +165,12 @@ pub(crate) async fn respond(
     yielded.retain(|it| !served.is_empty() && groups.get(it).is_some());
     serving.chosen_at.extend(yielded.intersection(&question.owned).map(|it| (it.clone(), now)));
     let unreachable = serving.inbound.hindrances(&inner);
-    let is_better_here = |it: &String| groups.get(it).is_some() && !unreachable.contains_key(it);
-    let needed = yielded.into_iter().chain(question.unreachable.into_iter().filter(is_better_here));
-    serving.needed_at.extend(needed.map(|group| (group, now)));
+    let is_better_here = |it: &String| {
+        let is_worth_trying = || question.dead.contains(it) && serving.inbound.is_outdated(it);
+        groups.get(it).is_some() && (!unreachable.contains_key(it) || is_worth_trying())
+    };
+    let better: Vec<_> = question.unreachable.into_iter().filter(is_better_here).collect();
+    serving.needed_at.extend(yielded.into_iter().chain(better).map(|group| (group, now)));
     if is_news {
         let needs = serving.needs(snapshot.index, &snapshot.state.config);
         needs.sample().for_each(|pool| serving.probes.doubt(pool));

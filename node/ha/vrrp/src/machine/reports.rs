@@ -99,6 +99,15 @@ impl GroupMachine {
         }
     }
 
+    /// A firewall that is applied together with a reload blocks the advertisements while no report can veto a takeover. Two
+    /// owners that do not hear each other would stay two, so the last report counts until this node listens again.
+    pub(super) fn trust_last_report(&mut self, node_id: NodeId) {
+        let is_serving = self.serving_peers(1).any(|(serving, _)| serving == node_id);
+        if let Some(reported) = self.reports.0.get_mut(&node_id).filter(|_| is_serving) {
+            reported.waited_for_until = self.now + PAUSE_LIMIT;
+        }
+    }
+
     /// The kernel of a peer says that its process is gone. If that peer was the Active, three
     /// intervals of silence need not be waited for: one and a half let an advertisement that is
     /// still under way arrive.

@@ -166,6 +166,15 @@ fn new_reports_are_not_waited_for_where_the_segment_is_not_silent() {
 }
 
 #[test]
+fn a_node_that_has_stopped_listening_trusts_the_last_report_for_a_while() {
+    let mut rig = backup_of_peer();
+    rig.give(Input::Heartbeat(report(PEER, 180)));
+    rig.give(Input::ListeningPaused { node_id: PEER });
+    assert_eq!(reasons(&rig.run(4_900_000)), []);
+    assert_eq!(reasons(&rig.run(200_000)), [Reason::Silence]);
+}
+
+#[test]
 fn a_release_is_not_vetoed() {
     let mut rig = backup_of_peer();
     rig.give(Input::Heartbeat(report(PEER, 180)));

@@ -1,9 +1,6 @@
 // The first minutes with two new machines: setup, the guide to a pair, and a backup schedule.
 
 import { spawnSync } from "node:child_process";
-import { once } from "node:events";
-import http from "node:http";
-import type { AddressInfo } from "node:net";
 
 import { expect, test } from "@playwright/test";
 
@@ -17,6 +14,8 @@ const FLOATING = ["10.78.0.80", "10.78.0.81"];
 const SLOW = { timeout: 60_000 };
 
 let machines: Machines;
+
+const held = (machine: number) => FLOATING.filter((it) => machines.run(machine, "ip", "address").includes(`${it}/`));
 
 test.describe.configure({ mode: "serial", timeout: 240_000 });
 
@@ -75,7 +74,6 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
 
   await run.click();
   await expect(step(3)).toContainText("Both nodes can take over", SLOW);
-  const held = (machine: number) => FLOATING.filter((it) => machines.run(machine, "ip", "address").includes(`${it}/`));
   await expect.poll(() => [held(0), held(1)], SLOW).toEqual([[FLOATING[0]], [FLOATING[1]]]);
   await expect(step(2)).toContainText("Completed");
   await expectAccessible(page);
@@ -94,39 +92,25 @@ test("the guide leads from one node to a tested active-active pair", async ({ pa
   await shot(page, "pair-chinese");
 });
 
-test("the failover test reports clients that fail on the standby", async ({ page }) => {
-  const origin = http.createServer((_, response) => response.end("ok")).listen(0, "10.78.0.1");
-  await once(origin, "listening");
+test("the failover test finds a port that is closed on the standby, even without clients", async ({ page }) => {
   const api = await signInToApi(URL, PASSWORD);
-  const members = [{ address: "10.78.0.1", port: (origin.address() as AddressInfo).port }];
-  await api.put("pools/web", { spec: { members } });
-  await api.put("virtual-servers/web", { spec: { protocol: "http", addresses: [FLOATING[0]], ports: [80], pool: "web" } });
-  let servedCount = 0;
-  const clients = setInterval(() => {
-    const request = http.get({ host: FLOATING[0], agent: false, timeout: 4_000 }, (response) => {
-      servedCount += Number(response.resume().statusCode === 200);
-    });
-    request.on("timeout", () => request.destroy()).on("error", () => {});
-  }, 50);
-  try {
-    await expect.poll(() => servedCount, SLOW).toBeGreaterThan(100);
-    machines.run(1, "nft", "add table ip wall; add chain ip wall in { type filter hook input priority 0; }");
-    machines.run(1, "nft", "add rule ip wall in tcp dport 80 drop");
-    await signIn(page, `${URL}/ha`);
-    await page.getByRole("link", { name: "Test a failover" }).click();
-    await page.getByRole("button", { name: "Run the failover test" }).click();
-    const step = page.getByRole("region", { name: /^3\. / });
-    await expect(step).toContainText(/Clients failed during the test.*lb2/s, SLOW);
-    const before = servedCount;
-    await expect.poll(() => servedCount, SLOW).toBeGreaterThan(before + 100);
-    await expect(step).toContainText("Clients failed during the test");
-    await expect(step).not.toContainText("Completed");
-    await expectAccessible(page);
-    await shot(page, "pair-test-failed");
-  } finally {
-    clearInterval(clients);
-    origin.close().closeAllConnections();
-  }
+  await api.put("virtual-servers/web", { spec: { protocol: "http", addresses: [FLOATING[0]], ports: [80], sites_only: true } });
+  machines.run(1, "nft", "add table ip wall; add chain ip wall in { type filter hook input priority 0; }");
+  machines.run(1, "nft", "add rule ip wall in tcp dport 80 drop");
+  // The standby must have reached the port on the owner before its own failure counts.
+  machines.run(0, "nft", "add table ip seen; add chain ip seen in { type filter hook input priority 0; }");
+  machines.run(0, "nft", "add rule ip seen in tcp dport 80 counter");
+  await expect.poll(() => machines.run(0, "nft", "list table ip seen"), SLOW).toMatch(/packets ([3-9]|\d\d)/);
+  await signIn(page, `${URL}/ha`);
+  await page.getByRole("link", { name: "Test a failover" }).click();
+  await page.getByRole("button", { name: "Run the failover test" }).click();
+  const step = page.getByRole("region", { name: /^3\. / });
+  await expect(step).toContainText(/The test has failed.*lb2/s, SLOW);
+  await expect.poll(() => [held(0), held(1)], SLOW).toEqual([[FLOATING[0]], [FLOATING[1]]]);
+  await expect(step).toContainText("The test has failed");
+  await expect(step).not.toContainText("Completed");
+  await expectAccessible(page);
+  await shot(page, "pair-test-failed");
   machines.run(1, "nft", "delete table ip wall");
 });
 

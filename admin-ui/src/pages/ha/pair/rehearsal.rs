@@ -16,8 +16,8 @@ use crate::pages::ha::actions::Moves;
 use crate::pages::ha::{Desk, is_outage, reported};
 use crate::session::explain;
 
-/// How long the standby keeps the groups, so that a client's pings can show a router that still uses the previous owner.
-const HOLD_MS: u32 = 5_000;
+/// How long the standby keeps the groups. Without clients, the nodes need up to 10 s to find an unreachable listener.
+const HOLD_S: u32 = 15;
 /// How long after the last move an outage still counts against the test. The nodes need a few seconds to report one.
 const WATCH_MS: u32 = 10_000;
 
@@ -26,13 +26,14 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
     let report = RwSignal::new(FailoverReport { moves: Vec::new() });
     // An outage leaves the status when its group moves back, so the test keeps what it has seen.
     let (watcher_count, seen) = (RwSignal::new(0_u32), RwSignal::new(Vec::<Diagnostic>::new()));
-    let current = reported(is_outage);
+    let current = reported(|it| is_outage(it) || it.code == "node_degraded");
     Effect::new(move |_| {
         if watcher_count.get() > 0 && !current.with(Vec::is_empty) {
             seen.set(current.get());
             has_passed.set(false);
         }
     });
+    let saw_nothing = move || seen.try_with_untracked(Vec::is_empty) == Some(true);
     let press = move || {
         seen.set(Vec::new());
         watcher_count.update(|it| *it += 1);
@@ -42,10 +43,9 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
         report.update(|it| it.moves.clear());
         let (client, plan) = (desk.session.client(), plan(desk));
         spawn_local(async move {
-            let result = run(&client, &plan, report).await;
+            let result = run(&client, &plan, report, saw_nothing).await;
             busy.try_set(false);
-            let saw_nothing = seen.try_with_untracked(Vec::is_empty) == Some(true);
-            has_passed.try_set(saw_nothing && matches!(result, Ok(true)));
+            has_passed.try_set(saw_nothing() && matches!(result, Ok(true)));
             problem.try_set(result.as_ref().err().map(explain));
             desk.live.refresh();
             TimeoutFuture::new(WATCH_MS).await;
@@ -67,14 +67,14 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
             view! {
                 <div class="notice bad" role="alert">
                     <Icon symbol=Symbol::Warning />
-                    <p><strong>{tr!("Clients failed during the test.")}</strong>" "{text}</p>
+                    <p><strong>{tr!("The test has failed.")}</strong>" "{text}</p>
                 </div>
             }
         };
         seen.with(|it| it.iter().map(notice).collect_view())
     };
     view! {
-        <p class="quiet">{tr!("The test moves each address to the other node for 5 seconds and then back, which closes long-lived connections. To test your network too, ping both addresses from a client meanwhile.")}</p>
+        <p class="quiet">{tr!("The test moves each address to the other node for 15 seconds and then back, which closes long-lived connections. It checks the ports of the virtual servers that exist, so repeat it after you add one. To test your network too, ping both addresses from a client meanwhile.")}</p>
         <div><Button look=Look::Primary symbol=Symbol::Move busy disabled press text=tr!("Run the failover test") /></div>
         {outages}
         {moves}
@@ -110,13 +110,19 @@ async fn run(
     client: &Client,
     plan: &[(String, Option<String>)],
     report: RwSignal<FailoverReport>,
+    saw_nothing: impl Fn() -> bool,
 ) -> Result<bool, ClientError> {
     let first_return = plan.iter().position(|(_, to)| to.is_some());
     for (at, (group, to)) in plan.iter().enumerate() {
-        if Some(at) == first_return {
-            TimeoutFuture::new(HOLD_MS).await;
+        // The groups return early if clients fail.
+        for _ in (0..HOLD_S).take_while(|_| Some(at) == first_return && saw_nothing()) {
+            TimeoutFuture::new(1_000).await;
         }
-        let moves = client.fail_over(group, to.as_deref()).await?.moves;
+        let moves = match client.fail_over(group, to.as_deref()).await {
+            // The fault may have moved this group back already. The others must still return.
+            Err(_) if to.is_some() && !saw_nothing() => continue,
+            result => result?.moves,
+        };
         let has_moved = moves.first().is_some_and(|it| it.error.is_none());
         report.try_update(|it| it.moves.extend(moves));
         if !has_moved {
